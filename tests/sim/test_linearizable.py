@@ -281,7 +281,7 @@ def test_what_is_said_of_a_stale_read() -> None:
     text = "0 write.x 1\n0 ok\n2 write.x 2\n0 write.x 3\n0 ok\n1 read.x\n1 ok 1\n3 write.x 4\n3 ok"
     judgement = linearizable(written(text), find_model("register"))
     assert summary_line(judgement, judgement.verdict, "linearizable", "register").startswith(
-        "not linearizable: 5 operations on 1 register(s), 1 with unknown outcome; "
+        "not linearizable: 5 operations on 1 register, 1 with unknown outcome; "
     )
     assert list(report_lines(judgement)) == [
         'key "x": no order of the operations explains all answers',
