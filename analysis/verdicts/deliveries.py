@@ -26,6 +26,7 @@ from bloomish.analysis.inference import Inference
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.verdicts.outboxes import Outboxes
 from bloomish.analysis.verdicts.repetition import Repetition, is_durable
+from bloomish.checks.ephemeral import command_steps
 from bloomish.ir.walk import variables_of
 
 
@@ -267,6 +268,8 @@ class Deliveries:
         node = self.system.nodes[memory]
         if is_durable(node) or not (node.kind == "table" or self._comes_late(memory)):
             return False
+        if node.kind == "scratch" and self._is_step_of_command(node):
+            return False
         sends = self._sends_to(self._views_behind(self._fed_by(memory)))
         behind = self._sends_to(nx.ancestors(self.system.digraph, memory))
         several = any(map(self._reaches_several, behind)) or (
@@ -276,6 +279,11 @@ class Deliveries:
             memory not in self._repetition.lasting
             or any(self._is_answered_early(unit, table) for unit in sends)
         )
+
+    def _is_step_of_command(self, view: Node) -> bool:
+        """Return whether a log waits for a view.  A node commits it together with the command."""
+        steps = command_steps(self.system.program(view.role))
+        return any(unit.rule.head in steps for unit in self.system.readers[view.id])
 
     def _sends_to(self, nodes: Iterable[str]) -> list[Unit]:
         """Return the rules that send on the channels among these collections."""

@@ -94,3 +94,14 @@ def works_in_steps(program: ir.Program) -> bool:
         rule.op == "<+" and kinds[rule.head] == "scratch" and not rule.name.startswith(protocols)
         for rule in program.rules
     )
+
+
+def command_steps(program: ir.Program) -> list[str]:
+    """Return the collections that have rows while a command of a log takes effect in steps.
+
+    A node goes on until they are empty, so that it never commits half of a command.
+    """
+    names = {c.name for c in program.collections}
+    scopes = sorted({guard.scope for guard in program.guards})
+    pairs = [(f"{scope}.deliver", f"{scope}.changing") for scope in scopes]
+    return [name for pair in pairs if names.issuperset(pair) for name in pair]

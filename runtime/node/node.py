@@ -23,7 +23,7 @@ from secrets import token_hex
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import has_standing_sends, works_in_steps
+from bloomish.checks.ephemeral import command_steps, has_standing_sends, works_in_steps
 from bloomish.checks.regained import regained_tables
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
@@ -164,6 +164,7 @@ class Node:
         in_steps = store is not None and works_in_steps(program)
         self._commits_series = self._delivery.sends or in_steps
         """Whether all effects of a row are committed together, although they take several ticks."""
+        self._command_steps = command_steps(program) if trace is None else []
         self._frames: list[tuple[str, bytes]] = []
         """Frames of the current series, if they wait for its end."""
         self._log_channels = {
@@ -437,9 +438,14 @@ class Node:
         limit, end = self._series_ticks, time.monotonic() + WHOLE_SERIES_SECONDS
         done = self.evaluator.series(now, 1, WHOLE_SERIES_SECONDS)
         self._keep(done)
-        while done.again and done.count < limit and (left := end - time.monotonic()) > 0:
+        while done.again and done.count < 2 * limit:
+            ticks, seconds = limit - done.count, end - time.monotonic()
+            if ticks <= 0 or seconds <= 0:
+                if not any(map(self.evaluator.contents, self._command_steps)):
+                    break
+                ticks = 1  # only finish the current command
             try:
-                more = self.evaluator.series(now, limit - done.count, left)
+                more = self.evaluator.series(now, ticks, seconds)
             except TickFailed:
                 break  # as above
             self._keep(more)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from bloomish.checks.ephemeral import has_standing_sends, works_in_steps
+from bloomish.checks.ephemeral import command_steps, has_standing_sends, works_in_steps
 from bloomish.checks.regained import regained_tables
 from bloomish.runtime.evaluator import Evaluator, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE, unpack
@@ -61,6 +61,9 @@ class SimulatedNode:
         self.commits_series = self.delivery.sends or (
             bool(self.durable) and works_in_steps(program)
         )
+        self._command_steps = command_steps(program)
+        self._has_half = False
+        """Whether the disk has only the first steps of a command."""
         self._skips = skip_inputs(program)
         self._regained = regained_tables(program)
         self._fresh = self.evaluator.snapshot()
@@ -103,6 +106,10 @@ class SimulatedNode:
         self._commit(tick.durable)
         return tick, rejected, frames + self.delivery.due() + self.delivery.acknowledgements()
 
+    def is_amid_command(self) -> bool:
+        """Return whether a command of a log needs further ticks to take full effect."""
+        return any(map(self.evaluator.contents, self._command_steps))
+
     def repeat(self) -> Frames:
         """Return all standing sends and all unacknowledged messages of durable channels."""
         standing = self.evaluator.frames() if self.evaluator.resend() else []
@@ -118,9 +125,10 @@ class SimulatedNode:
         if not self.durable:
             return
         self._uncommitted.append({**changes, **self.delivery.changes()})
-        if self.committed and self._regained.issuperset(self._uncommitted[-1]):
+        can_wait = self.committed and not self._has_half
+        if can_wait and self._regained.issuperset(self._uncommitted[-1]):
             return
-        self.committed = True
+        self.committed, self._has_half = True, self.is_amid_command()
         for one in self._uncommitted:
             for name, (removed, added) in one.items():
                 table = self.disk.setdefault(name, {})

@@ -270,9 +270,11 @@ class World:
 
     def _tick(self, node: SimulatedNode) -> None:
         """Take a tick, and all that are committed together with it."""
-        for _ in range(SERIES_TICKS):
+        for count in range(1, 2 * SERIES_TICKS + 1):
             again = self._take_tick(node)
             if not (again and node.commits_series):
+                break
+            if count >= SERIES_TICKS and not node.is_amid_command():
                 break
         if (again or node.delivery.waiting) and node.next_tick < 0 and not self.cluster.synchronous:
             self._tick_at(node, self.now + TICK_DELAY)

@@ -37,6 +37,7 @@ from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcome
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
+from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
@@ -173,6 +174,20 @@ def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
     rows = ((1, 1), (1, 2))
     assert not differences(made, rows)
     assert differences(hasty(made), rows)
+
+
+def test_no_commit_has_half_of_a_command() -> None:
+    """So many commands need more ticks than one series has."""
+    made = coordinate(Cluster(replica=Passing * 2, client=Client), log="contract")
+    run = World(cluster_of_target(Target(TargetSpec("settling"), (), made.deployed), ()), 1)
+    run.insert("client-0", "say", [(key, 0) for key in range(300)])
+    disk, sizes = run.nodes["replica-1"].disk, set()
+    for _round in range(50):
+        run.run(ticks=1)
+        opened = len(disk.get("open_", ()))
+        assert list(disk.get("order.applied", [(1,)])) == [(opened + 1,)]
+        sizes.add(opened)
+    assert sizes > {0, 300}
 
 
 def test_each_of_several_logs_waits() -> None:

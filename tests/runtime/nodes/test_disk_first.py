@@ -22,6 +22,7 @@ from bloomish import (
     protocol,
     scratch,
     table,
+    use,
     variables,
 )
 from bloomish.runtime.network.context import Limits
@@ -124,6 +125,41 @@ async def test_others_hear_of_an_order_when_all_its_effects_are_on_disk(tmp_path
         await ticks()
     assert [tables["handled"] for tables in seen] == [[(1,)], [(1,), (2,)]]
     await node.close()
+
+
+class Backlog(Program):
+    """A log with many commands, which waits for each one as inserted logs do."""
+
+    protocol(by="one command at a time")
+
+    applied = table(one=Key(int), slot=int, durable=True)
+    deliver = scratch(slot=int)
+    changing = scratch(yes=bool)
+    busy = scratch(yes=bool)
+
+    applied <= [(0, 0)]
+    deliver(slot) <= applied(0, slot) & (slot < 300) & notin(busy(_))
+    applied(0, slot + 1) < +-deliver(slot)
+    busy(True) < +deliver(_)
+    busy(True) < +changing(_)
+
+
+class Applying(Program):
+    log = use(Backlog)
+    step = scratch(item=int)
+    handled = table(item=int, durable=True)
+
+    step(item) < +log.deliver(item)
+    log.changing(True) <= step(_)
+    handled(item) <= step(item)
+
+
+@async_test
+async def test_a_long_series_ends_between_two_commands(tmp_path: Path) -> None:
+    await started(Applying, tmp_path).close()
+    tables = on_disk(Applying, tmp_path)
+    assert 0 < len(tables["handled"]) < 300
+    assert tables["log.applied"] == [(0, len(tables["handled"]))]
 
 
 class Leader(Program):
