@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import time
+from statistics import median
 
+from benchmarks.bare_clients import answered
 from benchmarks.etcd import Played
 from benchmarks.programs.sessions import SAMPLED
 from bloomish.runtime.client.client import RemoteNode
 
 WARM = 20
 """How many calls each session makes before the measurement."""
+TURNS = 10
+"""How often the sessions and the echo take turns, because a machine's speed changes."""
+TIMES_ECHO = 4.5
+"""How many times as fast as the echo a protocol should be."""
 
 
 class Sessions:
@@ -28,6 +34,15 @@ class Sessions:
         await self._node.insert("go", [(one, first, self.last) for one in range(sessions)])
         await self._done.take(sessions)
         return time.perf_counter() - started
+
+    async def beside_echo(self, sessions: int, each: int) -> tuple[float, float]:
+        """Take turns with the echo, with `each` calls in a turn.  Return both median rates."""
+        ours, echo = [], []
+        for _ in range(TURNS):
+            seconds = await self.play(sessions, each)
+            ours.append(sessions * each / seconds)
+            echo.append(await answered(sessions, seconds / 2))
+        return median(ours), median(echo)
 
     async def filling(self, sessions: int, seconds: float) -> int:
         """Return how many calls per session take about this many seconds, after a warm-up."""

@@ -11,15 +11,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.closed_loop import Sessions
+from benchmarks.closed_loop import TIMES_ECHO, TURNS, Sessions
 from benchmarks.counting import quiet, sent
-from benchmarks.row import Row, at_most
+from benchmarks.row import Row, at_most, beside
 from bloomish import launch
 
 TARGET = str(Path(__file__).parent / "programs" / "commit.py")
 PARTICIPANTS = 3
 SESSIONS = 100
-WANTED = 20_000
 
 
 @dataclass(frozen=True)
@@ -27,22 +26,19 @@ class Measured:
     """The result of one run."""
 
     transactions: int
-    seconds: float
+    rate: float
+    echo: float
     rows: float
     frames: float
     resent: int
-
-    @property
-    def rate(self) -> float:
-        return self.transactions / self.seconds
 
 
 def figures(quick: bool) -> Iterable[Row]:
     """Yield the rows that `python -m benchmarks consensus` shows for two-phase commit."""
     measured = asyncio.run(committed(3.0 if quick else 10.0))
-    yield Row(
+    yield beside(
         "two-phase commit in memory", "transactions/s", measured.rate,
-        target=f">= {WANTED:,}", met=measured.rate >= WANTED,
+        f"echo to {SESSIONS} connections", measured.echo, at_least=TIMES_ECHO,
         note=f"{PARTICIPANTS} participants, {SESSIONS} sessions at the coordinator",
     )  # fmt: skip
     formula = 4 * PARTICIPANTS
@@ -62,8 +58,8 @@ async def committed(seconds: float) -> Measured:
     """Run a load for about this many seconds."""
     async with launch(TARGET) as cluster:
         sessions = Sessions(await cluster.connect("coordinator-0"))
-        each = await sessions.filling(SESSIONS, seconds)
+        each = await sessions.filling(SESSIONS, seconds / TURNS)
         before = await sent(cluster)
-        elapsed = await sessions.play(SESSIONS, each)
+        rate, echo = await sessions.beside_echo(SESSIONS, each)
         rows, frames, resent = await quiet(cluster, before)
-        return Measured(SESSIONS * each, elapsed, rows, frames, resent)
+        return Measured(TURNS * SESSIONS * each, rate, echo, rows, frames, resent)

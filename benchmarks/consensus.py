@@ -16,12 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benchmarks.bare_clients import answered
-from benchmarks.closed_loop import Sessions
+from benchmarks.closed_loop import TIMES_ECHO, TURNS, Sessions
 from benchmarks.commit import figures
 from benchmarks.counting import quiet, sent
 from benchmarks.programs.sessions import SAMPLED, WORDS
-from benchmarks.row import Row, at_most
+from benchmarks.row import Row, at_most, beside
 from bloomish import launch
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.cluster.cluster import RunningCluster
@@ -38,17 +37,14 @@ class Measured:
     """The result of one run."""
 
     operations: int
-    seconds: float
+    rate: float
+    echo: float
     batches: int
     rows: float
     """The rows that all nodes have sent, without those of the failure detector."""
     frames: float
     resent: int
     latencies: list[float]
-
-    @property
-    def rate(self) -> float:
-        return self.operations / self.seconds
 
     @property
     def batch(self) -> float:
@@ -62,12 +58,11 @@ class Measured:
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     seconds = 3.0 if quick else 10.0
-    echo = asyncio.run(answered(CLIENTS, seconds / 2))
     memory = asyncio.run(multipaxos(seconds, None))
-    yield Row(
+    yield beside(
         "Multi-Paxos in memory", "commands/s", memory.rate, f"echo to {CLIENTS} connections",
-        echo, memory.rate / echo, ">= 30,000", memory.rate >= 30_000,
-        f"{REPLICAS} replicas, {CLIENTS} sessions, {memory.batch:.0f} commands a batch",
+        memory.echo, at_least=TIMES_ECHO,
+        note=f"{REPLICAS} replicas, {CLIENTS} sessions, {memory.batch:.0f} commands a batch",
     )  # fmt: skip
     yield from _latency("Multi-Paxos in memory", memory)
     yield from _messages(memory)
@@ -122,19 +117,20 @@ async def multipaxos(seconds: float, data: str | None) -> Measured:
     async with _cluster(data) as (cluster, client, leader):
         sessions = Sessions(client)
         took = await client.watch("took", limit=10_000_000)
-        each = await sessions.filling(CLIENTS, seconds)
+        each = await sessions.filling(CLIENTS, seconds / TURNS)
         await took.take(sessions.last * SAMPLED)
         before, slot = await sent(cluster), await _slot(leader)
-        elapsed = await sessions.play(CLIENTS, each)
+        rate, echo = await sessions.beside_echo(CLIENTS, each)
         rows, frames, resent = await quiet(cluster, before)
         return Measured(
-            operations=CLIENTS * each,
-            seconds=elapsed,
+            operations=TURNS * CLIENTS * each,
+            rate=rate,
+            echo=echo,
             batches=await _slot(leader) - slot,
             rows=rows,
             frames=frames,
             resent=resent,
-            latencies=[one[0] for one in await took.take(each * SAMPLED)],  # type: ignore[misc]
+            latencies=[one[0] for one in await took.take(TURNS * each * SAMPLED)],  # type: ignore[misc]
         )
 
 

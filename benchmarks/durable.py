@@ -213,12 +213,12 @@ async def _beside_etcd(turns: int, seconds: float) -> list[Row]:
 
 
 def _compared(clients: int, ours: list[Played], theirs: list[Played]) -> Iterator[Row]:
-    name, wanted = _store(clients), clients > 1
+    name = _store(clients)
     mine, peer = (median(one.rate for one in turns) for turns in (ours, theirs))
-    yield Row(
-        name, "operations/s", mine, f"etcd {etcd.version()}", peer, mine / peer,
-        ">= 1x" if wanted else "", mine >= peer if wanted else None,
-        f"half reads, a sync per commit on both; {_medians(len(ours))}",
+    yield beside(
+        name, "operations/s", mine, f"etcd {etcd.version()}", peer,
+        at_least=1 if clients == 1 else 2.5,
+        note=f"half reads, a sync per commit on both; {_medians(len(ours))}",
     )  # fmt: skip
     for part, share in (("p50", 0.5), ("p99", 0.99)):
         low, high = (median(one.latency(share) for one in turns) for turns in (ours, theirs))
