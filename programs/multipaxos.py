@@ -625,8 +625,8 @@ class Replica(Reads, Store):
         field(command, 3, str), field(command, 4, str), field(command, 5, str),
         field(command, 6, str),
     ) <= Log.apply(_, command) & notin(executed(command))
-    old(key, value) <= call(_, _, _, _, key, _, _) & store(key, value)
-    old(key, "") <= call(_, _, _, _, key, _, _) & notin(store(key, _))
+    old(key, value) <= call(_, _, _, op, key, _, _) & (op != "put") & store(key, value)
+    old(key, "") <= call(_, _, _, op, key, _, _) & (op != "put") & notin(store(key, _))
 
     new(key, a) <= call(_, _, _, "put", key, a, _)
     new(key, value + a) <= call(_, _, _, "append", key, a, _) & old(key, value)

@@ -52,11 +52,32 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     same_form = _columns_in_form(planned)
     for place, arg in enumerate(rule.args[:width]):
         assert not isinstance(arg, ir.Aggregate)
-        if isinstance(arg, ir.Var) and same_form[place]:
+        if isinstance(arg, ir.Var) and (
+            same_form[place] or (arg.name in planned.ranged and _is_exact(rule.head_types[place]))
+        ):
             steps.given(arg, start + place)
         else:
             steps.compare_later(start + place, arg, None if rule.raw else rule.head_types[place])
     return BoundPlan(width, start, steps.run())
+
+
+def _is_exact(type_: ir.Type) -> bool:
+    """Return whether a column takes values as they are.  A column of floats converts ints."""
+    if isinstance(type_, ir.TupleOf):
+        return all(map(_is_exact, type_.items))
+    return isinstance(type_, ir.Plain) and type_.name != "float"
+
+
+def derives_once(planned: PlannedRule) -> bool:
+    """Return whether a head row says which rows it is derived from."""
+    pairs = zip(planned.rule.args, _columns_in_form(planned), strict=True)
+    shown = {arg for arg, in_form in pairs if in_form}
+    return all(
+        arg in shown or isinstance(arg, ir.Const) or (isinstance(arg, ir.Wild) and atom.negated)
+        for atom in planned.literals
+        if isinstance(atom, ir.Atom)
+        for arg in atom.args
+    )
 
 
 def head_values(planned: PlannedRule) -> list[HeadValue]:
@@ -98,11 +119,23 @@ def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
     source, type_ = planned.rule.source, planned.rule.head_types[place]
     assert source is not None
     data = planned.compile(arg)
-    if type_ == ANY:
+    if type_ == ANY or _has_form(planned, arg, type_):
         return HeadValue(data, known=False)
     misfit = planned.callbacks.misfit(source.head, f"{place}", type_)
     conformed = ("conform", planned.type_data(type_), misfit, data)
     return HeadValue(conformed, known=not isinstance(type_, ir.Lattice))
+
+
+def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
+    """Return whether an expression certainly gives a value of this type, and never a bottom."""
+    match arg:
+        case ir.Here():
+            return type_ == ir.Plain("Address")
+        case ir.Const(value):
+            return type_ == ir.Plain(type(value).__name__)
+        case ir.Field(of, _, ir.Plain() as given) if given == type_:
+            return planned.callbacks.expressions.lattice(of, planned.rule.types) is None
+    return False
 
 
 class _Lookup(NamedTuple):
@@ -121,6 +154,8 @@ class _Steps:
         self._planned = planned
         self._bound: set[str] = set()
         self._steps: list[Step] = []
+        self._is_in_loop = False
+        """Whether the next step may run several times."""
         self._later: list[tuple[int, ir.Expr, ir.Type | None]] = []
 
     def run(self, driver: int | None = None) -> list[Step]:
@@ -217,7 +252,13 @@ class _Steps:
                 binds.append((column, register))
                 self.compare_later(register, arg, types[column])
         self._bound |= first.keys()
-        lookup = _Lookup(DELTA, [], [], list(known.items())) if driven else _lookup(spec, known)
+        # Reading the rows of an event once is quicker than building an index for them.
+        read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
+        if driven or read_once:
+            lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
+        else:
+            lookup = _lookup(spec, known)
+        self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
         ordered = relation in planned.stratum and spec.kind == "view"
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal)
 
@@ -276,6 +317,7 @@ class _Steps:
         width = len(literal.items)
         self._steps.append(EachStep("each", place, source, width, binds, same, equal, uses))
         self._bound |= first
+        self._is_in_loop = True
 
     def _operand(self, arg: ir.Expr, type_: ir.Type) -> Data:
         """Return a register or constant that holds a known argument in the form of its column."""

@@ -1,6 +1,7 @@
 """The order in which a plan joins: which literal should run next, among those that can.
 
-Assignments come first, then atoms with known columns, then `each`, then all other atoms.
+Atoms without variables come first, because they are tested only once.  Then come assignments,
+atoms with known columns, `each`, and all other atoms.
 
 A failure (division by zero, say) counts only if every other literal agrees.  So no rows are looked
 up by a value whose computation can fail.  `field` and sums are exceptions, because they hardly ever
@@ -21,6 +22,8 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
     if isinstance(literal, ir.Each):
         return (1,)
     if isinstance(literal, ir.Atom):
+        if _is_guard(planned, literal):
+            return (4,)
         known = _known_columns(planned, literal, relation, bound)
         return (2 if known else 0, *_worth(planned, relation, known))
     pair = assigned(literal, bound)
@@ -51,6 +54,13 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
                 if usable(value, bound) and expressions.type(value, types) == type_:
                     return value
     return None
+
+
+def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
+    """Return whether an atom only asks if some row exists, whatever the other rows are."""
+    if planned.rule.grouping is not None or planned.needs_all_values:
+        return False
+    return all(isinstance(arg, (ir.Wild, ir.Const, ir.Here)) for arg in atom.args)
 
 
 def _known_columns(

@@ -43,7 +43,13 @@ from bloomish.runtime.plan.data import (
     TablePlan,
 )
 from bloomish.runtime.plan.expressions import CallbackTable, type_data
-from bloomish.runtime.plan.joins import bound_plan, delta_steps, full_steps, head_values
+from bloomish.runtime.plan.joins import (
+    bound_plan,
+    delta_steps,
+    derives_once,
+    full_steps,
+    head_values,
+)
 from bloomish.runtime.plan.rule import PlannedRule
 from bloomish.runtime.reference.expressions import Expressions, Moment
 from bloomish.runtime.reference.relation import CollectionSchema
@@ -403,8 +409,10 @@ class _Planner:
         stratum_of = {relation: set(group) for group in groups for relation in group}
         filling: dict[int, list[int]] = {}
         for number, rule in enumerate(self._rules):
-            self._plan.rules.append(self._planned(rule, stratum_of[rule.head]))
             filling.setdefault(rule.head, []).append(number)
+        for rule in self._rules:
+            is_alone = len(filling[rule.head]) == len(stratum_of[rule.head]) == 1
+            self._plan.rules.append(self._planned(rule, stratum_of[rule.head], is_alone))
         for group in groups:
             rules = sorted(number for head in group for number in filling.get(head, ()))
             if not rules:
@@ -418,7 +426,8 @@ class _Planner:
                 for view in views:
                     relations[view].ranked = True
 
-    def _planned(self, rule: RelationRule, stratum: set[int]) -> RulePlan:
+    def _planned(self, rule: RelationRule, stratum: set[int], is_alone: bool) -> RulePlan:
+        """Plan a rule.  `is_alone` says that its stratum has no other rule."""
         planned = PlannedRule(rule, self._plan.relations, stratum, self._values, self._callbacks)
         args = head_values(planned)
         full = full_steps(planned)
@@ -430,7 +439,12 @@ class _Planner:
             if same and not atom.negated or not rule.each_tick:
                 steps = delta_steps(planned, literal)
                 deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps))
-        bound = None if rule.each_tick else bound_plan(planned, self._identifying(rule))
+        head = self._plan.relations[rule.head]
+        is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
+        bound = None
+        # If a row has only one derivation, the engine need not look for another one.
+        if not (rule.each_tick or (is_alone and is_plain_view and derives_once(planned))):
+            bound = bound_plan(planned, self._identifying(rule))
         aggregate = None
         if rule.grouping is not None:
             names = [one.name for one in self._program.rules]

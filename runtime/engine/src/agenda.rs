@@ -37,9 +37,7 @@ impl Agenda {
         }
         let mut tables = vec![Vec::new(); plan.relations.len()];
         for (table, number) in plan.tables.iter().zip(0u32..) {
-            let plus = table.plus.iter().map(|(relation, _)| relation);
-            let sources = table.minus.iter().chain(&table.replace).chain(plus);
-            for &relation in sources.chain([&table.relation]) {
+            for relation in table.sources().chain([table.relation]) {
                 tables[relation].push(number);
             }
         }
@@ -137,6 +135,11 @@ impl Work {
 
     pub fn has_changed(&self, relation: usize) -> bool {
         self.known[relation]
+    }
+
+    /// Have the events or the view of a collection changed?
+    pub fn either_changed(&self, events: Option<usize>, view: Option<usize>) -> bool {
+        events.is_some_and(|events| self.known[events]) || view.is_some_and(|view| self.known[view])
     }
 
     /// Could this tick's changes stage something for the table?

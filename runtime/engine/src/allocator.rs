@@ -9,6 +9,19 @@ use std::alloc::{GlobalAlloc, Layout, System};
 /// Blocks of this many bytes are large.
 const LARGE: usize = 1 << 18;
 
+/// Ask Linux for huge pages if a block is very large. Then a lookup in it waits less for memory.
+fn in_huge_pages(block: *mut u8, size: usize) -> *mut u8 {
+    #[cfg(target_os = "linux")]
+    if size >= 16 * LARGE && !block.is_null() {
+        let before = block as usize % 4096;
+        // SAFETY: this advice changes no content, and nothing depends on whether Linux takes it.
+        unsafe {
+            libc::madvise(block.wrapping_sub(before).cast(), before + size, libc::MADV_HUGEPAGE)
+        };
+    }
+    block
+}
+
 pub struct Allocator;
 
 // SAFETY: the size of a block says which of the two allocators has it.
@@ -16,14 +29,14 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match layout.size() < LARGE {
             true => MiMalloc.alloc(layout),
-            false => System.alloc(layout),
+            false => in_huge_pages(System.alloc(layout), layout.size()),
         }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         match layout.size() < LARGE {
             true => MiMalloc.alloc_zeroed(layout),
-            false => System.alloc_zeroed(layout),
+            false => in_huge_pages(System.alloc_zeroed(layout), layout.size()),
         }
     }
 
@@ -37,7 +50,7 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         match (layout.size() < LARGE, size < LARGE) {
             (true, true) => return MiMalloc.realloc(block, layout, size),
-            (false, false) => return System.realloc(block, layout, size),
+            (false, false) => return in_huge_pages(System.realloc(block, layout, size), size),
             _ => {}
         }
         let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));

@@ -11,7 +11,7 @@ use crate::lattice::{conform, NoCallbacks, Type};
 use crate::maintain::Fixpoint;
 use crate::plan::{origin_name, Plan};
 use crate::relation::Relation;
-use crate::state::{Change, Next, Outcome, Rows, Snapshot};
+use crate::state::{recycle, Change, Next, Outcome, Rows, Snapshot};
 use crate::tick::Mark;
 use crate::values::Word;
 use pyo3::prelude::*;
@@ -157,12 +157,7 @@ impl Engine {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let result = self.attempt(py, now, &arrivals);
         if result.is_ok() {
-            for rows in &mut arrivals {
-                match rows.capacity() <= 1 << 16 {
-                    true => rows.clear(),
-                    false => *rows = Vec::new(),
-                }
-            }
+            arrivals.iter_mut().for_each(recycle);
         }
         self.arrivals = arrivals;
         match result {
@@ -374,12 +369,8 @@ impl Engine {
             if rows.is_empty() {
                 continue;
             }
-            queue.reserve(rows.len() / queue.arity.max(1));
-            for row in rows.chunks_exact(queue.arity.max(1)) {
-                count += 1;
-                // The queue is a set.
-                let _ = queue.insert(row, 0);
-            }
+            count += rows.len() / queue.arity;
+            queue.insert_all(rows, 0);
         }
         count
     }

@@ -124,7 +124,7 @@ impl Env<'_> {
     /// Return the value in the form of a type, or `None` if it does not fit.
     #[inline(always)]
     pub fn fitted(&mut self, word: Word, type_: &Type) -> Option<Word> {
-        if lattice::fits_at_sight(word, type_) {
+        if lattice::fits_at_sight(self.interner, word, type_) {
             return Some(word);
         }
         let mut calls = Merges { externals: self.externals, py: self.py };

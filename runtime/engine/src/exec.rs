@@ -9,9 +9,9 @@
 use crate::env::Env;
 use crate::expr::{self, Expr};
 use crate::lattice::Type;
-use crate::plan::{Access, Atom, HeadArg, Operand, Out, RulePlan, Step, Steps, RULES};
+use crate::plan::{Access, Atom, Head, Operand, Out, RulePlan, Step, Steps, RULES};
 use crate::relation::Relation;
-use crate::values::{Value, Word, NONE};
+use crate::values::{hash_words, Value, Word, NONE};
 
 /// The reason why a tick failed.
 #[derive(Debug)]
@@ -44,14 +44,16 @@ pub enum Delta<'a> {
 
 /// No limit on the row ids that a run may see.
 pub const ALL: u32 = u32::MAX;
-/// How many rows are read ahead, before the first of them is used.
-const AHEAD: usize = 64;
+/// How many matching rows are found, before the first of them is used.
+const AT_ONCE: usize = 32;
+/// The most columns that a lookup uses.
+const WIDEST: usize = 16;
 
 /// One run of a join plan: what to run, and in which mode.
 pub struct Job<'a> {
     pub rule: usize,
     pub steps: &'a Steps,
-    pub head: &'a [HeadArg],
+    pub head: &'a Head,
     pub registers: usize,
     pub mode: Mode,
     pub delta: Delta<'a>,
@@ -63,6 +65,8 @@ pub struct Job<'a> {
     pub rank: u64,
     /// Stop at the first match, and derive nothing.
     pub exists: bool,
+    /// Set if an aggregate must see every match.
+    pub counts: bool,
     /// Values for the registers from this one on.
     pub preset: (usize, &'a [Word]),
 }
@@ -80,6 +84,7 @@ impl<'a> Job<'a> {
             caps: &[],
             rank: u64::MAX,
             exists: false,
+            counts: spec.aggregate.is_some(),
             preset: (0, &[]),
         }
     }
@@ -105,6 +110,7 @@ struct Exec<'a, 'e> {
     regs: &'a mut [Word],
     trail: &'a mut [u32],
     out: &'a mut Vec<Word>,
+    key: [Word; WIDEST],
     pending: Option<String>,
     unknown: Vec<u16>,
 }
@@ -119,7 +125,7 @@ pub fn run(
 ) -> Run<bool> {
     let Scratch { regs, trail } = scratch;
     regs.clear();
-    regs.resize(job.registers, NONE);
+    regs.resize(job.registers.max(1), NONE);
     let (start, words) = job.preset;
     regs[start..start + words.len()].copy_from_slice(words);
     trail.clear();
@@ -137,6 +143,7 @@ pub fn run(
         regs,
         trail,
         out,
+        key: [NONE; WIDEST],
         pending: None,
         unknown: Vec::new(),
     };
@@ -152,66 +159,69 @@ impl<'a> Exec<'a, '_> {
         }
     }
 
+    /// Run the steps from this one on. Return true if the run is over.
+    #[inline(never)]
     fn go(&mut self, at: usize) -> Run<bool> {
-        let steps = self.steps;
-        let Some(step) = steps.get(at) else {
-            return self.emit();
-        };
-        match step {
-            Step::Rows(atom) => self.rows(at, atom),
-            Step::Absent(atom) => {
-                let skipped = self.mode == Mode::Lost && self.driver == Some(atom.literal);
-                if skipped || self.poisoned_atom(atom) || self.absent(atom) {
-                    return self.go(at + 1);
+        self.go_inline(at)
+    }
+
+    /// Steps with at most one result follow each other in a loop. Only the others recurse.
+    #[inline(always)]
+    fn go_inline(&mut self, from: usize) -> Run<bool> {
+        for (step, at) in self.steps[from..].iter().zip(from..) {
+            let passed = match step {
+                Step::Rows(atom) if self.poisoned_atom(atom) => {
+                    return self.rows_of_unknown(at, atom)
                 }
-                Ok(false)
-            }
-            Step::Test { test, uses } => {
-                if !self.poisoned(uses) {
-                    match test.truth(self.regs, self.env) {
-                        Ok(true) => {}
-                        Ok(false) => return Ok(false),
-                        Err(message) => return self.postpone(at, message, []),
-                    }
+                Step::Rows(atom) if atom.access == Access::Primary && self.mode == Mode::Now => {
+                    let found = self.relations[atom.relation].find(self.key(atom));
+                    matches!(found, Some(id) if self.only_row(at, atom, id))
                 }
-                self.go(at + 1)
-            }
-            Step::Same { reg, value, type_, uses } => {
-                if !self.poisoned(uses) {
-                    match value.eval(self.regs, self.env) {
-                        Ok(word) => {
-                            let word = self.shaped(word, type_.as_ref());
-                            if word != self.regs[usize::from(*reg)] {
-                                return Ok(false);
-                            }
-                        }
-                        Err(message) => return self.postpone(at, message, []),
-                    }
+                Step::Rows(atom)
+                    if atom.access == Access::Scan && self.relations[atom.relation].len() == 1 =>
+                {
+                    self.only_row(at, atom, 0)
                 }
-                self.go(at + 1)
-            }
-            Step::Let { reg, value, type_, uses } => {
-                if self.poisoned(uses) {
-                    return self.poison(at, [*reg]);
+                Step::Rows(atom) => return self.rows(at, atom),
+                Step::Absent(atom) => {
+                    let skipped = self.mode == Mode::Lost && self.driver == Some(atom.literal);
+                    skipped || self.poisoned_atom(atom) || self.absent(atom)
                 }
-                match value.eval(self.regs, self.env) {
+                Step::Test { uses, .. } | Step::Same { uses, .. } if self.poisoned(uses) => true,
+                Step::Test { test, .. } => match test.truth(self.regs, self.env) {
+                    Ok(holds) => holds,
+                    Err(message) => return self.postpone(at, message, []),
+                },
+                Step::Same { reg, value, type_, .. } => match value.eval(self.regs, self.env) {
+                    Ok(word) => self.shaped(word, type_.as_ref()) == self.regs[usize::from(*reg)],
+                    Err(message) => return self.postpone(at, message, []),
+                },
+                Step::Let { reg, uses, .. } if self.poisoned(uses) => {
+                    return self.poison(at, [*reg])
+                }
+                Step::Let { reg, value, type_, .. } => match value.eval(self.regs, self.env) {
                     Ok(word) => {
                         self.regs[usize::from(*reg)] = self.shaped(word, type_.as_ref());
-                        self.go(at + 1)
+                        true
                     }
-                    Err(message) => self.postpone(at, message, [*reg]),
+                    Err(message) => return self.postpone(at, message, [*reg]),
+                },
+                Step::Each { binds, uses, .. } if self.poisoned(uses) => {
+                    return self.poison(at, binds.iter().map(|bind| bind.1))
                 }
-            }
-            Step::Each { source, count, binds, same, equal, uses } => {
-                if self.poisoned(uses) {
-                    return self.poison(at, binds.iter().map(|bind| bind.1));
+                Step::Each { source, count, binds, same, equal, .. } => {
+                    return self.each(at, source, *count, binds, same, equal)
                 }
-                self.each(at, source, *count, binds, same, equal)
+            };
+            if !passed {
+                return Ok(false);
             }
         }
+        self.emit()
     }
 
     /// Return the value in the form of a column's type, or unchanged if there is no type.
+    #[inline(always)]
     fn shaped(&mut self, word: Word, type_: Option<&Type>) -> Word {
         match type_ {
             Some(type_) => self.env.shape(word, type_),
@@ -227,12 +237,14 @@ impl<'a> Exec<'a, '_> {
         matches!(operand, Operand::Reg(reg) if self.unknown.contains(&reg))
     }
 
+    #[inline(always)]
     fn poisoned_atom(&self, atom: &Atom) -> bool {
         !self.unknown.is_empty()
             && (atom.key.iter().any(|&operand| self.is_unknown(operand))
                 || atom.checks.iter().any(|&(_, operand)| self.is_unknown(operand)))
     }
 
+    #[cold]
     fn poison(&mut self, at: usize, regs: impl IntoIterator<Item = u16>) -> Run<bool> {
         let known = self.unknown.len();
         self.unknown.extend(regs);
@@ -242,6 +254,7 @@ impl<'a> Exec<'a, '_> {
     }
 
     /// Continue after a failed computation. The failure counts only if all other literals match.
+    #[cold]
     fn postpone(
         &mut self,
         at: usize,
@@ -282,169 +295,214 @@ impl<'a> Exec<'a, '_> {
     }
 
     #[inline(always)]
-    fn matches(&self, atom: &Atom, row: &[Word]) -> bool {
-        atom.checks
-            .iter()
-            .all(|&(column, operand)| row[usize::from(column)] == self.operand(operand))
-            && atom.equal.iter().all(|&(a, b)| row[usize::from(a)] == row[usize::from(b)])
+    fn matches(&self, atom: &Atom, relation: &Relation, id: u32) -> bool {
+        let value = |column: u16| relation.row(id)[usize::from(column)];
+        for &(column, operand) in &atom.checks {
+            if value(column) != self.operand(operand) {
+                return false;
+            }
+        }
+        atom.equal.is_empty() || atom.equal.iter().all(|&(a, b)| value(a) == value(b))
     }
 
     #[inline(always)]
-    fn take(&mut self, at: usize, atom: &Atom, row: &[Word], id: u32) -> Run<bool> {
-        if !self.matches(atom, row) {
-            return Ok(false);
-        }
-        if at + 1 == self.steps.len() && !self.exists && self.pending.is_none() {
-            if let Some(tail) = self.tail {
-                for &out in tail {
-                    self.out.push(match out {
-                        Out::Reg(reg) => self.regs[usize::from(reg)],
-                        Out::Column(column) => row[usize::from(column)],
-                        Out::Const(word) => word,
-                    });
-                }
-                return Ok(false);
-            }
-        }
+    fn bind(&mut self, at: usize, atom: &Atom, row: &[Word], id: u32) {
         for &(column, reg) in &atom.binds {
             self.regs[usize::from(reg)] = row[usize::from(column)];
         }
         self.trail[at] = id;
-        self.go(at + 1)
     }
 
-    fn key(&self, atom: &Atom, buffer: &mut [Word; 16]) -> usize {
+    /// Return the values by which the rows of an atom are looked up.
+    #[inline(always)]
+    fn key(&mut self, atom: &Atom) -> &[Word] {
         for (place, &operand) in atom.key.iter().enumerate() {
-            buffer[place] = self.operand(operand);
+            self.key[place] = self.operand(operand);
         }
-        atom.key.len()
+        &self.key[..atom.key.len()]
     }
 
-    fn rows(&mut self, at: usize, atom: &'a Atom) -> Run<bool> {
+    fn cap(&self, at: usize) -> u32 {
+        self.job.caps.get(at).copied().unwrap_or(ALL)
+    }
+
+    /// Bind the only row that may match an atom. Return whether it does.
+    #[inline(always)]
+    fn only_row(&mut self, at: usize, atom: &Atom, id: u32) -> bool {
         let relation = &self.relations[atom.relation];
-        let cap = self.job.caps.get(at).copied().unwrap_or(ALL);
-        if self.poisoned_atom(atom) {
-            return self.rows_of_unknown(at, atom, relation, cap);
+        let fits =
+            self.visible(relation, atom, id, self.cap(at)) && self.matches(atom, relation, id);
+        if fits {
+            self.bind(at, atom, relation.row(id), id);
         }
-        match atom.access {
-            Access::Delta => match self.job.delta {
-                Delta::Ids(ids) => {
-                    for &id in ids {
-                        if self.take(at, atom, relation.row(id), id)? {
-                            return Ok(true);
-                        }
-                    }
-                }
-                Delta::Range(from, to) => {
-                    for id in from..to {
-                        if relation.alive(id) && self.take(at, atom, relation.row(id), id)? {
-                            return Ok(true);
-                        }
-                    }
-                }
-                Delta::None => {}
-            },
-            Access::Scan => {
-                for id in 0..relation.len().min(cap) {
-                    if self.visible(relation, atom, id, cap)
-                        && self.take(at, atom, relation.row(id), id)?
-                    {
-                        return Ok(true);
-                    }
-                }
-            }
-            Access::Primary if self.mode == Mode::Now => {
-                let mut key = [NONE; 16];
-                let width = self.key(atom, &mut key);
-                if let Some(id) = relation.find(&key[..width]) {
-                    if self.visible(relation, atom, id, cap) {
-                        return self.take(at, atom, relation.row(id), id);
-                    }
-                }
-            }
-            Access::Primary => {
-                let mut key = [NONE; 16];
-                let width = self.key(atom, &mut key);
-                let mut ids = Vec::new();
-                relation.find_known(&key[..width], |id| {
-                    if self.visible(relation, atom, id, cap) {
-                        ids.push(id);
-                    }
-                    false
-                });
-                for id in ids {
-                    if self.take(at, atom, relation.row(id), id)? {
-                        return Ok(true);
-                    }
-                }
-            }
-            Access::Index(slot) => {
-                let mut key = [NONE; 16];
-                let width = self.key(atom, &mut key);
-                let open = self.mode == Mode::Now
-                    && cap == ALL
-                    && self.rank == u64::MAX
-                    && relation.whole();
-                for ids in relation.rows_of(slot, &key[..width]).chunks(AHEAD) {
-                    // Reading ahead lets the cache misses of many rows overlap.
-                    let seen = ids.iter().fold(0, |seen, &id| seen ^ relation.row(id)[0]);
-                    std::hint::black_box(seen);
-                    for &id in ids {
-                        if (open || self.visible(relation, atom, id, cap))
-                            && self.take(at, atom, relation.row(id), id)?
-                        {
-                            return Ok(true);
-                        }
-                    }
-                }
-            }
-        }
-        Ok(false)
+        fits
     }
 
-    /// Match all rows of an atom some of whose columns could not be computed. Those columns match
-    /// anything.
-    fn rows_of_unknown(
+    /// Go on with each row that matches an atom.
+    #[inline(never)]
+    fn rows(&mut self, at: usize, atom: &Atom) -> Run<bool> {
+        let relation = &self.relations[atom.relation];
+        let cap = self.cap(at);
+        let visible = |exec: &Self, id| exec.visible(relation, atom, id, cap);
+        let is_plain = self.mode == Mode::Now && self.rank == u64::MAX && relation.whole();
+        match (atom.access, &self.job.delta) {
+            (Access::Delta, Delta::Ids(ids)) => {
+                self.among(at, atom, ids.iter().copied(), |_, _| true)
+            }
+            (Access::Delta, &Delta::Range(from, to)) => {
+                self.among(at, atom, from..to, |_, id| relation.alive(id))
+            }
+            (Access::Delta, Delta::None) => Ok(false),
+            (Access::Scan, _) if is_plain => {
+                self.among(at, atom, relation.span(), |_, id| id < cap && relation.alive(id))
+            }
+            (Access::Scan, _) => self.among(at, atom, relation.span(), visible),
+            (Access::Primary, _) => {
+                let ids = relation.find_known(self.key(atom));
+                self.among(at, atom, ids.into_iter().flatten(), visible)
+            }
+            (Access::Index(slot), _) => {
+                let ids = relation.rows_of(slot, self.key(atom)).iter().copied();
+                match is_plain {
+                    true => self.among(at, atom, ids, |_, id| id < cap),
+                    false => self.among(at, atom, ids, visible),
+                }
+            }
+        }
+    }
+
+    /// Go on with those of the rows that are visible and match, several at a time.
+    #[inline(always)]
+    fn among(
         &mut self,
         at: usize,
         atom: &Atom,
-        relation: &Relation,
-        cap: u32,
+        ids: impl Iterator<Item = u32>,
+        visible: impl Fn(&Self, u32) -> bool,
     ) -> Run<bool> {
-        let keys = atom.columns.iter().copied().zip(atom.key.iter().copied());
-        let checks = keys
-            .chain(atom.checks.iter().copied())
-            .filter(|&(_, operand)| !self.is_unknown(operand))
-            .collect();
-        let bare = Atom { checks, ..atom.clone() };
-        for id in 0..relation.len().min(cap) {
-            if self.visible(relation, atom, id, cap)
-                && self.take(at, &bare, relation.row(id), id)?
-            {
+        let relation = &self.relations[atom.relation];
+        // If the atom binds nothing, its other rows would derive the same again.
+        let once = atom.binds.is_empty() && !self.job.counts;
+        let enough = if once || self.exists { 1 } else { AT_ONCE };
+        let all_match = atom.checks.is_empty() && atom.equal.is_empty();
+        let (mut found, mut count) = ([0; AT_ONCE], 0);
+        for id in ids {
+            found[count] = id;
+            count +=
+                usize::from(visible(self, id) && (all_match || self.matches(atom, relation, id)));
+            if count == enough {
+                let over = self.take(at, atom, &found[..count])?;
+                if over || once {
+                    return Ok(over);
+                }
+                count = 0;
+            }
+        }
+        Ok(count > 0 && self.take(at, atom, &found[..count])?)
+    }
+
+    /// Go on with rows that match.
+    #[inline(always)]
+    fn take(&mut self, at: usize, atom: &Atom, ids: &[u32]) -> Run<bool> {
+        let relation = &self.relations[atom.relation];
+        match self.tail {
+            Some(tail) if at + 1 == self.steps.len() && !self.exists && self.pending.is_none() => {
+                self.emit_all(tail, relation, ids);
+                Ok(false)
+            }
+            _ => self.bind_each(at, atom, relation, ids),
+        }
+    }
+
+    #[inline(never)]
+    fn bind_each(&mut self, at: usize, atom: &Atom, relation: &Relation, ids: &[u32]) -> Run<bool> {
+        relation.read_rows_ahead(ids);
+        if ids.len() == AT_ONCE {
+            self.look_up_ahead(at, atom, ids);
+        }
+        for &id in ids {
+            self.bind(at, atom, relation.row(id), id);
+            if self.go_inline(at + 1)? {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    fn absent(&self, atom: &Atom) -> bool {
-        let relation = &self.relations[atom.relation];
-        let lost = self.mode == Mode::Lost;
-        let there = |id: u32| {
-            let seen = if lost { relation.kept(id) } else { relation.alive(id) };
-            seen && self.matches(atom, relation.row(id))
+    /// Read ahead what the next step will look up for these rows.
+    #[inline(never)]
+    fn look_up_ahead(&mut self, at: usize, atom: &Atom, ids: &[u32]) {
+        let Some(Step::Rows(next) | Step::Absent(next)) = self.steps.get(at + 1) else {
+            return;
         };
-        let mut key = [NONE; 16];
-        let width = self.key(atom, &mut key);
+        let (relation, sought) = (&self.relations[atom.relation], &self.relations[next.relation]);
+        if next.access == Access::Scan || !sought.is_large() {
+            return;
+        }
+        let mut hashes = [0; AT_ONCE];
+        for (hash, &id) in hashes.iter_mut().zip(ids) {
+            self.bind(at, atom, relation.row(id), id);
+            *hash = hash_words(self.key(next));
+        }
+        let index = if let Access::Index(slot) = next.access { Some(slot) } else { None };
+        sought.read_hashes_ahead(index, &mut hashes);
+    }
+
+    /// Derive a row from each row of the last atom, column by column.
+    #[inline(never)]
+    fn emit_all(&mut self, tail: &[Out], relation: &Relation, ids: &[u32]) {
+        let start = self.out.len();
+        self.out.resize(start + ids.len() * tail.len(), 0);
+        for (place, &out) in tail.iter().enumerate() {
+            let (cells, width) = (&mut self.out[start + place..], tail.len());
+            let word = match out {
+                Out::Reg(reg) => self.regs[usize::from(reg)],
+                Out::Const(word) => word,
+                Out::Here => self.env.here,
+                Out::Column(column) => {
+                    let values = &relation.words()[usize::from(column)..];
+                    for (nth, &id) in ids.iter().enumerate() {
+                        cells[nth * width] = values[id as usize * relation.arity];
+                    }
+                    continue;
+                }
+            };
+            (0..ids.len()).for_each(|nth| cells[nth * width] = word);
+        }
+    }
+
+    /// Match all rows of an atom some of whose columns could not be computed. Those columns match
+    /// anything.
+    #[cold]
+    fn rows_of_unknown(&mut self, at: usize, atom: &Atom) -> Run<bool> {
+        let keys = atom.columns.iter().copied().zip(atom.key.iter().copied());
+        let checks = keys
+            .chain(atom.checks.iter().copied())
+            .filter(|&(_, operand)| !self.is_unknown(operand))
+            .collect();
+        self.rows(at, &Atom { checks, access: Access::Scan, ..atom.clone() })
+    }
+
+    #[inline(always)]
+    fn absent(&mut self, atom: &Atom) -> bool {
+        let relation = &self.relations[atom.relation];
+        if relation.is_empty() {
+            return true;
+        }
+        let there = |exec: &Self, id: u32| {
+            let seen = if exec.mode == Mode::Lost { relation.kept(id) } else { relation.alive(id) };
+            seen && exec.matches(atom, relation, id)
+        };
         match atom.access {
-            Access::Scan | Access::Delta => !relation.ids().any(there),
-            Access::Primary => !relation.find(&key[..width]).is_some_and(there),
+            Access::Scan | Access::Delta => !relation.ids().any(|id| there(self, id)),
+            Access::Primary => !relation.find(self.key(atom)).is_some_and(|id| there(self, id)),
             Access::Index(slot) => {
-                !relation.rows_of(slot, &key[..width]).iter().any(|&id| there(id))
+                !relation.rows_of(slot, self.key(atom)).iter().any(|&id| there(self, id))
             }
         }
     }
 
+    #[inline(never)]
     fn each(
         &mut self,
         at: usize,
@@ -504,6 +562,7 @@ impl<'a> Exec<'a, '_> {
         }) && equal.iter().all(|&(place, word)| expr::equal(self.env.interner, word, part(place)))
     }
 
+    #[inline(always)]
     fn emit(&mut self) -> Run<bool> {
         if let Some(message) = &self.pending {
             let message = message.clone();
@@ -513,7 +572,9 @@ impl<'a> Exec<'a, '_> {
             return Ok(true);
         }
         let start = self.out.len();
-        for arg in self.job.head {
+        let regs = &*self.regs;
+        self.out.extend(self.job.head.regs.iter().map(|&reg| regs[usize::from(reg)]));
+        for (place, arg) in &self.job.head.others {
             // A bottom derives no row, so its type is not checked.
             let value = match &arg.value {
                 Expr::Conform(type_, misfit, inner) if arg.known => {
@@ -529,7 +590,7 @@ impl<'a> Exec<'a, '_> {
                     self.out.truncate(start);
                     return Ok(false);
                 }
-                Ok(word) => self.out.push(word),
+                Ok(word) => self.out[start + place] = word,
                 Err(message) => {
                     self.out.truncate(start);
                     return self.stop(self.steps.len(), message);
@@ -540,6 +601,7 @@ impl<'a> Exec<'a, '_> {
     }
 
     /// Fail the tick, and report the matched rows in the order of the rule's text.
+    #[cold]
     fn stop(&self, at: usize, message: String) -> Run<bool> {
         if self.mode == Mode::Lost || self.exists {
             return Ok(false);

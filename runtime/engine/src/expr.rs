@@ -7,10 +7,13 @@ use crate::env::Env;
 use crate::interner::Interner;
 use crate::lattice::{self, Lattice, Type};
 use crate::turns;
-use crate::values::{bool_word, cmp_int_float, is_small_int, Value, Word, FALSE, NONE, TRUE};
+use crate::values::{
+    bool_word, cmp_at_sight, cmp_int_float, is_small_int, Value, Word, FALSE, NONE, OBJ, TAG, TRUE,
+};
 use std::cmp::Ordering;
 
 #[derive(Clone, Debug)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum Expr {
     Reg(u16),
     Const(Word),
@@ -51,6 +54,16 @@ pub struct Field {
 }
 
 impl Field {
+    /// Return the item in the usual case: the tuple is in a register, and nothing is converted.
+    #[inline(always)]
+    fn at_sight(&self, regs: &[Word], interner: &Interner) -> Option<Word> {
+        let Expr::Reg(reg) = self.of else {
+            return None;
+        };
+        let item = *interner.tuple_items(regs[usize::from(reg)]).get(self.place)?;
+        lattice::fits_at_sight(interner, item, &self.type_).then_some(item)
+    }
+
     fn eval(&self, regs: &[Word], env: &mut Env) -> Eval {
         let word = self.of.eval(regs, env)?;
         let item = match env.interner.value(word) {
@@ -106,6 +119,11 @@ impl Expr {
         match self {
             Expr::Reg(reg) => Ok(regs[usize::from(*reg)]),
             Expr::Const(word) => Ok(*word),
+            Expr::Here => Ok(env.here),
+            Expr::Field(field) => match field.at_sight(regs, env.interner) {
+                Some(item) => Ok(item),
+                None => self.compute(regs, env),
+            },
             _ => self.compute(regs, env),
         }
     }
@@ -178,6 +196,10 @@ impl Expr {
                 }
                 Ok(env.interner.tuple(words))
             }
+            Expr::Set(items) if items.len() == 1 => {
+                let word = items[0].eval(regs, env)?;
+                Ok(env.interner.sorted_set(&[word]))
+            }
             Expr::Set(items) => {
                 let words = list(items, regs, env)?;
                 Ok(env.interner.set(words))
@@ -200,7 +222,7 @@ impl Expr {
     }
 
     /// Return the value of a condition.
-    #[inline]
+    #[inline(always)]
     pub fn truth(&self, regs: &[Word], env: &mut Env) -> Result<bool, String> {
         if let Expr::Compare(op, left, right) = self {
             let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
@@ -234,17 +256,20 @@ fn real(interner: &mut Interner, value: f64) -> Eval {
 
 fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     if is_small_int(a) && is_small_int(b) {
+        // Two ints of 61 bits cannot overflow 64 bits here.
+        let (x, y) = (a as i64 >> 3, b as i64 >> 3);
         match op {
-            // Two ints of 61 bits cannot overflow 64 bits.
-            Arith::Add => return Ok(env.interner.int((a as i64 >> 3) + (b as i64 >> 3))),
-            Arith::Sub => return Ok(env.interner.int((a as i64 >> 3) - (b as i64 >> 3))),
+            Arith::Add => return Ok(env.interner.int(x + y)),
+            Arith::Sub => return Ok(env.interner.int(x - y)),
+            Arith::Floor if y > 0 => return Ok(env.interner.int(x.div_euclid(y))),
+            Arith::Mod if y > 0 => return Ok(env.interner.int(x.rem_euclid(y))),
             _ => {}
         }
     }
     match (env.interner.value(a), env.interner.value(b)) {
         (Value::Str(x), Value::Str(y)) if op == Arith::Add => {
-            let joined = [x.read(&mut [0; 9]), y.read(&mut [0; 9])].concat();
-            Ok(env.interner.str(&joined))
+            let joined = [x.bytes(&mut [0; 9]), y.bytes(&mut [0; 9])].concat();
+            Ok(env.interner.text(&joined).expect("two strings make a string"))
         }
         (Value::Bytes(x), Value::Bytes(y)) if op == Arith::Add => {
             let joined = [x, y].concat();
@@ -349,11 +374,14 @@ fn numbers(interner: &Interner, a: Word, b: Word) -> Option<Ordering> {
     }
 }
 
+#[inline(always)]
 pub fn equal(interner: &Interner, a: Word, b: Word) -> bool {
-    a == b
-        || !(is_small_int(a) && is_small_int(b)) && numbers(interner, a, b) == Some(Ordering::Equal)
+    // Values of one kind differ if their words do. But an interned value may be of any kind.
+    let one_kind = a & TAG == b & TAG && a & TAG != OBJ;
+    a == b || !one_kind && numbers(interner, a, b) == Some(Ordering::Equal)
 }
 
+#[inline(always)]
 pub fn compare(interner: &Interner, op: Compare, a: Word, b: Word) -> bool {
     match op {
         Compare::Eq => return equal(interner, a, b),
@@ -363,7 +391,9 @@ pub fn compare(interner: &Interner, op: Compare, a: Word, b: Word) -> bool {
     if a == NONE || b == NONE {
         return false;
     }
-    let order = numbers(interner, a, b).unwrap_or_else(|| interner.cmp(a, b));
+    let order = cmp_at_sight(a, b)
+        .or_else(|| numbers(interner, a, b))
+        .unwrap_or_else(|| interner.cmp(a, b));
     match op {
         Compare::Lt => order == Ordering::Less,
         Compare::Le => order != Ordering::Greater,

@@ -6,7 +6,7 @@
 //! share a key.
 
 use crate::table::Table;
-use crate::values::{mix, Word};
+use crate::values::{hash_words, Word};
 
 #[derive(Clone, Copy, Default)]
 struct Bucket {
@@ -47,13 +47,13 @@ impl Index {
         self.buckets.clear();
         self.free_buckets.clear();
         self.ids.clear();
-        self.free.clear();
+        self.free.iter_mut().for_each(Vec::clear);
         self.places.clear();
     }
 
     #[inline(always)]
     fn hash_row(&self, row: &[Word]) -> u64 {
-        self.columns.iter().fold(0, |hash, &column| mix(row[usize::from(column)] ^ hash))
+        hash_words(self.columns.iter().map(|&column| row[usize::from(column)]))
     }
 
     /// Return the first row of a bucket. All rows of the bucket have the same key.
@@ -63,6 +63,7 @@ impl Index {
         &data[id as usize * arity..][..arity]
     }
 
+    #[inline(always)]
     fn same(&self, data: &[Word], arity: usize, bucket: u32, row: &[Word]) -> bool {
         let other = self.sample(data, arity, bucket);
         self.columns.iter().all(|&column| other[usize::from(column)] == row[usize::from(column)])
@@ -146,11 +147,19 @@ impl Index {
         self.places[last as usize] = place;
     }
 
+    /// Replace each hash by the id of a row that probably has it.
+    pub fn guess(&self, found: &mut [u64]) {
+        self.heads.guess(found);
+        for one in found.iter_mut() {
+            *one = self.buckets.get(*one as usize).map_or(0, |bucket| bucket.start.into());
+        }
+        found.iter_mut().for_each(|one| *one = self.ids[*one as usize].into());
+    }
+
     /// Return the rows whose indexed columns have these values.
     #[inline(always)]
     pub fn rows(&self, data: &[Word], arity: usize, key: &[Word]) -> &[u32] {
-        let hash = key.iter().fold(0, |hash, &word| mix(word ^ hash));
-        let found = self.heads.find(hash, |number| {
+        let found = self.heads.find(hash_words(key), |number| {
             let row = self.sample(data, arity, number);
             self.columns.iter().zip(key).all(|(&column, &word)| row[usize::from(column)] == word)
         });
@@ -174,7 +183,7 @@ mod tests {
         let (mut data, mut alive) = (Vec::new(), Vec::new());
         let mut state = 7u64;
         for id in 0..2000u32 {
-            state = mix(state);
+            state = crate::values::mix(state);
             data.extend_from_slice(&[state % 13, u64::from(id)]);
             index.link(&data, 2, id);
             alive.push(id);

@@ -5,11 +5,11 @@
 //! the last sweep kept. So the cost per new value is constant, and rows cost nothing. Each tick
 //! frees a part, because ten million values take a second.
 
-use crate::table::Table;
 use crate::values::{
-    cmp_int_float, cmp_short, handle_of, handle_word, is_small_int, mix, short_str, small_float,
-    small_int, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SHORT, TAG, TRUE,
+    cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, short_str, small_float, small_int,
+    Text, Value, Word, FALSE, FLOAT, INT, OBJ, SHORT, TAG, TRUE,
 };
+use hashbrown::HashTable;
 use std::cmp::Ordering;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +40,8 @@ const SWEEP_STEP: usize = 1 << 12;
 pub struct Interner {
     entries: Vec<Entry>,
     free: Vec<u32>,
-    table: Table,
+    /// Most values are new. This kind of table finds that out with the fewest cache misses.
+    table: HashTable<u32>,
     /// A bit for each value that a sweep must keep. There are no marks between sweeps.
     marks: Vec<u64>,
     /// How many values the current sweep has looked at.
@@ -87,6 +88,7 @@ impl Interner {
             .fold(mix(seed ^ items.len() as u64), |hash, &item| mix(hash ^ self.content_hash(item)))
     }
 
+    #[inline(never)]
     fn intern(
         &mut self,
         hash: u64,
@@ -94,7 +96,7 @@ impl Interner {
         make: impl FnOnce() -> Obj,
     ) -> Word {
         let entries = &self.entries;
-        if let Some(handle) = self.table.find(hash, |handle| {
+        if let Some(&handle) = self.table.find(hash, |&handle| {
             let entry = &entries[handle as usize];
             entry.hash == hash && same(&entry.obj)
         }) {
@@ -112,7 +114,7 @@ impl Interner {
             }
         };
         self.fresh += 1;
-        self.table.insert(hash, handle);
+        self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
         self.marked(handle)
     }
 
@@ -125,6 +127,7 @@ impl Interner {
         word
     }
 
+    #[inline(always)]
     pub fn int(&mut self, value: i64) -> Word {
         small_int(value).unwrap_or_else(|| {
             let hash = mix(mix(value as u64) ^ 1);
@@ -153,9 +156,11 @@ impl Interner {
     }
 
     /// Return the word of a string that may not be valid UTF-8.
+    #[inline(always)]
     pub fn text(&mut self, value: &[u8]) -> Option<Word> {
         match short_str(value) {
-            Some(word) if value.is_ascii() => Some(word),
+            // Only words of up to seven bytes can hold anything else than ASCII.
+            Some(word) if value.len() > 7 || word & 0x8080_8080_8080_8000 == 0 => Some(word),
             _ => std::str::from_utf8(value).ok().map(|text| self.str(text)),
         }
     }
@@ -270,11 +275,13 @@ impl Interner {
                 continue;
             }
             let entry = &mut self.entries[handle];
-            if entry.obj == Obj::Free {
+            if matches!(entry.obj, Obj::Free) {
                 continue;
             }
             entry.obj = Obj::Free;
-            self.table.remove(entry.hash, handle as u32);
+            if let Ok(place) = self.table.find_entry(entry.hash, |&other| other == handle as u32) {
+                place.remove();
+            }
             self.free.push(handle as u32);
         }
         self.swept = next;
@@ -286,6 +293,7 @@ impl Interner {
 }
 
 impl Interner {
+    #[inline(always)]
     pub fn value(&self, word: Word) -> Value<'_> {
         match word & TAG {
             INT => Value::Int((word as i64) >> 3),
@@ -308,9 +316,10 @@ impl Interner {
         }
     }
 
+    #[inline(always)]
     pub fn tuple_items(&self, word: Word) -> &[Word] {
-        match self.value(word) {
-            Value::Tuple(items) => items,
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Tuple(items)) => items,
             _ => &[],
         }
     }
@@ -324,16 +333,15 @@ impl Interner {
 
     /// Compare two values in the order of `bloomish.ir.order`: None, bools, numbers, str, bytes,
     /// tuples, sets.
+    #[inline(always)]
     pub fn cmp(&self, a: Word, b: Word) -> Ordering {
         if a == b {
             return Ordering::Equal;
         }
-        if is_small_int(a) && is_small_int(b) {
-            return (a as i64).cmp(&(b as i64));
-        }
-        if let Some(order) = cmp_short(a, b) {
-            return order;
-        }
+        cmp_at_sight(a, b).unwrap_or_else(|| self.cmp_values(a, b))
+    }
+
+    fn cmp_values(&self, a: Word, b: Word) -> Ordering {
         let (left, right) = (self.value(a), self.value(b));
         match (&left, &right) {
             (Value::Bool(x), Value::Bool(y)) => x.cmp(y),

@@ -9,6 +9,7 @@ use crate::values::{Value, Word, FALSE, INT, NONE, SHORT, TAG, TRUE};
 use std::cmp::Ordering;
 
 #[derive(Clone, Debug, PartialEq)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum Type {
     Int,
     Float,
@@ -60,13 +61,13 @@ impl Callbacks for NoCallbacks {
 #[derive(Debug)]
 pub struct Misfit;
 
-/// Is it clear from the word itself that it has the form of this type?
+/// Is it clear without a look at its parts that a value has the form of this type?
 #[inline(always)]
-pub fn fits_at_sight(word: Word, type_: &Type) -> bool {
+pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
     match type_ {
         Type::Any => true,
         Type::Int => word & TAG == INT,
-        Type::Str => word & TAG == SHORT,
+        Type::Str => word & TAG == SHORT || matches!(interner.value(word), Value::Str(_)),
         _ => false,
     }
 }
@@ -78,17 +79,19 @@ pub fn conform(
     word: Word,
     type_: &Type,
 ) -> Result<Word, Misfit> {
-    if fits_at_sight(word, type_) {
+    if fits_at_sight(interner, word, type_) {
         return Ok(word);
     }
     let fits = match (type_, interner.value(word)) {
         (Type::Int, Value::Int(_))
         | (Type::Float, Value::Float(_))
-        | (Type::Str, Value::Str(_))
         | (Type::Bytes, Value::Bytes(_))
         | (Type::Bool, Value::Bool(_)) => true,
         (Type::Float, Value::Int(int)) => return Ok(interner.float(int as f64)),
         (Type::Tuple(types), Value::Tuple(items)) if types.len() == items.len() => {
+            if items.iter().zip(types).all(|(&item, type_)| fits_at_sight(interner, item, type_)) {
+                return Ok(word);
+            }
             let items = items.to_vec();
             let mut row = Vec::with_capacity(items.len());
             for (item, type_) in items.into_iter().zip(types) {
@@ -136,6 +139,10 @@ fn conform_lattice(
             _ => Err(Misfit),
         },
         Lattice::Set(inner) => {
+            let fits = |&item: &Word| fits_at_sight(interner, item, inner);
+            if matches!(interner.value(word), Value::Set(items) if items.iter().all(fits)) {
+                return Ok(word);
+            }
             let mut items = elements(interner, word)?;
             for item in &mut items {
                 *item = conform(interner, calls, *item, inner)?;

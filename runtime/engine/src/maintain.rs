@@ -26,8 +26,8 @@ use crate::lattice::Lattice;
 use crate::plan::{
     origin_name, Access, DeltaPlan, Kind, Plan, RulePlan, Step, Steps, StratumPlan, RULES, TABLE,
 };
-use crate::relation::Relation;
-use crate::values::{hash_words, same_words, Word};
+use crate::relation::{Relation, AHEAD};
+use crate::values::{same_words, Word};
 
 /// How many words of derived rows are gathered before they enter their relation.
 const BATCH: usize = 1 << 13;
@@ -160,7 +160,12 @@ impl Fixpoint<'_, '_> {
             }
             return Ok(());
         }
-        for delta in spec.deltas.iter().filter(|delta| !delta.same) {
+        // If all rows of one literal are new, its changes alone lead to every match.
+        let is_new = |delta: &&DeltaPlan| {
+            !delta.same && !delta.negated && self.relations[delta.relation].is_new()
+        };
+        let deltas = spec.deltas.iter().find(is_new).map_or(&spec.deltas[..], std::slice::from_ref);
+        for delta in deltas.iter().filter(|delta| !delta.same) {
             let relation = &self.relations[delta.relation];
             if delta.negated {
                 if relation.has_removed() && self.has_all(spec, None) {
@@ -347,43 +352,16 @@ impl Fixpoint<'_, '_> {
         let arity = self.plan.relations[head].arity;
         let relation = &mut self.relations[head];
         if relation.key == arity && arity > 0 && !self.plan.relations[head].sourced {
-            let round = self.round;
-            relation.reserve(buffer.len() / arity);
-            let mut hashes = [0u64; 64];
-            for rows in buffer.chunks(64 * arity) {
-                // Read the hash table ahead, then the rows, so that many cache misses overlap.
-                let mut seen = 0;
-                for (hash, row) in hashes.iter_mut().zip(rows.chunks_exact(arity)) {
-                    *hash = hash_words(row);
-                    seen ^= relation.peek(*hash);
-                }
-                std::hint::black_box(seen);
-                let hashes = &hashes[..rows.len() / arity];
-                let rows_seen = hashes
-                    .iter()
-                    .fold(0, |seen, &hash| seen ^ relation.glance(relation.likely(hash)));
-                std::hint::black_box(rows_seen);
-                for (row, &hash) in rows.chunks_exact(arity).zip(hashes) {
-                    // A row that is already there changes nothing.
-                    let _ = relation.insert_hashed(row, hash, round);
-                }
-            }
+            relation.insert_all(buffer, self.round);
         } else if arity == 0 {
             let _ = relation.insert(&[], self.round);
         } else {
-            let key = relation.key;
             let spec = &self.plan.relations[head];
             if let ([], [(_, Lattice::Set(_))]) = (&spec.plain[..], &spec.merges[..]) {
                 gather_sets(&mut self.env, buffer, arity);
             }
-            for rows in buffer.chunks(64 * arity) {
-                // Reading ahead lets the cache misses of many rows overlap.
-                let mut seen = 0;
-                for row in rows.chunks_exact(arity) {
-                    let relation = &self.relations[head];
-                    seen ^= relation.glance(relation.likely(hash_words(&row[..key])));
-                }
-                std::hint::black_box(seen);
+            for rows in buffer.chunks(AHEAD * arity) {
+                self.relations[head].read_ahead(rows);
                 for row in rows.chunks_exact(arity) {
                     self.put_from(head, row, RULES + rule as u32, self.work.hi[head])?;
                 }
@@ -400,6 +378,7 @@ impl Fixpoint<'_, '_> {
 
     /// Insert or merge a row. Rows from id `fresh` on may change in place, because no other rule
     /// has read them yet.
+    #[inline(always)]
     fn put_from(&mut self, head: usize, row: &[Word], origin: u32, fresh: u32) -> Run<bool> {
         let round = self.round;
         match self.relations[head].insert(row, round) {
@@ -422,6 +401,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Merge a row into the one with the same key. Return `None` if nothing changes.
+    #[inline(never)]
     fn merged(
         &mut self,
         head: usize,
@@ -640,6 +620,9 @@ impl Fixpoint<'_, '_> {
             true => self.relations[head].rank(id),
             false => u64::MAX,
         };
+        if stratum.rules.iter().all(|&rule| self.plan.rules[rule].bound.is_none()) {
+            return Ok(false);
+        }
         let row = self.relations[head].row(id).to_vec();
         self.derivable(&stratum.rules, head, &row, rank)
     }
@@ -676,6 +659,10 @@ impl Fixpoint<'_, '_> {
             let lattice = !spec.merges.is_empty();
             if spec.kind == Kind::View && !lattice && !stratum.recursive {
                 continue; // each was asked for any derivation before it left
+            }
+            let may_derive = |spec: &RulePlan| spec.bound.is_some() && self.has_all(spec, None);
+            if !stratum.rules.iter().any(|&rule| may_derive(&plan.rules[rule])) {
+                continue;
             }
             for id in self.relations[head].removed_so_far().to_vec() {
                 let row = self.relations[head].row(id).to_vec();

@@ -3,6 +3,7 @@
 //! Unusual cases go to Python: values that must be converted, frames with anything irregular in
 //! them, and the exceptions.
 
+use crate::aggregate::Mixer;
 use crate::engine::{fault, Engine};
 use crate::env::Externals;
 use crate::exec::Fail;
@@ -10,13 +11,14 @@ use crate::interner::Interner;
 use crate::lattice::Type;
 use crate::python::{from_python, quick, row_to_python, to_python};
 use crate::read::read_plan;
+use crate::relation::Relation;
 use crate::state::{Outcome, Shown, Snapshot};
 use crate::values::Word;
 use crate::wire::{self, Frames, Reader};
+use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PyTuple};
-use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -185,13 +187,8 @@ impl Node {
         Ok(all)
     }
 
-    fn sorted_ids(&self, relation: &crate::relation::Relation) -> Vec<u32> {
-        let interner = &self.engine.interner;
-        let mut ids: Vec<u32> = relation.ids().collect();
-        let order = |&a: &u32, &b: &u32| interner.cmp_rows(relation.row(a), relation.row(b));
-        if !ids.is_sorted_by(|a, b| order(a, b) != Ordering::Greater) {
-            ids.sort_unstable_by(order);
-        }
+    fn sorted(&self, relation: &Relation, mut ids: Vec<u32>) -> Vec<u32> {
+        ids.sort_by(|&a, &b| self.engine.interner.cmp_rows(relation.row(a), relation.row(b)));
         ids
     }
 
@@ -203,14 +200,9 @@ impl Node {
             if queue.is_empty() {
                 continue;
             }
-            let first = runs.len();
-            for id in self.sorted_ids(queue) {
-                let peer = queue.row(id)[0];
-                match runs[first..].last_mut() {
-                    Some(run) if run.0 == peer => run.2.push(id),
-                    _ => runs.push((peer, place, vec![id])),
-                }
-            }
+            let mut by_peer: HashMap<Word, Vec<u32>, Mixer> = HashMap::default();
+            queue.ids().for_each(|id| by_peer.entry(queue.row(id)[0]).or_default().push(id));
+            runs.extend(by_peer.into_iter().map(|(to, ids)| (to, place, self.sorted(queue, ids))));
         }
         runs.sort_by(|a, b| self.engine.interner.cmp(a.0, b.0));
         runs
@@ -245,17 +237,21 @@ impl Node {
                     .ok_or(wire::Odd)?;
                 let types = &plan.relations[plan.arrivals[place].relation].types;
                 let rows = reader.array()?;
+                let mut last_row = vec![None; types.len()];
                 for _ in 0..rows {
                     if reader.array()? != types.len() {
                         return Err(wire::Odd);
                     }
-                    for (column, type_) in types.iter().enumerate() {
-                        let word = reader.value(&mut engine.interner, type_)?;
-                        if column == 0 && word != self.here {
-                            return Err(wire::Odd);
-                        }
-                        let word = engine.normal(word, type_).ok_or(wire::Odd)?;
+                    let start = engine.arrivals[place].len();
+                    for (type_, last) in types.iter().zip(&mut last_row) {
+                        let word = reader.unless_repeated(last, |reader| {
+                            let word = reader.value(&mut engine.interner, type_)?;
+                            engine.normal(word, type_).ok_or(wire::Odd)
+                        })?;
                         engine.arrivals[place].push(word);
+                    }
+                    if engine.arrivals[place][start] != self.here {
+                        return Err(wire::Odd);
                     }
                 }
                 count += rows;
@@ -552,7 +548,7 @@ impl Node {
         };
         let relation = &self.engine.relations[*relation];
         let mut rows = Vec::with_capacity(relation.live());
-        for id in self.sorted_ids(relation) {
+        for id in self.sorted(relation, relation.ids().collect()) {
             rows.push(row_to_python(py, &self.engine.interner, relation.row(id))?);
         }
         PyList::new(py, rows)

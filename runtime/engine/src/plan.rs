@@ -110,7 +110,7 @@ pub struct RulePlan {
     pub registers: usize,
     /// Set if the rule is evaluated at each tick, and not only when its inputs change.
     pub each_tick: bool,
-    pub args: Vec<HeadArg>,
+    pub args: Head,
     pub full: Steps,
     pub deltas: Vec<DeltaPlan>,
     pub bound: Option<BoundPlan>,
@@ -139,6 +139,14 @@ pub struct TablePlan {
     /// The inserted rows, with the index on the table's key columns. There is no index if the table
     /// is a plain set of rows.
     pub plus: Vec<(usize, Option<usize>)>,
+}
+
+impl TablePlan {
+    /// Return the relations that hold what is staged.
+    pub fn sources(&self) -> impl Iterator<Item = usize> + '_ {
+        let plus = self.plus.iter().map(|(relation, _)| relation);
+        self.minus.iter().chain(&self.replace).chain(plus).copied()
+    }
 }
 
 /// Rows that `<+` stages for a collection that is empty at the start of each tick.
@@ -246,6 +254,7 @@ pub struct Atom {
 }
 
 #[derive(Clone, Debug)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum Step {
     Rows(Atom),
     Absent(Atom),
@@ -282,6 +291,7 @@ pub enum Step {
 pub enum Out {
     Reg(u16),
     Column(u16),
+    Here,
     Const(Word),
 }
 
@@ -349,6 +359,7 @@ fn tail_of(atom: &Atom, head: &[HeadArg]) -> Option<Box<[Out]>> {
                 let bound = atom.binds.iter().find(|(_, bound)| *bound == reg);
                 Some(bound.map_or(Out::Reg(reg), |&(column, _)| Out::Column(column)))
             }
+            Expr::Here => Some(Out::Here),
             Expr::Const(word) => Some(Out::Const(word)),
             _ => None,
         })
@@ -360,6 +371,30 @@ pub struct HeadArg {
     pub value: Expr,
     /// Set if a bottom in this column means that nothing is known yet. No row is then derived.
     pub known: bool,
+}
+
+/// The columns of a head. Most of them come straight from registers.
+pub struct Head {
+    /// The register of each column, or 0 if the column is among the others.
+    pub regs: Vec<u16>,
+    pub others: Vec<(usize, HeadArg)>,
+}
+
+impl Head {
+    pub fn new(args: &[HeadArg]) -> Head {
+        let mut head = Head { regs: vec![0; args.len()], others: Vec::new() };
+        for (place, arg) in args.iter().enumerate() {
+            match arg.value {
+                Expr::Reg(reg) => head.regs[place] = reg,
+                _ => head.others.push((place, arg.clone())),
+            }
+        }
+        head
+    }
+
+    pub fn len(&self) -> usize {
+        self.regs.len()
+    }
 }
 
 pub fn origin_name(plan: &Plan, origin: u32) -> &str {

@@ -5,7 +5,7 @@ use crate::interner::Interner;
 use crate::lattice::{Lattice, Type};
 use crate::plan::{
     Access, AggregateColumn, AggregateName, AggregatePlan, Atom, BoundPlan, DeltaPlan, FactsPlan,
-    HeadArg, Kind, Operand, Plan, RelationPlan, RulePlan, Step, Steps,
+    Head, HeadArg, Kind, Operand, Plan, RelationPlan, RulePlan, Step, Steps,
 };
 use crate::python::from_python;
 use crate::values::Word;
@@ -347,7 +347,7 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         },
         reads: value.getattr("reads")?.extract()?,
         copies: value.getattr("copies")?.extract()?,
-        args,
+        args: Head::new(&args),
     })
 }
 

@@ -8,7 +8,9 @@
 
 use crate::index::Index;
 use crate::table::Table;
-use crate::values::{hash_words, same_words, Word};
+use crate::values::{hash_words, same_words, unrolled, Word};
+use std::hint::black_box;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Version numbers are unique in a process.
@@ -25,8 +27,11 @@ const DEAD: u8 = 2;
 /// The row left and came back within the tick, so nothing changed for others.
 const BACK: u8 = 4;
 
-const COMPACT_FLOOR: usize = 64;
-/// A list of removed rows up to this size is kept for the next tick.
+/// How many rows are read ahead, before the first of them is used.
+pub const AHEAD: usize = 64;
+/// A relation with fewer rows is probably in the processor's cache.
+const CACHED: usize = 1 << 12;
+/// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
 
 #[derive(Clone)]
@@ -46,7 +51,8 @@ pub struct Relation {
     live: usize,
     /// How many of the live rows came in this tick.
     came: usize,
-    dead: usize,
+    /// All rows below this id are dropped, as at the front of a queue.
+    first: u32,
     /// Rows from this id on came in this tick.
     start: u32,
     removed: Vec<u32>,
@@ -70,7 +76,7 @@ impl Relation {
             indexes: vec![None; indexes],
             live: 0,
             came: 0,
-            dead: 0,
+            first: 0,
             start: 0,
             removed: Vec::new(),
             backs: Vec::new(),
@@ -162,8 +168,13 @@ impl Relation {
         }
     }
 
+    /// Return a range that has the ids of all rows.
+    pub fn span(&self) -> Range<u32> {
+        self.first..self.len()
+    }
+
     pub fn ids(&self) -> impl Iterator<Item = u32> + '_ {
-        (0..self.len()).filter(|&id| self.alive(id))
+        self.span().filter(|&id| self.alive(id))
     }
 
     pub fn rows(&self) -> impl Iterator<Item = &[Word]> + '_ {
@@ -208,24 +219,42 @@ impl Relation {
     }
 
     /// Return the live row with this key. `key` may have further columns.
+    #[inline(always)]
     pub fn find(&self, key: &[Word]) -> Option<u32> {
-        let key = &key[..self.key];
-        self.table.find(hash_words(key), |id| {
-            self.alive(id) && same_words(&self.row(id)[..self.key], key)
+        if self.is_empty() {
+            return None;
+        }
+        self.look_up(key)
+    }
+
+    fn look_up(&self, key: &[Word]) -> Option<u32> {
+        unrolled!(width = self.key, {
+            let key = &key[..width];
+            self.table.find(hash_words(key), |id| {
+                same_words(&self.data[id as usize * self.arity..][..key.len()], key)
+                    && (self.whole() || self.alive(id))
+            })
         })
     }
 
+    #[inline(always)]
     pub fn find_exact(&self, row: &[Word]) -> Option<u32> {
-        self.find(row).filter(|&id| same_words(self.row(id), row))
+        self.find(row).filter(|&id| self.key == self.arity || same_words(self.row(id), row))
     }
 
-    /// Return a row with this key that is alive, or was there at the start of the tick.
-    pub fn find_known(&self, key: &[Word], mut accept: impl FnMut(u32) -> bool) -> Option<u32> {
-        let key = &key[..self.key];
-        self.table
-            .find(hash_words(key), |id| same_words(&self.row(id)[..self.key], key) && accept(id))
+    /// Return the rows with this key: the live one, and the one from the start of the tick.
+    pub fn find_known(&self, key: &[Word]) -> [Option<u32>; 2] {
+        let mut ids = [None; 2];
+        self.table.find(hash_words(key), |id| {
+            if same_words(&self.row(id)[..self.key], key) {
+                ids[usize::from(self.alive(id))] = Some(id);
+            }
+            false
+        });
+        ids
     }
 
+    #[inline(always)]
     pub fn contains(&self, row: &[Word]) -> bool {
         self.find_exact(row).is_some()
     }
@@ -234,40 +263,72 @@ impl Relation {
         self.table.reserve(rows);
     }
 
-    /// Read the hash table ahead of its use.
-    #[inline(always)]
-    pub fn peek(&self, hash: u64) -> u64 {
-        self.table.peek(hash)
-    }
-
-    /// Return the row that most likely has this hash. If nothing has it, return an id that does not
-    /// exist.
-    #[inline(always)]
-    pub fn likely(&self, hash: u64) -> u32 {
-        self.table.likely(hash)
-    }
-
-    /// Read a row ahead of its use, if it exists.
-    #[inline(always)]
-    pub fn glance(&self, id: u32) -> u64 {
-        self.data.get(id as usize * self.arity).copied().unwrap_or(0)
-    }
-
     /// Insert a row. If one with the same key is there, return that one's id as the error.
-    #[inline(always)]
     pub fn insert(&mut self, row: &[Word], rank: u64) -> Result<u32, u32> {
-        self.insert_hashed(row, self.hash_of(row), rank)
+        unrolled!(width = self.key, self.insert_by(&row[..width], row, rank))
+    }
+
+    /// Insert rows into a relation whose key is the whole row.
+    pub fn insert_all(&mut self, rows: &[Word], rank: u64) {
+        for rows in rows.chunks(AHEAD * self.arity) {
+            self.read_ahead(rows);
+            unrolled!(width = self.arity, {
+                for row in rows.chunks_exact(width) {
+                    // A row that is already there changes nothing.
+                    let _ = self.insert_by(row, row, rank);
+                }
+            })
+        }
+    }
+
+    /// Is it worth while to read rows ahead of their use, so that their cache misses overlap?
+    pub fn is_large(&self) -> bool {
+        self.live >= CACHED
+    }
+
+    /// Read ahead the rows that have the same keys as these.
+    pub fn read_ahead(&self, rows: &[Word]) {
+        if !self.is_large() {
+            return;
+        }
+        let mut hashes = [0; AHEAD];
+        for rows in rows.chunks(AHEAD * self.arity) {
+            unrolled!(width = self.key, {
+                for (hash, row) in hashes.iter_mut().zip(rows.chunks_exact(self.arity)) {
+                    *hash = hash_words(&row[..width]);
+                }
+            });
+            self.read_hashes_ahead(None, &mut hashes[..rows.len() / self.arity]);
+        }
+    }
+
+    /// Read ahead the rows with these hashes of their keys, or of the columns of an index.
+    ///
+    /// Each pass follows one pointer, and replaces the hashes by what it has found.
+    pub fn read_hashes_ahead(&self, index: Option<usize>, found: &mut [u64]) {
+        match index.and_then(|slot| self.indexes[slot].as_ref()) {
+            Some(index) => index.guess(found),
+            None => self.table.guess(found),
+        }
+        let word = |id: u64| self.data.get(id as usize * self.arity).unwrap_or(&0);
+        black_box(found.iter().fold(0, |seen, &id| seen ^ word(id)));
+    }
+
+    /// Read ahead the rows with these ids.
+    pub fn read_rows_ahead(&self, ids: &[u32]) {
+        if self.is_large() {
+            black_box(ids.iter().fold(0, |seen, &id| seen ^ self.row(id)[0]));
+        }
     }
 
     #[inline(always)]
-    pub fn insert_hashed(&mut self, row: &[Word], hash: u64, rank: u64) -> Result<u32, u32> {
+    fn insert_by(&mut self, key: &[Word], row: &[Word], rank: u64) -> Result<u32, u32> {
         self.table.reserve(1);
         let id = self.len();
-        let (data, state, arity, key) = (&self.data, &self.state, self.arity, self.key);
-        let all_alive = self.removed.is_empty();
-        let known = self.table.find_or_insert(hash, id, |other| {
-            (all_alive || state[other as usize] & GONE == 0)
-                && same_words(&data[other as usize * arity..][..key], &row[..key])
+        let (data, state, arity, whole) = (&self.data, &self.state, self.arity, self.whole());
+        let known = self.table.find_or_insert(hash_words(key), id, |other| {
+            (whole || state[other as usize] & GONE == 0)
+                && same_words(&data[other as usize * arity..][..key.len()], key)
         });
         if let Some(known) = known {
             return Err(known);
@@ -314,10 +375,9 @@ impl Relation {
     /// Replace a row by one of the same key. This is fast if the old row came in this tick, as with
     /// a lattice value that grows again and again.
     pub fn supersede(&mut self, old: u32, row: &[Word], rank: u64) -> u32 {
-        let hash = self.hash_of(row);
         if old < self.start {
             self.remove(old);
-            return self.insert_hashed(row, hash, rank).unwrap_or_else(|known| known);
+            return self.insert(row, rank).unwrap_or_else(|known| known);
         }
         let id = self.len();
         self.data.extend_from_slice(row);
@@ -328,13 +388,12 @@ impl Relation {
         if self.sourced {
             self.origin.push(0);
         }
-        self.table.replace(hash, old, id);
+        self.table.replace(self.hash_of(row), old, id);
         for index in self.indexes.iter_mut().flatten() {
             index.unlink(&self.data, self.arity, old);
             index.link(&self.data, self.arity, id);
         }
         self.state[old as usize] = GONE | DEAD;
-        self.dead += 1;
         id
     }
 
@@ -345,7 +404,6 @@ impl Relation {
             index.unlink(&self.data, self.arity, id);
         }
         self.state[id as usize] = GONE | DEAD;
-        self.dead += 1;
     }
 
     /// Pair removed rows with equal rows that came, because together they change nothing.
@@ -372,19 +430,23 @@ impl Relation {
             return;
         }
         self.version = next_version();
-        for at in 0..self.removed.len() {
-            self.drop_row(self.removed[at]);
+        for id in self.backs.drain(..) {
+            self.state[id as usize] &= !BACK;
+        }
+        if self.len() as usize >= 2 * self.live {
+            self.compact();
+        } else {
+            for at in 0..self.removed.len() {
+                self.drop_row(self.removed[at]);
+            }
+            while !self.alive(self.first) {
+                self.first += 1;
+            }
         }
         if self.removed.len() <= KEPT_ROOM {
             self.removed.clear();
         } else {
             self.removed = Vec::new();
-        }
-        for id in std::mem::take(&mut self.backs) {
-            self.state[id as usize] &= !BACK;
-        }
-        if self.dead > COMPACT_FLOOR && self.dead > self.live {
-            self.compact();
         }
         self.start = self.len();
         self.came = 0;
@@ -398,9 +460,8 @@ impl Relation {
         for id in (self.start..self.len()).rev() {
             if self.state[id as usize] & DEAD == 0 {
                 self.drop_row(id);
-                self.live -= usize::from(true);
+                self.live -= 1;
             }
-            self.dead -= 1;
         }
         let kept = self.start as usize;
         self.data.truncate(kept * self.arity);
@@ -417,9 +478,10 @@ impl Relation {
 
     /// Remove all live rows.
     pub fn remove_all(&mut self) {
-        let ids: Vec<u32> = self.ids().collect();
-        for id in ids {
-            self.remove(id);
+        for id in 0..self.len() {
+            if self.alive(id) {
+                self.remove(id);
+            }
         }
     }
 
@@ -442,7 +504,7 @@ impl Relation {
         self.indexes.iter_mut().flatten().for_each(Index::clear);
         self.removed.clear();
         self.backs.clear();
-        (self.live, self.came, self.dead, self.start) = (0, 0, 0, 0);
+        (self.live, self.came, self.first, self.start) = (0, 0, 0, 0);
     }
 
     /// Turn this relation into an empty set of rows of another width. Its memory is reused.
@@ -451,37 +513,37 @@ impl Relation {
         (self.arity, self.key) = (arity, arity);
     }
 
+    /// Close the gaps between the live rows.
     fn compact(&mut self) {
-        let mut rows = 0u32;
+        let (mut from, mut rows) = (0, 0);
+        for run in self.state.chunk_by(|a, b| a & GONE == b & GONE) {
+            let to = from + run.len();
+            if run[0] & GONE == 0 {
+                self.data.copy_within(from * self.arity..to * self.arity, rows * self.arity);
+                if self.ranked {
+                    self.rank.copy_within(from..to, rows);
+                }
+                if self.sourced {
+                    self.origin.copy_within(from..to, rows);
+                }
+                rows += run.len();
+            }
+            from = to;
+        }
+        self.data.truncate(rows * self.arity);
+        self.state.truncate(rows);
+        self.state.fill(0);
+        self.first = 0;
+        self.rank.truncate(rows);
+        self.origin.truncate(rows);
         self.table.clear();
-        self.table.reserve(self.live);
-        for id in 0..self.len() {
-            if self.state[id as usize] & GONE != 0 {
-                continue;
-            }
-            let (from, to) = (id as usize * self.arity, rows as usize * self.arity);
-            self.data.copy_within(from..from + self.arity, to);
-            if self.ranked {
-                self.rank[rows as usize] = self.rank[id as usize];
-            }
-            if self.sourced {
-                self.origin[rows as usize] = self.origin[id as usize];
-            }
-            let hash = hash_words(&self.data[to..to + self.key]);
-            self.table.insert(hash, rows);
-            rows += 1;
-        }
-        self.data.truncate(rows as usize * self.arity);
-        self.state.clear();
-        self.state.resize(rows as usize, 0);
-        if self.ranked {
-            self.rank.truncate(rows as usize);
-        }
-        self.origin.truncate(rows as usize);
-        if self.data.capacity() > 4 * self.data.len() {
+        let rows = rows as u32;
+        unrolled!(width = self.key, {
+            (0..rows).for_each(|id| self.table.insert(hash_words(&self.row(id)[..width]), id))
+        });
+        if self.data.capacity() > 4 * self.data.len().max(KEPT_ROOM) {
             self.data.shrink_to(2 * self.data.len());
         }
-        self.dead = 0;
         for index in self.indexes.iter_mut().flatten() {
             index.clear();
             for id in 0..rows {

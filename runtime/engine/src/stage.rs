@@ -35,101 +35,121 @@ impl Fixpoint<'_, '_> {
         let plan = self.plan;
         for (place, contested) in contested.iter().enumerate() {
             if !contested.is_empty() || self.work.is_table_due(place) {
-                let (change, keys) = self.stage_table(&plan.tables[place], contested, outcome)?;
+                let (change, keys) = (&mut next.pending[place], &mut next.contested[place]);
+                self.stage_table(&plan.tables[place], contested, change, keys, outcome)?;
                 outcome.again |= !change.is_empty();
-                next.pending[place] = change;
-                next.contested[place] = keys;
             }
         }
         for place in 0..staged.len() {
             self.stage_rows(place, outcome, &mut next.staged[place])?;
         }
-        for place in 0..plan.sends.len() {
-            self.leaving(place, &mut next.leaving[place])?;
+        for (place, send) in plan.sends.iter().enumerate() {
+            if self.work.either_changed(send.events, send.standing) {
+                self.leaving(place, &mut next.leaving[place])?;
+            }
         }
         self.outputs(outcome);
         Ok(())
     }
 
     /// Compute how the next tick changes a table: without the rows that are deleted or replaced,
-    /// and with those that are inserted.
+    /// and with those that are inserted. `keys` gets the keys that the next tick must check again.
     fn stage_table(
         &mut self,
         table: &TablePlan,
         contested: &[Word],
+        change: &mut Change,
+        keys: &mut Vec<Word>,
         outcome: &mut Outcome,
-    ) -> Run<(Change, Vec<Word>)> {
-        let mut change = Change::default();
-        let mut keys = Vec::new();
-        let sources = || {
-            let plus = table.plus.iter().map(|&(relation, _)| relation);
-            table.minus.iter().chain(&table.replace).copied().chain(plus)
-        };
-        let idle =
-            contested.is_empty() && sources().all(|source| self.relations[source].is_empty());
-        if idle {
-            return Ok((change, keys));
+    ) -> Run<()> {
+        let filled: Vec<usize> =
+            table.sources().filter(|&source| !self.relations[source].is_empty()).collect();
+        let has = |kind| filled.iter().any(|&source| self.plan.relations[source].kind == kind);
+        let (standing, has_events) = (has(Kind::View), has(Kind::Event));
+        if filled.is_empty() || self.stage_apart(table, &filled, change) {
+            return Ok(());
         }
-        let spec = &self.plan.relations[table.relation];
-        let (arity, width) = (spec.arity.max(1), spec.key);
-        let touched = self.touched_keys(table, contested);
+        change.clear();
+        let width = self.plan.relations[table.relation].key;
+        let touched = self.touched_keys(table, &filled, standing, contested);
         for &(source, slot) in &table.plus {
             if let Some(slot) = slot {
-                let columns: Vec<u16> = (0..width as u16).collect();
-                self.relations[source].ensure_index(slot, &columns);
+                let columns = &self.plan.relations[source].indexes[slot];
+                self.relations[source].ensure_index(slot, columns);
             }
         }
         let mut row = StagedRow::default();
-        for key in touched.chunks_exact(width.max(1)) {
-            let key = &key[..width];
+        for padded in touched.chunks_exact(width.max(1)) {
+            let key = &padded[..width];
             let there = self.relations[table.relation].find(key);
             let masked = self.staged_row(table, key, there, &mut row)?;
             let old = there.map(|id| self.relations[table.relation].row(id));
             if old != row.get() {
-                change.out.extend(old.iter().copied().flatten());
-                change.new.extend(row.get().iter().copied().flatten());
-            } else if !masked {
-                continue;
+                change.out.extend_from_slice(old.unwrap_or_default());
+                change.new.extend_from_slice(row.get().unwrap_or_default());
             } else if old.is_some_and(|row| self.is_deleted(table, row)) {
                 // An event may have saved the row, and the next tick deletes it without the event.
-                outcome.again |= sources().any(|source| {
-                    self.plan.relations[source].kind == Kind::Event
-                        && !self.relations[source].is_empty()
-                });
+                outcome.again |= has_events;
             }
-            keys.extend_from_slice(key);
-            if width == 0 {
-                keys.push(self.env.here);
+            if masked {
+                keys.extend_from_slice(padded);
             }
         }
-        debug_assert!(change.out.len() % arity == 0);
         self.work.give_back(touched);
-        Ok((change, keys))
+        Ok(())
+    }
+
+    /// Stage the usual case: all staged rows are new, have different keys, and merge with nothing.
+    /// Return false in any other case.
+    fn stage_apart(&mut self, table: &TablePlan, filled: &[usize], change: &mut Change) -> bool {
+        if !filled.iter().all(|&source| self.relations[source].is_new()) {
+            return false;
+        }
+        let (rows, seen) = (&self.relations[table.relation], &mut self.work.keys);
+        seen.recast(rows.key);
+        for source in filled {
+            let staged = &self.relations[*source];
+            let (deletes, replaces) =
+                (table.minus.contains(source), table.replace.contains(source));
+            let may_meet = filled.len() > 1 || staged.key > rows.key;
+            rows.read_ahead(&staged.words()[staged.start() as usize * rows.arity..]);
+            for row in staged.added().map(|id| staged.row(id)) {
+                if may_meet && seen.insert(&row[..rows.key], 0).is_err() {
+                    return false;
+                }
+                match (rows.find(row).map(|id| rows.row(id)), deletes) {
+                    (Some(old), true) if old == row => change.out.extend_from_slice(old),
+                    (None, false) => change.new.extend_from_slice(row),
+                    (Some(old), false) if old != row => {
+                        if !replaces {
+                            return false;
+                        }
+                        change.out.extend_from_slice(old);
+                        change.new.extend_from_slice(row);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        true
     }
 
     /// Return the keys of the rows that may change, each once.
-    fn touched_keys(&mut self, table: &TablePlan, contested: &[Word]) -> Vec<Word> {
+    fn touched_keys(
+        &mut self,
+        table: &TablePlan,
+        filled: &[usize],
+        standing: bool,
+        contested: &[Word],
+    ) -> Vec<Word> {
         let width = self.plan.relations[table.relation].key;
         let mut keys = self.work.buffer();
-        let plus = table.plus.iter().map(|&(relation, _)| relation);
-        let sources = table.minus.iter().chain(&table.replace).copied().chain(plus);
-        let filled: Vec<usize> =
-            sources.filter(|&source| !self.relations[source].is_empty()).collect();
-        let is_view = |&source: &usize| self.plan.relations[source].kind == Kind::View;
-        let standing = filled.iter().any(is_view);
-        if let ([only], true, false) = (&filled[..], contested.is_empty(), standing) {
-            let relation = &self.relations[*only];
-            if relation.key == width && width > 0 {
-                relation.added().for_each(|id| keys.extend_from_slice(&relation.row(id)[..width]));
-                return keys;
-            }
-        }
         let touched = &mut self.work.keys;
         touched.recast(width);
         for key in contested.chunks_exact(width.max(1)) {
             let _ = touched.insert(&key[..width], 0);
         }
-        for source in filled {
+        for &source in filled {
             let relation = &self.relations[source];
             for id in relation.added() {
                 let _ = touched.insert(&relation.row(id)[..width], 0);
@@ -245,8 +265,7 @@ impl Fixpoint<'_, '_> {
         (events, view): &mut (Vec<Word>, Change),
     ) -> Run<()> {
         let spec = &self.plan.staged[place];
-        let mut sources = [spec.events, spec.view].into_iter().flatten();
-        if !sources.any(|(source, _)| self.work.has_changed(source)) {
+        if !self.work.either_changed(spec.events.unzip().0, spec.view.unzip().0) {
             return Ok(());
         }
         let bases: Vec<usize> =
@@ -351,8 +370,7 @@ impl Fixpoint<'_, '_> {
 
     fn outputs(&mut self, outcome: &mut Outcome) {
         for (place, output) in self.plan.outputs.iter().enumerate() {
-            let mut sources = output.events.iter().chain(&output.view);
-            if !sources.any(|&source| self.work.has_changed(source)) {
+            if !self.work.either_changed(output.events, output.view) {
                 continue;
             }
             if let Some(events) = output.events {

@@ -41,8 +41,16 @@ impl Change {
     }
 
     pub fn clear(&mut self) {
-        self.out.clear();
-        self.new.clear();
+        recycle(&mut self.out);
+        recycle(&mut self.new);
+    }
+}
+
+/// Empty a list. It keeps its memory for the next tick, unless it is large.
+pub fn recycle(words: &mut Vec<Word>) {
+    match words.capacity() <= 1 << 16 {
+        true => words.clear(),
+        false => *words = Vec::new(),
     }
 }
 

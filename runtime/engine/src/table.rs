@@ -6,6 +6,7 @@
 
 const EMPTY: u64 = u64::MAX;
 const SMALLEST: usize = 8;
+const SMALL: usize = 1 << 12;
 
 #[derive(Clone, Default)]
 pub struct Table {
@@ -25,7 +26,7 @@ impl Table {
     }
 
     pub fn clear(&mut self) {
-        if self.len * 16 < self.slots.len() && self.slots.len() > 256 {
+        if self.len * 64 < self.slots.len() && self.slots.len() > 512 {
             self.slots = Vec::new();
         } else {
             self.slots.fill(EMPTY);
@@ -34,13 +35,18 @@ impl Table {
     }
 
     /// Make room for `more` ids. A third of the slots stays empty, because lookups in a fuller
-    /// table pass ten slots or more.
+    /// table pass ten slots or more. A small table can afford to be much emptier.
+    #[inline(always)]
     pub fn reserve(&mut self, more: usize) {
-        let wanted = (self.len + more) * 3 / 2 + 1;
-        if wanted <= self.slots.len() {
-            return;
+        let ids = self.len + more;
+        let wanted = (ids * 3 / 2 + 1).max((ids * 4).min(SMALL));
+        if wanted > self.slots.len() {
+            self.grow(wanted.next_power_of_two().max(SMALLEST));
         }
-        let size = wanted.next_power_of_two().max(SMALLEST);
+    }
+
+    #[cold]
+    fn grow(&mut self, size: usize) {
         let old = std::mem::replace(&mut self.slots, vec![EMPTY; size]);
         let mask = size - 1;
         for entry in old {
@@ -98,6 +104,7 @@ impl Table {
         }
     }
 
+    #[inline(always)]
     pub fn insert(&mut self, hash: u64, id: u32) {
         self.reserve(1);
         self.find_or_insert(hash, id, |_| false);
@@ -147,19 +154,18 @@ impl Table {
         self.len -= 1;
     }
 
-    /// Return the first id with the same 32 bits of the hash, to read its row ahead of use.
-    #[inline(always)]
-    pub fn likely(&self, hash: u64) -> u32 {
-        self.find(hash, |_| true).unwrap_or(u32::MAX)
-    }
-
-    /// Read the first slot of a hash ahead of its use.
-    #[inline(always)]
-    pub fn peek(&self, hash: u64) -> u64 {
-        if self.slots.is_empty() {
-            return EMPTY;
+    /// Replace each hash by the id in one of its first two slots, or by 0. The table is not empty.
+    ///
+    /// This needs no branch, so the processor waits for all slots at the same time.
+    pub fn guess(&self, hashes: &mut [u64]) {
+        for hash in hashes {
+            let tag = *hash & 0xFFFF_FFFF;
+            let id_at = |at: u64| {
+                let entry = self.slots[at as usize & self.mask()];
+                u64::from(entry as u32) & u64::from(entry >> 32 == tag).wrapping_neg()
+            };
+            *hash = id_at(tag) | id_at(tag + 1);
         }
-        self.slots[(hash & 0xFFFF_FFFF) as usize & self.mask()]
     }
 }
 

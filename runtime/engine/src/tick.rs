@@ -2,7 +2,7 @@
 
 use crate::exec::Run;
 use crate::maintain::Fixpoint;
-use crate::plan::{FactsPlan, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
+use crate::plan::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
 use crate::relation::Relation;
 use crate::state::Change;
 use crate::values::Word;
@@ -29,8 +29,11 @@ impl Fixpoint<'_, '_> {
             self.note(table);
         }
         for facts in &plan.facts {
-            self.facts(facts, loaded)?;
-            self.note(facts.relation);
+            if self.first || facts.at.is_some() || plan.relations[facts.relation].ephemeral {
+                self.facts(facts, loaded)?;
+                self.relations[facts.relation].settle();
+                self.note(facts.relation);
+            }
         }
         let mut rows_in = 0;
         for (spec, rows) in plan.arrivals.iter().zip(arrivals) {
@@ -51,7 +54,9 @@ impl Fixpoint<'_, '_> {
         }
         for &place in &self.work.changed {
             // Rows that lapsed with the last tick may have come again.
-            self.relations[place].settle();
+            if plan.relations[place].kind != Kind::Table {
+                self.relations[place].settle();
+            }
         }
         Ok((rows_in, marks))
     }
@@ -86,7 +91,7 @@ impl Fixpoint<'_, '_> {
             return Ok(());
         }
         match facts.at {
-            None if number != 1 || facts.durable && loaded => return Ok(()),
+            None if facts.durable && loaded => return Ok(()),
             Some(at) if at + 1 == number && !facts.table => {
                 // These facts held at one tick only.
                 for row in facts.rows.chunks_exact(arity) {
@@ -113,10 +118,7 @@ impl Fixpoint<'_, '_> {
             let relation = &mut self.relations[head];
             let before = relation.live();
             relation.reserve(rows.len() / arity);
-            for row in rows.chunks_exact(arity) {
-                // A repeated row is the same row.
-                let _ = relation.insert(row, 0);
-            }
+            relation.insert_all(rows, 0);
             return Ok(relation.live() - before);
         }
         let mut distinct = Relation::new(arity, arity, false, false, 0);

@@ -37,7 +37,8 @@ pub fn batched(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word,
     let fitting = commands.iter().take_while(fits).count().max(1).min(commands.len());
     let mut turns: Vec<Vec<Word>> = Vec::new();
     // For each key: the first turn after the last command with this key.
-    let mut free: HashMap<Word, usize, Mixer> = HashMap::default();
+    let mut free: HashMap<Word, usize, Mixer> =
+        HashMap::with_capacity_and_hasher(keys.len(), Mixer);
     let mut free_for_all = 0;
     for command in &commands[..fitting] {
         let keys = &keys[command.keys.clone()];

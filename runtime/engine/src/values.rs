@@ -4,6 +4,7 @@
 //! the word is a handle of the interner. Each value has exactly one word, so two values are equal if
 //! their words are.
 
+use std::borrow::Borrow;
 use std::cmp::Ordering;
 
 pub type Word = u64;
@@ -56,6 +57,7 @@ const PLACES: [u8; 256] = {
 /// Return a short string as a word: any seven bytes, eight characters of ASCII, or nine of a name.
 ///
 /// The first character is in the highest bits, so that most words are in the order of their strings.
+#[inline(always)]
 pub fn short_str(bytes: &[u8]) -> Option<Word> {
     let packed = match bytes.len() {
         length @ 0..=7 => {
@@ -65,7 +67,7 @@ pub fn short_str(bytes: &[u8]) -> Option<Word> {
         8 if bytes.is_ascii() => bytes.iter().fold(0, |word, &byte| word << 7 | u64::from(byte)),
         9 => {
             let places = || bytes.iter().map(|&byte| u64::from(PLACES[usize::from(byte)]));
-            if places().any(|place| place == 64) {
+            if places().fold(0, |all, place| all | place) >= 64 {
                 return None;
             }
             places().fold(0, |word, place| word << 6 | place)
@@ -114,31 +116,28 @@ impl Text<'_> {
     }
 
     /// Return the bytes of the string. Those of a short one are written into `room`.
+    #[inline(always)]
     pub fn bytes<'t>(&'t self, room: &'t mut [u8; 9]) -> &'t [u8] {
         let word = match self {
             Text::Short(word) => word,
             Text::Long(text) => return text.as_bytes(),
         };
-        let (length, mut packed) = ((word >> 3 & 31) as usize, word >> 8);
-        let bytes = &mut room[..length];
+        let (length, packed) = ((word >> 3 & 31) as usize, word >> 8);
         match length {
-            0..=7 => bytes.copy_from_slice(&word.to_be_bytes()[..length]),
-            8 => bytes.iter_mut().rev().for_each(|byte| {
-                *byte = packed as u8 & 127;
-                packed >>= 7;
-            }),
-            _ => bytes.iter_mut().rev().for_each(|byte| {
-                *byte = NAMES[packed as usize & 63];
-                packed >>= 6;
-            }),
+            0..=7 => room[..8].copy_from_slice(&word.to_be_bytes()),
+            8 => (0..8).for_each(|at| room[at] = (packed >> (49 - 7 * at)) as u8 & 127),
+            _ => (0..9).for_each(|at| room[at] = NAMES[(packed >> (48 - 6 * at)) as usize & 63]),
         }
-        bytes
+        &room[..length]
     }
 }
 
-/// Compare two short strings, if their words are in the order of the strings.
+/// Compare two small ints or short strings, if their words are in the order of the values.
 #[inline(always)]
-pub fn cmp_short(a: Word, b: Word) -> Option<Ordering> {
+pub fn cmp_at_sight(a: Word, b: Word) -> Option<Ordering> {
+    if is_small_int(a | b) {
+        return Some((a as i64).cmp(&(b as i64)));
+    }
     let length = |word: Word| (word >> 3 & 31).max(7);
     (a & b & TAG == SHORT && length(a) == length(b)).then(|| a.cmp(&b))
 }
@@ -146,7 +145,12 @@ pub fn cmp_short(a: Word, b: Word) -> Option<Ordering> {
 /// Compare short rows. Calling memcmp would take longer than the comparison.
 #[inline(always)]
 pub fn same_words(a: &[Word], b: &[Word]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).all(|(x, y)| x == y)
+    for (x, y) in a.iter().zip(b) {
+        if x != y {
+            return false;
+        }
+    }
+    a.len() == b.len()
 }
 
 /// Mix the bits of a word well enough for tables whose size is a power of two.
@@ -156,14 +160,35 @@ pub fn mix(word: u64) -> u64 {
     (wide as u64) ^ ((wide >> 64) as u64)
 }
 
+/// Hash a row or a key. No multiplication waits for another one.
 #[inline(always)]
-pub fn hash_words(words: &[Word]) -> u64 {
-    let mut hash = 0;
-    for &word in words {
-        hash = mix(word ^ hash);
-    }
-    hash
+pub fn hash_words(words: impl IntoIterator<Item = impl Borrow<Word>>) -> u64 {
+    let add = |hash: u64, word: Word| hash.rotate_left(23).wrapping_add(mix(word));
+    words.into_iter().map(|word| *word.borrow()).fold(0, add)
 }
+
+/// Evaluate an expression with a constant in the place of a small width. The compiler then unrolls
+/// the loops over the words of a row.
+macro_rules! unrolled {
+    ($width:ident = $value:expr, $body:expr) => {
+        match $value {
+            1 => {
+                let $width = 1;
+                $body
+            }
+            2 => {
+                let $width = 2;
+                $body
+            }
+            3 => {
+                let $width = 3;
+                $body
+            }
+            $width => $body,
+        }
+    };
+}
+pub(crate) use unrolled;
 
 /// Compare exactly: the int is never rounded to a float.
 pub fn cmp_int_float(int: i64, float: f64) -> Ordering {
@@ -200,7 +225,7 @@ mod tests {
         }
         for (&a, left) in &known {
             for (&b, right) in &known {
-                assert_eq!(cmp_short(a, b).unwrap_or(left.cmp(right)), left.cmp(right));
+                assert_eq!(cmp_at_sight(a, b).unwrap_or(left.cmp(right)), left.cmp(right));
             }
         }
         assert!(short_str(b"client-0").is_some() && short_str(b"replica-0").is_some());

@@ -6,7 +6,7 @@
 
 use crate::interner::Interner;
 use crate::lattice::Type;
-use crate::values::{bool_word, Value, Word, NONE};
+use crate::values::{bool_word, Text, Value, Word, NONE};
 
 pub const VERSION: u8 = 1;
 /// How deep arrays from the network may nest.
@@ -14,6 +14,7 @@ const DEEPEST: usize = 64;
 /// Larger frames are rejected unread, as in the `Evaluator` interface.
 pub const LARGEST: usize = 16 << 20;
 
+#[inline(always)]
 pub fn put_int(out: &mut Vec<u8>, value: i64) {
     match value {
         0..=0x7F => out.push(value as u8),
@@ -47,8 +48,9 @@ pub fn put_int(out: &mut Vec<u8>, value: i64) {
     }
 }
 
-/// Read a length after the smallest possible header: `fix` (which ends at `limit`), 8, 16 or 32
+/// Write a length after the smallest possible header: `fix` (which ends at `limit`), 8, 16 or 32
 /// bits.
+#[inline(always)]
 fn put_length(out: &mut Vec<u8>, length: usize, fix: (u8, usize), codes: [Option<u8>; 3]) {
     if length < fix.1 {
         out.push(fix.0 | length as u8);
@@ -77,6 +79,7 @@ pub fn put_str(out: &mut Vec<u8>, text: &[u8]) {
     out.extend_from_slice(text);
 }
 
+#[inline(always)]
 pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
     match interner.value(word) {
         Value::None => out.push(0xC0),
@@ -86,7 +89,15 @@ pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
             out.push(0xCB);
             out.extend_from_slice(&value.to_be_bytes());
         }
-        Value::Str(text) => put_str(out, text.bytes(&mut [0; 9])),
+        Value::Str(Text::Long(text)) => put_str(out, text.as_bytes()),
+        Value::Str(short) => {
+            // Copying all nine bytes is quicker than copying some of them.
+            let mut room = [0; 9];
+            let length = short.bytes(&mut room).len();
+            out.push(0xA0 | length as u8);
+            out.extend_from_slice(&room);
+            out.truncate(out.len() - room.len() + length);
+        }
         Value::Bytes(bytes) => {
             put_length(out, bytes.len(), (0, 0), [Some(0xC4), Some(0xC5), Some(0xC6)]);
             out.extend_from_slice(bytes);
@@ -231,6 +242,7 @@ impl<'b> Reader<'b> {
         self.take(1).map(|bytes| bytes[0])
     }
 
+    #[inline(always)]
     fn number(&mut self, width: usize) -> Taken<u64> {
         Ok(self.take(width)?.iter().fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
@@ -297,6 +309,26 @@ impl<'b> Reader<'b> {
         }
     }
 
+    /// Read a value by `read`, unless it has the same bytes as the last one. Addresses often do.
+    #[inline(always)]
+    pub fn unless_repeated(
+        &mut self,
+        last: &mut Option<(&'b [u8], Word)>,
+        read: impl FnOnce(&mut Self) -> Taken<Word>,
+    ) -> Taken<Word> {
+        let before = self.bytes;
+        if let Some((bytes, word)) = *last {
+            // Values that differ mostly do so in their last byte.
+            if before.get(bytes.len() - 1) == bytes.last() && before.starts_with(bytes) {
+                self.bytes = &before[bytes.len()..];
+                return Ok(word);
+            }
+        }
+        let word = read(self)?;
+        *last = Some((&before[..before.len() - self.bytes.len()], word));
+        Ok(word)
+    }
+
     /// Read a value of a column. A lattice value that is not in normal form is left to the
     /// reference decoder.
     pub fn value(&mut self, interner: &mut Interner, type_: &Type) -> Taken<Word> {
@@ -341,6 +373,7 @@ impl<'b> Reader<'b> {
         }
     }
 
+    #[inline(always)]
     fn any(&mut self, interner: &mut Interner, depth: usize) -> Taken<Word> {
         let code = self.byte()?;
         match code {
@@ -378,6 +411,7 @@ impl<'b> Reader<'b> {
         }
     }
 
+    #[inline(never)]
     fn items(&mut self, interner: &mut Interner, length: usize, depth: usize) -> Taken<Word> {
         // Each item takes at least one byte, so a length beyond the end of the frame is false.
         if depth >= DEEPEST || length > self.bytes.len() {
