@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 
-from benchmarks.growth import clients, commands, rows, rules
+from benchmarks.growth import changes, clients, commands, rows, rules
 from benchmarks.row import Row
 
 
@@ -17,5 +17,6 @@ def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     yield from rows.figures(quick)
     yield from asyncio.run(clients.figures(quick))
+    yield from changes.figures()
     yield from rules.figures(quick)
     yield from asyncio.run(commands.figures(quick))

@@ -1,13 +1,13 @@
 """Expressions and types as the nested tuples that the engine reads.
 
-The engine has no code for users' functions and lattices, methods and `random()`.  It calls a Python
-function for them, by its number.  The reference evaluator's compiler makes these functions, so both
-evaluators compute the same.
+The engine has no code for users' functions and lattices, most methods and `random()`.  It calls a
+Python function for them, by its number.  The reference evaluator's compiler makes these functions,
+so both evaluators compute the same.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Any, assert_never
 
 from bloomish import ir
@@ -103,10 +103,16 @@ def type_data(values: Values, type_: ir.Type) -> Data:
     return (core.name, *(type_data(values, arg) for arg in core.args))
 
 
+def equals_exactly(type_: ir.Type) -> bool:
+    """Return whether `==` on values of this type means that they are the same value."""
+    return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float")
+
+
 class Compiler:
     """Compiles the expressions of one rule.
 
     `register` returns the register of a variable, and `trail` those of all values of body rows.
+    `stored` has the variables whose values come from columns of their own type.
     """
 
     def __init__(
@@ -116,12 +122,14 @@ class Compiler:
         rule: str,
         register: Callable[[str], int],
         trail: Callable[[], list[int]],
+        stored: Container[ir.Expr],
     ) -> None:
         self._callbacks = callbacks
         self._types = types
         self._rule = rule
         self._register = register
         self._trail = trail
+        self._stored = stored
 
     def __call__(self, expr: ir.Expr) -> Data:
         match expr:
@@ -166,6 +174,8 @@ class Compiler:
                 return self._python(name, ir.Call(name, self._names(len(args))), args)
             case ir.Method(name, receiver, ()) if (part := self._part(name, receiver)) is not None:
                 return part
+            case ir.Method() if (lookup := self._lookup(expr)) is not None:
+                return lookup
             case ir.Method(name, receiver, args):
                 inside = self._names(1 + len(args))
                 method = ir.Method(name, inside[0], inside[1:])
@@ -207,6 +217,31 @@ class Compiler:
         number = self._callbacks.misfit(self._rule, name, part)
         data = type_data(self._callbacks.values, part)
         return ("field", place, data, number, True, self(receiver))
+
+    def _lookup(self, method: ir.Method) -> Data | None:
+        """Return a lookup in a set or a map of some row, or None if the method is something else.
+
+        A call of Python would copy the whole set or map.
+        """
+        expressions = self._callbacks.expressions
+        lattice = expressions.lattice(method.receiver, self._types)
+        is_normal = method.receiver in self._stored or (
+            isinstance(method.receiver, ir.Method) and method.receiver.name == "at"
+        )
+        if lattice is None or not is_normal:
+            return None
+        parts = map(self, (method.receiver, *method.args))
+        match lattice, method.name:
+            case ir.Lattice("SetUnion" | "MapUnion"), "size":
+                return ("size", *parts)
+            case ir.Lattice("MapUnion", (_, ir.Lattice() as inner)), "at":
+                return ("at", *parts, ("const", self._callbacks.values.operations(inner).bottom))
+            case ir.Lattice("MapUnion"), "contains_key":
+                return ("contains", *parts)
+            case ir.Lattice("SetUnion", (element,)), "contains" if equals_exactly(element):
+                if expressions.type(method.args[0], self._types) == element:
+                    return ("contains", *parts)
+        return None
 
     def _merge(self, expr: ir.Binary, left: ir.Expr, right: ir.Expr) -> Data:
         lattice = self._callbacks.expressions.lattice(expr, self._types)

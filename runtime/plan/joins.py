@@ -103,15 +103,7 @@ def _columns_in_form(planned: PlannedRule) -> list[bool]:
     rule = planned.rule
     if rule.raw:
         return [True] * len(rule.args)
-    forms = {
-        (arg, type_)
-        for literal, relation in rule.body
-        if is_positive(literal)
-        if relation not in planned.callbacks.untyped
-        for arg, type_ in zip(literal.args, planned.column_types(literal, relation), strict=True)
-        if isinstance(arg, ir.Var)
-    }
-    return [(arg, type_) in forms for arg, type_ in zip(rule.args, rule.head_types, strict=True)]
+    return [pair in planned.forms for pair in zip(rule.args, rule.head_types, strict=True)]
 
 
 def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:

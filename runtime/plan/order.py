@@ -13,6 +13,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.ir.binding import Names, assigned, assignments, firmness
 from bloomish.ir.walk import variables_of, walk
+from bloomish.runtime.plan.expressions import equals_exactly
 from bloomish.runtime.plan.rule import PlannedRule
 
 
@@ -43,7 +44,7 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
     Rows can be looked up by it if `==` means the same as equal columns.  The condition is tested
     all the same.
     """
-    if not isinstance(arg, ir.Var) or arg.name in bound or not _equals_exactly(type_):
+    if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(type_):
         return None
     expressions, types = planned.callbacks.expressions, planned.rule.types
     for literal in planned.literals:
@@ -95,7 +96,7 @@ def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
         return True
     types = planned.rule.types
     type_ = types.get(name)
-    if not isinstance(type_, ir.Plain) or not _equals_exactly(type_):
+    if not isinstance(type_, ir.Plain) or not equals_exactly(type_):
         return False
     if isinstance(expr, ir.Var):
         return types.get(expr.name) == type_
@@ -103,11 +104,6 @@ def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
         wanted = {"int": int, "bool": bool, "bytes": bytes}.get(type_.name, str)
         return type(expr.value) is wanted
     return False
-
-
-def _equals_exactly(type_: ir.Type) -> bool:
-    """Return whether `==` on values of this type means that they are the same value."""
-    return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float")
 
 
 def _is_quick(expr: ir.Expr) -> bool:

@@ -36,7 +36,18 @@ class PlannedRule:
         self.needs_all_values = rule.source is not None and mentions(rule.source, ir.Random)
         """`random()` depends on every value of the body's rows."""
         self.registers = 0
-        self.compile = Compiler(callbacks, rule.types, rule.name, self.register, self._all_values)
+        self.forms = {
+            (arg, type_)
+            for literal, relation in rule.body
+            if is_positive(literal) and relation not in callbacks.untyped
+            for arg, type_ in zip(literal.args, self.column_types(literal, relation), strict=True)
+            if isinstance(arg, ir.Var)
+        }
+        """Variables, each with the type of a column that it comes from."""
+        stored = {arg for arg, type_ in self.forms if rule.types.get(arg.name) == type_}
+        self.compile = Compiler(
+            callbacks, rule.types, rule.name, self.register, self._all_values, stored
+        )
         self._values = values
         self._named: dict[str, int] = {}
         self._row_values: dict[tuple[int, int], int] = {}

@@ -31,6 +31,14 @@ def test_plan(name: str) -> None:
     assert printed(TARGETS[name]) == (GOLDEN / f"{name}.txt").read_text()
 
 
+def test_a_changed_total_is_found_without_reading_the_others() -> None:
+    assert "find total #2(c0, c1, _) by key" in printed("benchmarks.growth.changes:Totals")
+
+
+def test_a_lookup_does_not_copy_its_map_for_python() -> None:
+    assert "at(whole, key, None)" in printed("benchmarks.growth.changes:Mapped")
+
+
 if __name__ == "__main__":
     GOLDEN.mkdir(exist_ok=True)
     for name, target in TARGETS.items():

@@ -27,6 +27,10 @@ pub enum Expr {
     /// A call into Python, by number: user functions, lattice methods and random numbers.
     Call(usize, Vec<Expr>),
     Size(Box<Expr>),
+    /// Whether a set has an element, or a map has a key.
+    Contains(Box<Expr>, Box<Expr>),
+    /// The value of a map for a key, or else the third expression.
+    At(Box<Expr>, Box<Expr>, Box<Expr>),
     /// The commands of a log, arranged in turns.
     Batched(Box<Expr>, Box<Expr>),
     Here,
@@ -176,6 +180,14 @@ impl Expr {
                     Some(length) => Ok(env.interner.int(length as i64)),
                     None => Err(format!("size({}): it has no size", env.repr(word))),
                 }
+            }
+            Expr::Contains(whole, part) => {
+                let (whole, part) = (whole.eval(regs, env)?, part.eval(regs, env)?);
+                Ok(bool_word(lattice::contains(env.interner, whole, part)))
+            }
+            Expr::At(map, key, bottom) => {
+                let (map, key) = (map.eval(regs, env)?, key.eval(regs, env)?);
+                lattice::value_at(env.interner, map, key).map_or_else(|| bottom.eval(regs, env), Ok)
             }
             Expr::Batched(commands, slot) => {
                 let (commands, slot) = (commands.eval(regs, env)?, slot.eval(regs, env)?);

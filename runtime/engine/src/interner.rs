@@ -2,8 +2,8 @@
 //!
 //! Entries have no reference counts. A sweep frees them: the engine marks the values that its rows
 //! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
-//! the last sweep kept. So the cost per new value is constant, and rows cost nothing. Each tick
-//! frees a part, because ten million values take a second.
+//! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
+//! rows cost nothing. Each tick frees a part, because ten million values take a second.
 
 use crate::values::{
     cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, short_str, small_float, small_int,
@@ -24,6 +24,18 @@ pub enum Obj {
     Set(Box<[Word]>),
 }
 
+impl Obj {
+    /// Return how many small values take about as much memory as this one.
+    fn weight(&self) -> usize {
+        1 + match self {
+            Obj::Tuple(items) | Obj::Set(items) => items.len() / WORDS_PER_VALUE,
+            Obj::Str(text) => text.len() / (8 * WORDS_PER_VALUE),
+            Obj::Bytes(bytes) => bytes.len() / (8 * WORDS_PER_VALUE),
+            _ => 0,
+        }
+    }
+}
+
 /// `hash` depends on the content only, and is the same in every run.
 #[derive(Clone)]
 struct Entry {
@@ -31,6 +43,8 @@ struct Entry {
     hash: u64,
 }
 
+/// About how many words a small value takes.
+const WORDS_PER_VALUE: usize = 16;
 /// Do not sweep below this many new values.
 const SWEEP_FLOOR: usize = 1 << 14;
 /// Look at no less than this many values in each tick of a sweep.
@@ -47,6 +61,7 @@ pub struct Interner {
     /// How many values the current sweep has looked at.
     swept: usize,
     pinned: Vec<Word>,
+    /// The weight of the values since the last sweep began, and of all that it had to keep.
     fresh: usize,
     kept: usize,
 }
@@ -103,6 +118,7 @@ impl Interner {
             return self.marked(handle);
         }
         let entry = Entry { obj: make(), hash };
+        self.fresh += entry.obj.weight();
         let handle = match self.free.pop() {
             Some(handle) => {
                 self.entries[handle as usize] = entry;
@@ -113,18 +129,17 @@ impl Interner {
                 (self.entries.len() - 1) as u32
             }
         };
-        self.fresh += 1;
         self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
         self.marked(handle)
     }
 
     /// Return the word for a value that is in use from now on.
     fn marked(&mut self, handle: u32) -> Word {
-        let word = handle_word(handle);
-        if !self.marks.is_empty() {
-            self.mark(&[word]);
+        // The caller has its items, so they are marked already.
+        if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
+            *marks |= 1 << (handle % 64);
         }
-        word
+        handle_word(handle)
     }
 
     #[inline(always)]
@@ -242,14 +257,14 @@ impl Interner {
     /// Begin a sweep. Then call [`Interner::mark`] for everything that is in use.
     pub fn begin_sweep(&mut self) {
         self.marks.resize(self.entries.len().div_ceil(64), 0);
-        self.swept = 0;
-        self.fresh = 0;
+        (self.swept, self.fresh, self.kept) = (0, 0, 0);
         let pinned = std::mem::take(&mut self.pinned);
         self.mark(&pinned);
         self.pinned = pinned;
     }
 
     pub fn mark(&mut self, words: &[Word]) {
+        self.kept += words.len() / WORDS_PER_VALUE;
         let mut open = Vec::new();
         for &word in words {
             open.extend(handle_of(word));
@@ -259,7 +274,9 @@ impl Interner {
                     Some(marks) if *marks & bit == 0 => *marks |= bit,
                     _ => continue, // it is marked, or newer than the sweep
                 }
-                if let Obj::Tuple(items) | Obj::Set(items) = &self.entries[handle as usize].obj {
+                let obj = &self.entries[handle as usize].obj;
+                self.kept += obj.weight();
+                if let Obj::Tuple(items) | Obj::Set(items) = obj {
                     open.extend(items.iter().filter_map(|&item| handle_of(item)));
                 }
             }
@@ -285,9 +302,8 @@ impl Interner {
             self.free.push(handle as u32);
         }
         self.swept = next;
-        if next == end && !self.marks.is_empty() {
+        if next == end {
             self.marks = Vec::new();
-            self.kept = self.len() - self.fresh;
         }
     }
 }

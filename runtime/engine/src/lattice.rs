@@ -337,6 +337,25 @@ fn merge_maps(
     Ok(interner.tuple(&joined))
 }
 
+/// Return where a map has a key, or else where the key belongs.
+fn place_of(interner: &Interner, pairs: &[Word], key: Word) -> Result<usize, usize> {
+    pairs.binary_search_by(|&pair| interner.cmp(interner.tuple_items(pair)[0], key))
+}
+
+/// Return the value that a map has for a key.
+pub fn value_at(interner: &Interner, map: Word, key: Word) -> Option<Word> {
+    let pairs = interner.tuple_items(map);
+    place_of(interner, pairs, key).ok().map(|place| interner.tuple_items(pairs[place])[1])
+}
+
+/// Does a set have this element, or a map this key?
+pub fn contains(interner: &Interner, whole: Word, part: Word) -> bool {
+    match interner.value(whole) {
+        Value::Set(items) => items.binary_search_by(|&item| interner.cmp(item, part)).is_ok(),
+        _ => value_at(interner, whole, part).is_some(),
+    }
+}
+
 /// Add one pair to a map.
 fn put_pair(
     interner: &mut Interner,
@@ -346,8 +365,7 @@ fn put_pair(
     value: &Lattice,
 ) -> Result<Word, String> {
     let key = interner.tuple_items(pair)[0];
-    let place = pairs.binary_search_by(|&other| interner.cmp(interner.tuple_items(other)[0], key));
-    match place {
+    match place_of(interner, &pairs, key) {
         Ok(place) => {
             let ((_, old), (_, new)) = both(interner, pairs[place], pair)?;
             let merged = merge(interner, calls, old, new, value)?;

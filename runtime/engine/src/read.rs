@@ -103,6 +103,8 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
         "call" => Expr::Call(items[0].extract()?, exprs(1, interner)?),
         "batched" => Expr::Batched(sub(0, interner)?, sub(1, interner)?),
         "size" => Expr::Size(sub(0, interner)?),
+        "contains" => Expr::Contains(sub(0, interner)?, sub(1, interner)?),
+        "at" => Expr::At(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
         "here" => Expr::Here,
         "now" => Expr::Now,
         "tick" => Expr::TickNumber,

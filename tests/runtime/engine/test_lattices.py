@@ -8,11 +8,13 @@ import random
 import pytest
 
 from bloomish import (
+    Any,
     Key,
     MapUnion,
     Max,
     Program,
     SetUnion,
+    _,
     input,
     ir,
     scratch,
@@ -93,3 +95,31 @@ def test_large_sets_and_maps_merge_as_in_python() -> None:
             (n, tuple(sorted(one.items()))) for n, one in enumerate(expected)
         ]
         assert node.contents("sizes") == [(n, *2 * [len(one)]) for n, one in enumerate(expected)]
+
+
+class LookedUp(Program):
+    maps = input(key=Key(int), value=MapUnion(Any, SetUnion(int)))
+    ask = input(key=Any, element=int)
+    found = scratch(key=Key(Any), value=SetUnion(int))
+    answers = scratch(ask=Any, keys=int, has_key=bool, has=bool, has_equal=bool)
+
+    found(key, one.at(key)) <= maps(_, one) & ask(key, _)
+    answers(
+        (key, other), one.size(), one.contains_key(key), one.at(key).contains(other),
+        one.at(key).contains(other * 1.0),
+    ) <= maps(_, one) & ask(key, other)  # fmt: skip
+
+
+@pytest.mark.parametrize("ask", [0, 1, 1.0, True, 7, 2.5, "", "a rather long key", (1, "a"), None])
+def test_lookups_find_the_same(ask: object) -> None:
+    keys = [1, 2.5, 9, "b", "a rather long key", (1, "a")]
+    maps = [(n, {key: {0, n, n + 2} for key in keys[:n]}) for n in range(len(keys) + 1)]
+    made, contents = compile(LookedUp), []
+    for which in ("engine", "reference"):
+        node = make_evaluator(made.program, made.externals, which=which)
+        node.insert("maps", maps)
+        node.insert("ask", [(ask, element) for element in range(10)])
+        node.tick()
+        contents.append((node.contents("answers"), node.contents("found")))
+    assert contents[0] == contents[1]
+    assert len(contents[0][0]) == 10 * len(maps)

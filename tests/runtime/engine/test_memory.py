@@ -68,6 +68,17 @@ def test_overwritten_values_are_forgotten_and_kept_ones_are_not() -> None:
     assert len(values) == 11
 
 
+def test_long_values_are_forgotten_sooner() -> None:
+    passing, store = evaluator(Passing), evaluator(Store)
+    for n in range(3_000):
+        passing.insert("message", [("node-0", f"{n:50000}")])
+        store.insert("put", [("k", str(n))])  # each tick leaves an old set behind
+        passing.tick()
+        store.tick()
+    assert passing._engine.interned < 100
+    assert store._engine.interned < 500
+
+
 def test_a_snapshot_serves_an_equally_made_evaluator() -> None:
     one, other = evaluator(Store), evaluator(Store)
     one.insert("put", [("a longer key", "a longer value"), ("k", "v")])
