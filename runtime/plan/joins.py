@@ -124,7 +124,7 @@ def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
         case ir.Here():
             return type_ == ir.Plain("Address")
         case ir.Const(value):
-            return type_ == ir.Plain(type(value).__name__)
+            return isinstance(type_, ir.Plain) and type_.name == type(value).__name__
         case ir.Field(of, _, ir.Plain() as given) if given == type_:
             return planned.callbacks.expressions.lattice(of, planned.rule.types) is None
     return False

@@ -83,7 +83,7 @@ def test_large_sets_and_maps_merge_as_in_python() -> None:
     made = compile(Merged)
     node = make_evaluator(made.program, made.externals, which="engine")
     expected: list[dict[int, int]] = [{} for _ in range(100)]
-    for _ in range(4):
+    for _round in range(4):
         for key, known in enumerate(expected):
             new = {place: chance.randrange(9) for place in chance.sample(range(60), 1 + key // 4)}
             node.insert("sets", [(key, frozenset(new))])

@@ -1,0 +1,93 @@
+"""The engine has shortcuts for usual cases.  Random programs seldom reach the edges of these."""
+# fmt: off
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable, Sequence
+
+import pytest
+
+from bloomish import Key, Max, Program, _, count, input, notin, scratch, table, variables
+from bloomish.notation.program import compile
+from bloomish.runtime.evaluator import Arrival
+from bloomish.runtime.evaluators import engine_built, make_evaluator
+
+pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+how, x, y, z = variables("how x y z")
+
+
+def agree(program: type[Program], ticks: Iterable[Sequence[Arrival]]) -> None:
+    """Compare the engine with the reference after each tick."""
+    made = compile(program)
+    nodes = [make_evaluator(made.program, which=which) for which in ("engine", "reference")]
+    for arrivals in ticks:
+        seen = []
+        for node in nodes:
+            node.set_arrivals(arrivals)
+            tick = node.tick()
+            seen.append([tick, *(node.contents(c.name) for c in made.program.collections)])
+        assert seen[0] == seen[1]
+
+
+class Contested(Program):
+    """Every operator changes the same tables: once, or for as long as an order stands."""
+
+    once = input(how=str, x=int, y=int)
+    begin = input(how=str, x=int, y=int)
+    end = input(how=str)
+    stands = table(how=str, x=int, y=int)
+    cell = table(x=Key(int), y=Max(int), durable=True)
+    plain = table(x=int, y=int, durable=True)
+
+    stands(how, x, y) <= begin(how, x, y)
+    stands(how, x, y) <- stands(how, x, y) & end(how)
+
+    cell(x, y) <= once("=", x, y)
+    cell(x, y) <+ once("+", x, y)
+    cell(x, y) <- once("-", x, y)
+    cell(x, y) <+- once("+-", x, y)
+    cell(x, y) <+ stands("+", x, y)
+    cell(x, y) <- stands("-", x, y)
+    cell(x, y) <+- stands("+-", x, y)
+    plain(x, y) <= once("=", x, y)
+    plain(x, y) <+ once("+", x, y)
+    plain(x, y) <- once("-", x, y)
+    plain(x, y) <= stands("=", x, y)
+    plain(x, y) <+ stands("+", x, y)
+    plain(x, y) <- stands("-", x, y)
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_operators_meet_in_every_way(seed: int) -> None:
+    chance = random.Random(seed)
+
+    def arrival() -> Arrival:
+        name = chance.choice(["once", "once", "begin", "end", "end"])
+        row = (chance.choice(["=", "+", "-", "+-"]), chance.randrange(2), chance.randrange(2))
+        return name, row[:1] if name == "end" else row
+
+    agree(Contested, ([arrival() for _row in range(chance.randrange(4))] for _tick in range(1_000)))
+
+
+class Large(Program):
+    put = input(x=int, y=int)
+    drop = input(below=int)
+    edge = table(x=Key(int), y=int)
+    onward = scratch(x=int, y=int, z=int)
+    unreached = scratch(x=int)
+    reached = scratch(y=Key(int), times=int)
+
+    edge(x, y) <+- put(x, y)
+    edge(x, y) <- drop(z) & edge(x, y) & (x < z)
+    onward(x, y, z) <= edge(x, y) & edge(y, z)
+    unreached(x) <= edge(x, _) & notin(edge(_, x))
+    reached(y, count()) <= edge(_, y)
+
+
+def test_a_large_table_loses_its_oldest_rows() -> None:
+    def puts(keys: range) -> list[Arrival]:
+        return [("put", (key, key * len(keys) % 4_999)) for key in keys]
+
+    first, second = ([("drop", (below,))] for below in (100, 3_000))
+    agree(Large, [puts(range(4_500)), first, puts(range(0, 6_000, 50)), second, []])
