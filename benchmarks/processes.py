@@ -25,6 +25,7 @@ from bloomish.runtime.network.framing import PROTOCOL, Kind, framed, pack
 HERE = Path(__file__).parent
 WIRE = str(HERE / "programs" / "wire.py")
 KVS = str(HERE.parent / "programs" / "kvs.py")
+STATE = "bloomish.programs.state.map"
 PAYLOAD = 44
 """The bytes of our message on the network, including its length."""
 TURNS = 15
@@ -37,7 +38,8 @@ BATCHES = (1_000, 10_000, 100_000, 1_000_000)
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     yield from _import_times(3 if quick else 7)
-    yield _start_up(2 if quick else 5)
+    yield _start_up("three nodes ready", KVS, False, 2 if quick else 5)
+    yield _start_up("three coordinated nodes ready", STATE, True, 2 if quick else 5)
     yield from asyncio.run(_between_two_nodes(quick))
     yield asyncio.run(_memory(STRINGS // 10 if quick else STRINGS))
 
@@ -58,15 +60,15 @@ def _seconds(code: str, turns: int) -> float:
     return min(once() for _ in range(turns))
 
 
-def _start_up(turns: int) -> Row:
+def _start_up(name: str, target: str, coordinate: bool, turns: int) -> Row:
     """Measure the time until three nodes have started and taken their first tick."""
 
     async def once() -> float:
         started = time.perf_counter()
-        async with launch(KVS):
+        async with launch(target, coordinate=coordinate):
             return time.perf_counter() - started
 
-    return at_most("three nodes ready", "s", min(asyncio.run(once()) for _ in range(turns)), 2.0)
+    return at_most(name, "s", min(asyncio.run(once()) for _ in range(turns)), 1.0)
 
 
 async def _between_two_nodes(quick: bool) -> list[Row]:

@@ -23,7 +23,7 @@ TESTS: dict[str, tuple[str, ...]] = {
         *_in(
             f"{ANALYSIS}/coordination", "test_every_program.py", "test_order.py", "test_seal.py",
             "test_commit.py", "test_settling.py", "test_rewrite.py", "test_meeting.py",
-            "test_at_home.py", "test_shared_ticks.py",
+            "test_at_home.py", "test_shared_ticks.py", "test_other_styles.py",
         ),
         *_in(ANALYSIS, "test_deliveries.py"),
         *_in(PROGRAMS, "test_coordinated.py::test_the_plan"),

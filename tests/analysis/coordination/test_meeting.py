@@ -85,6 +85,31 @@ def test_an_order_after_the_cancellation_stays(shops: int) -> None:
         assert world.rows(node, "cancelled") == [(1,)]
 
 
+class Refunds(Orders):
+    refund = channel(to=Address, item=int)
+
+
+class RefundingShop(Refunds):
+    banks = roster("bank")
+    orders = table(user=str, item=int)
+
+    orders(user, item) <= Orders.order(_, user, item)
+    Refunds.refund(to, item) <~ Orders.cancel(_, user) & orders(user, item) & banks(to)
+
+
+class Bank(Refunds):
+    refunded = table(item=int)
+
+    refunded(item) <= Refunds.refund(_, item)
+
+
+def test_the_log_stands_where_messages_race_and_not_where_the_result_is_kept() -> None:
+    made = coordinate(Cluster(shop=RefundingShop, bank=Bank, customer=Customer))
+    (insertion,) = made.plan.insertions
+    assert (insertion.role, insertion.entries) == ("shop", ("Orders.cancel", "Orders.order"))
+    assert made.after.status == 0
+
+
 def test_the_author_decides_whether_a_message_waits() -> None:
     made = coordinate(racing.M10)
     assert not made.plan.insertions
