@@ -53,7 +53,8 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     for place, arg in enumerate(rule.args[:width]):
         assert not isinstance(arg, ir.Aggregate)
         if isinstance(arg, ir.Var) and (
-            same_form[place] or (arg.name in planned.ranged and _is_exact(rule.head_types[place]))
+            same_form[place]
+            or (arg.name in planned.ranged and _never_converts(rule.head_types[place]))
         ):
             steps.given(arg, start + place)
         else:
@@ -61,10 +62,10 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     return BoundPlan(width, start, steps.run())
 
 
-def _is_exact(type_: ir.Type) -> bool:
+def _never_converts(type_: ir.Type) -> bool:
     """Return whether a column takes values as they are.  A column of floats converts ints."""
     if isinstance(type_, ir.TupleOf):
-        return all(map(_is_exact, type_.items))
+        return all(map(_never_converts, type_.items))
     return isinstance(type_, ir.Plain) and type_.name != "float"
 
 

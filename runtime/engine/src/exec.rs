@@ -165,7 +165,7 @@ impl<'a> Exec<'a, '_> {
         self.go_inline(at)
     }
 
-    /// Steps with at most one result follow each other in a loop. Only the others recurse.
+    /// Run steps with at most one result in a loop, and recurse only for the others.
     #[inline(always)]
     fn go_inline(&mut self, from: usize) -> Run<bool> {
         for (step, at) in self.steps[from..].iter().zip(from..) {
@@ -313,7 +313,7 @@ impl<'a> Exec<'a, '_> {
         self.trail[at] = id;
     }
 
-    /// Return the values by which the rows of an atom are looked up.
+    /// Return the key for an atom's lookup.
     #[inline(always)]
     fn key(&mut self, atom: &Atom) -> &[Word] {
         for (place, &operand) in atom.key.iter().enumerate() {

@@ -61,8 +61,9 @@ pub struct Interner {
     /// How many values the current sweep has looked at.
     swept: usize,
     pinned: Vec<Word>,
-    /// The weight of the values since the last sweep began, and of all that it had to keep.
+    /// The weight of the values that were added since the last sweep began.
     fresh: usize,
+    /// The weight of the values and rows that the last sweep kept.
     kept: usize,
 }
 
@@ -174,7 +175,7 @@ impl Interner {
     #[inline(always)]
     pub fn text(&mut self, value: &[u8]) -> Option<Word> {
         match short_str(value) {
-            // Only words of up to seven bytes can hold anything else than ASCII.
+            // Short strings of eight or nine bytes are always ASCII.
             Some(word) if value.len() > 7 || word & 0x8080_8080_8080_8000 == 0 => Some(word),
             _ => std::str::from_utf8(value).ok().map(|text| self.str(text)),
         }

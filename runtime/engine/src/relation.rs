@@ -281,7 +281,7 @@ impl Relation {
         }
     }
 
-    /// Is it worth while to read rows ahead of their use, so that their cache misses overlap?
+    /// Is it worthwhile to read rows ahead of their use, so that their cache misses overlap?
     pub fn is_large(&self) -> bool {
         self.live >= CACHED
     }

@@ -6,6 +6,7 @@
 
 const EMPTY: u64 = u64::MAX;
 const SMALLEST: usize = 8;
+/// Below this many slots, a table is at most a quarter full.
 const SMALL: usize = 1 << 12;
 
 #[derive(Clone, Default)]

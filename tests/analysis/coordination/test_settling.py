@@ -177,7 +177,7 @@ def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
 
 
 def test_no_commit_has_half_of_a_command() -> None:
-    """So many commands need more ticks than one series has."""
+    """Apply 300 commands, which take several series of ticks."""
     made = coordinate(Cluster(replica=Passing * 2, client=Client), log="contract")
     run = World(cluster_of_target(Target(TargetSpec("settling"), (), made.deployed), ()), 1)
     run.insert("client-0", "say", [(key, 0) for key in range(300)])
