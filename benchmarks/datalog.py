@@ -14,7 +14,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -82,21 +82,25 @@ def _cpp(program: Path | None, workload: str, folder: Path) -> Result | None:
     return {"rows": int(rows), "checksum": int(checksum), "cpu": cpu}
 
 
-def _least(results: list[Result]) -> Result:
-    return min(results, key=lambda result: result["cpu"])
+def _least(results: Iterable[Result | None]) -> Result | None:
+    return min(filter(None, results), key=lambda result: result["cpu"], default=None)
 
 
 def _whole(workload: str, title: str, folder: Path, program: Path | None) -> Iterator[Row]:
     where = (workload, str(folder))
-    mine = [_python("benchmarks.datalog_programs", *where) for _ in range(3)]
-    ours = _least([result for result in mine if result is not None])
+    turns = [
+        (_python("benchmarks.datalog_programs", *where), _cpp(program, workload, folder))
+        for _ in range(3)
+    ]
+    ours, by_hand = map(_least, zip(*turns, strict=True))
+    assert ours is not None
     peers = {
         "egglog": _python("benchmarks.datalog_peers", "egglog", *where),
         "DuckDB": _python("benchmarks.datalog_peers", "duckdb", *where),
-        "C++ by hand": _cpp(program, workload, folder),
+        "C++ by hand": by_hand,
         "CPython loops": _python("benchmarks.datalog_peers", "cpython", *where),
     }
-    limits = {"egglog": 0.4}
+    limits = {"egglog": 0.4, "C++ by hand": 2.0}
     if workload != "w5":
         limits["DuckDB"] = 2.0
     for name, peer in peers.items():

@@ -11,7 +11,7 @@ come out (`frames`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -52,17 +52,21 @@ class Tick:
 
 
 @dataclass(slots=True)
-class Series(Tick):
-    """Several ticks in a row, summed up as one.
+class Series:
+    """What several ticks in a row did.
 
     `number` and `again` are those of the last tick, and rows are counted over all ticks.
     """
 
+    number: int
+    again: bool = False
+    rows_in: int = 0
+    rows_out: int = 0
     count: int = 1
     shown: list[Tick] = field(default_factory=list)
     """The ticks that have events, or rows added to or removed from views, in order."""
     packed: dict[str, bytes] = field(default_factory=dict)
-    """The changes of durable tables by all ticks together, instead of `durable`.
+    """The changes of durable tables by all ticks together.
 
     They are bytes that a store can write unread: see `runtime/store/changes.py`.
     """
@@ -199,6 +203,9 @@ class Evaluator(Protocol):
 
     def keep_to_itself(self) -> None:
         """Leave `Tick.durable` empty from now on, because nobody stores it."""
+
+    def hide(self, outputs: Set[str]) -> None:
+        """From now on, let ticks say only whether these outputs change: their lists are empty."""
 
     def contents(self, collection: str) -> list[Row]:
         """Return the rows of any collection after the rules of the last tick, in value order.

@@ -8,7 +8,7 @@ reference evaluator, so both evaluators accept the same rows and report the same
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 
 from bloomish import _engine, ir
 from bloomish.ir.externals import Externals
@@ -101,6 +101,7 @@ class NativeEvaluator:
     resend: Callable[[], int]
     resend_stood: Callable[[], tuple[int, int]]
     keep_to_itself: Callable[[], None]
+    hide: Callable[[Set[str]], None]
     contents: Callable[[str], list[Row]]
     count: Callable[[str], int]
     fingerprint: Callable[[], bytes]
@@ -140,13 +141,13 @@ class NativeEvaluator:
         for method in (
             "insert", "insert_file", "receive", "tick", "series", "probe", "arrivals",
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
-            "contents", "count", "fingerprint", "snapshot",
+            "hide", "contents", "count", "fingerprint", "snapshot",
         ):  # fmt: skip
             setattr(self, method, getattr(self._engine, method))
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""
-        return frozenset(self._engine.fired())
+        return frozenset(self._engine.fired()).intersection(r.name for r in self.program.rules)
 
     def restore(self, snapshot: object) -> None:
         """Go back to a snapshot of this evaluator, or of one created the same way."""

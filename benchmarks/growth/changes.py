@@ -10,7 +10,7 @@ from typing import Any
 from benchmarks.growth.sizes import grown
 from benchmarks.row import Row
 from benchmarks.ticks import evaluator
-from bloomish import Key, MapUnion, Max, Program, input, scratch, sum_, table, variables
+from bloomish import Key, MapUnion, Max, Program, function, input, scratch, sum_, table, variables
 
 SIZES = (10, 1_000, 10_000)
 TICKS = 200
@@ -29,6 +29,20 @@ class Mapped(Program):
     found(value, whole.at(key)) <= get(key, value) & entries(whole)
 
 
+@function
+def lowest(entries: MapUnion(int, Max(int))) -> int:  # type: ignore[valid-type]
+    """Return the value of the first key."""
+    return int(entries[0][1])
+
+
+class Called(Mapped):
+    """Calls a function with the map whenever it changes."""
+
+    first = scratch(value=int)
+
+    first(lowest(whole)) <= Mapped.entries(whole)
+
+
 class Totals(Program):
     """Keeps a sum for each key."""
 
@@ -45,6 +59,7 @@ def figures() -> Iterator[Row]:
     for what, program, collection, limit in (
         ("lookup in a map", Mapped, "get", 3),
         ("change of a map", Mapped, "put", None),
+        ("change of a map, and a function of it", Called, "put", None),
         ("change of a total", Totals, "put", 3),
     ):
         costs = {size: cost(program, collection, size) for size in SIZES}

@@ -177,9 +177,11 @@ class Compiler:
             case ir.Method() if (lookup := self._lookup(expr)) is not None:
                 return lookup
             case ir.Method(name, receiver, args):
-                inside = self._names(1 + len(args))
-                method = ir.Method(name, inside[0], inside[1:])
-                return self._python(name, method, (receiver, *args))
+                method = self._callbacks.expressions.method(
+                    expr, self._types, is_normal=receiver in self._stored
+                )
+                number = self._callbacks.function(name, method)
+                return ("call", number, [self(arg) for arg in (receiver, *args)])
             case ir.Wild():
                 raise TypeError("`_` has no value")
             case _:

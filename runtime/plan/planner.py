@@ -27,6 +27,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.schema import Schema
 from bloomish.lattices.values import Values
 from bloomish.runtime.plan.aggregates import aggregate_plan, grouping_of
+from bloomish.runtime.plan.chains import split_chain
 from bloomish.runtime.plan.data import (
     NO_RELATION,
     ArrivalPlan,
@@ -118,6 +119,7 @@ class _Planner:
             self._rule(rule)
         for relation_rule in self._rules:
             self._track(relation_rule)
+        self._split_chains()
         self._stratify()
         return self._plan
 
@@ -397,15 +399,30 @@ class _Planner:
 
     # --------------------------------------------------------------- strata
 
-    def _stratify(self) -> None:
-        """Plan each rule, and group the relations into strata."""
-        relations = self._plan.relations
+    def _groups(self) -> list[list[int]]:
+        """Return the groups of relations that depend on each other, each after those it reads."""
         reads: dict[str, list[str]] = {}
         for rule in self._rules:
             sources = [str(relation) for _, relation in rule.body if relation != NO_RELATION]
             reads.setdefault(str(rule.head), []).extend(sources)
-        nodes = [str(relation) for relation in range(len(relations))]
-        groups = [sorted(map(int, group)) for group in components(nodes, reads)]
+        nodes = [str(relation) for relation in range(len(self._plan.relations))]
+        return [sorted(map(int, group)) for group in components(nodes, reads)]
+
+    def _split_chains(self) -> None:
+        """Give the partial results of long recursive joins views of their own."""
+        group_of = {relation: group for group in self._groups() for relation in group}
+        self._rules = [
+            part
+            for rule in self._rules
+            for part in split_chain(
+                rule, group_of[rule.head], self._plan.relations, self._callbacks
+            )
+        ]
+
+    def _stratify(self) -> None:
+        """Plan each rule, and group the relations into strata."""
+        relations = self._plan.relations
+        groups = self._groups()
         stratum_of = {relation: set(group) for group in groups for relation in group}
         filling: dict[int, list[int]] = {}
         for number, rule in enumerate(self._rules):

@@ -14,7 +14,7 @@ Programs run on this evaluator if the engine was not built.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from hashlib import blake2b
 from itertools import count
@@ -154,6 +154,7 @@ class ReferenceEvaluator:
         self._state = NodeState(tables=tables)
         self._stood: set[tuple[str, object]] = set()
         self._tells = True
+        self._hidden: Set[str] = frozenset()
 
     def _of_kind(self, *kinds: str) -> list[ir.Collection]:
         return [c for c in self.program.collections if c.kind in kinds]
@@ -231,6 +232,8 @@ class ReferenceEvaluator:
         self._state = state
         self._arrivals = {}
         self._send(sends)
+        for shown in (tick.events, tick.added, tick.removed):
+            shown.update({name: [] for name in shown if name in self._hidden})
         return tick
 
     def series(self, now: float, limit: int, patience: float) -> Series:
@@ -286,6 +289,9 @@ class ReferenceEvaluator:
 
     def keep_to_itself(self) -> None:
         self._tells = False
+
+    def hide(self, outputs: Set[str]) -> None:
+        self._hidden = outputs
 
     # ---------------------------------------------------------------- state
 

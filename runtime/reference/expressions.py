@@ -99,8 +99,8 @@ class Expressions:
                 return _apply(_BINARY[op], sub(left), sub(right))
             case ir.Call(function, args):
                 return _apply(self._function(function), *map(sub, args))
-            case ir.Method(name, receiver, args):
-                return self._method(expr, name, sub(receiver), tuple(map(sub, args)), types)
+            case ir.Method(_, receiver, args):
+                return _apply(self.method(expr, types), sub(receiver), *map(sub, args))
             case ir.Size(of):
                 if isinstance(of, str):
                     roster = of
@@ -157,15 +157,14 @@ class Expressions:
             lambda a, b: _call("merge", operations.merge, conform(a), conform(b)), left, right
         )
 
-    def _method(
-        self,
-        expr: ir.Method,
-        name: str,
-        receiver: Compiled,
-        args: tuple[Compiled, ...],
-        types: Mapping[str, ir.Type],
-    ) -> Compiled:
-        lattice = self.lattice(expr.receiver, types)
+    def method(
+        self, expr: ir.Method, types: Mapping[str, ir.Type], is_normal: bool = False
+    ) -> Callable[..., Any]:
+        """Return a method as a function of its receiver and its arguments.
+
+        `is_normal` says that the receiver has the normal form of its lattice already.
+        """
+        name, lattice = expr.name, self.lattice(expr.receiver, types)
         if lattice is None:
             raise TypeError(f"{name}: its receiver is not of a lattice type")
         spec = method_of(self.values.declared, lattice, name)
@@ -174,9 +173,10 @@ class Expressions:
         receive = self.values.conform(lattice)
 
         def method(value: Any, *arguments: Any) -> Any:
-            return _revealed(name, result, _call(name, function, receive(value), *arguments))
+            receiver = value if is_normal else receive(value)
+            return _revealed(name, result, _call(name, function, receiver, *arguments))
 
-        return _apply(method, receiver, *args)
+        return method
 
     def field(self, place: int, type_: ir.Type, lattice: bool) -> Callable[[Any], Any]:
         """Return the function that reads an item of a tuple.

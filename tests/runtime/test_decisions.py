@@ -478,6 +478,26 @@ def test_who_keeps_to_itself_tells_nothing_of_durable_tables(make: Make) -> None
     assert node.contents("kept") == [(1,), (2,)]
 
 
+def test_a_tick_says_only_whether_a_hidden_output_changes(make: Make) -> None:
+    class Shown(Program):
+        put = input(x=int)
+        kept = table(x=int)
+        event = output(x=int)
+        view = output(x=int)
+        kept <= put
+        event <= put
+        view <= kept
+
+    node = make(Shown)
+    node.hide({"view"})
+    done = tick(node, put=[1])
+    assert (done.events, done.added, done.removed) == ({"event": [(1,)]}, {"view": []}, {})
+    node.hide({"event"})
+    done = tick(node, put=[2])
+    assert (done.events, done.added) == ({"event": []}, {"view": [(2,)]})
+    assert node.contents("view") == [(1,), (2,)]
+
+
 def wire(program: Any, channel_: str) -> str:
     """Return a channel's name between nodes."""
     return next(c.wire for c in compile(program).program.collections if c.name == channel_)

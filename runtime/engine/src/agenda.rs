@@ -4,7 +4,7 @@
 //! because it exists. A relation that changes puts its readers on the agenda, and only relations
 //! that changed are committed.
 
-use crate::exec::Scratch;
+use crate::batch::Column;
 use crate::plan::{Plan, RulePlan, StratumPlan};
 use crate::relation::Relation;
 use crate::values::Word;
@@ -17,8 +17,9 @@ const KEPT_BUFFERS: usize = 4;
 pub struct Agenda {
     /// For each relation, the strata that read it or compute it.
     watchers: Vec<Box<[u32]>>,
-    /// Strata with a rule that no relation drives: they are visited at every tick.
-    always: Box<[u32]>,
+    /// The rules that run at each tick although no event drives them: the stratum of each, and the
+    /// relations that it reads.
+    undriven: Vec<(u32, Vec<usize>)>,
     /// For each relation, the tables that it is staged for, by number of their plan.
     tables: Vec<Box<[u32]>>,
 }
@@ -26,14 +27,14 @@ pub struct Agenda {
 impl Agenda {
     pub fn new(plan: &Plan) -> Agenda {
         let mut watchers = vec![Vec::new(); plan.relations.len()];
-        let mut always = Vec::new();
+        let mut undriven = Vec::new();
         for (stratum, number) in plan.strata.iter().zip(0u32..) {
             for relation in followed(plan, stratum) {
                 watchers[relation].push(number);
             }
-            if stratum.rules.iter().any(|&rule| is_undriven(plan, &plan.rules[rule])) {
-                always.push(number);
-            }
+            let rules = stratum.rules.iter().map(|&rule| &plan.rules[rule]);
+            let rules = rules.filter(|rule| is_undriven(plan, rule));
+            undriven.extend(rules.map(|rule| (number, rule.reads.clone())));
         }
         let mut tables = vec![Vec::new(); plan.relations.len()];
         for (table, number) in plan.tables.iter().zip(0u32..) {
@@ -42,7 +43,7 @@ impl Agenda {
             }
         }
         let boxed = |lists: Vec<Vec<u32>>| lists.into_iter().map(Vec::into_boxed_slice).collect();
-        Agenda { watchers: boxed(watchers), always: always.into(), tables: boxed(tables) }
+        Agenda { watchers: boxed(watchers), undriven, tables: boxed(tables) }
     }
 }
 
@@ -51,7 +52,9 @@ fn followed(plan: &Plan, stratum: &StratumPlan) -> Vec<usize> {
     let mut found = stratum.relations.clone();
     for &rule in &stratum.rules {
         let rule = &plan.rules[rule];
-        if rule.each_tick {
+        if is_undriven(plan, rule) {
+            found.extend(&rule.reads);
+        } else if rule.each_tick {
             found.extend(drivers(plan, rule));
         } else {
             found.extend(rule.deltas.iter().map(|delta| delta.relation));
@@ -79,7 +82,7 @@ pub struct Work {
     pub changed: Vec<usize>,
     known: Vec<bool>,
     tables: Vec<bool>,
-    pub scratch: Scratch,
+    pub columns: Vec<Column>,
     buffers: Vec<Vec<Word>>,
     /// The keys of the table that is being staged.
     pub keys: Relation,
@@ -97,7 +100,7 @@ impl Work {
             changed: Vec::new(),
             known: vec![false; plan.relations.len()],
             tables: vec![false; plan.tables.len()],
-            scratch: Scratch::default(),
+            columns: Vec::new(),
             buffers: Vec::new(),
             keys: Relation::new(0, 0, false, false, 0),
             lo: vec![0; plan.relations.len()],
@@ -107,14 +110,16 @@ impl Work {
     }
 
     /// Begin a tick.
-    pub fn begin(&mut self, agenda: &Agenda) {
+    pub fn begin(&mut self, agenda: &Agenda, relations: &[Relation]) {
         for place in self.changed.drain(..) {
             self.known[place] = false;
         }
         self.tables.fill(false);
         self.strata.fill(0);
-        for &stratum in &agenda.always {
-            self.strata[stratum as usize / 64] |= 1 << (stratum % 64);
+        for (stratum, reads) in &agenda.undriven {
+            if reads.iter().all(|&read| !relations[read].is_empty()) {
+                self.strata[*stratum as usize / 64] |= 1 << (stratum % 64);
+            }
         }
     }
 

@@ -10,10 +10,11 @@ use crate::interner::Interner;
 use crate::lattice::{conform, NoCallbacks, Type};
 use crate::maintain::Fixpoint;
 use crate::plan::{origin_name, Plan};
+use crate::python::Converted;
 use crate::relation::Relation;
 use crate::state::{recycle, Change, Next, Outcome, Rows, Snapshot};
 use crate::tick::Mark;
-use crate::values::Word;
+use crate::values::{Word, NONE};
 use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -23,11 +24,12 @@ pub struct Engine {
     pub plan: Arc<Plan>,
     pub interner: Interner,
     pub externals: Arc<Externals>,
+    converted: Converted,
     pub relations: Vec<Relation>,
     /// For each arrival plan: the rows for the next tick.
     pub arrivals: Vec<Vec<Word>>,
-    /// For each send plan: the rows to be sent.
-    pub queue: Vec<Relation>,
+    /// For each send plan: the rows to be sent. A row may be there several times, and is sent once.
+    pub queue: Vec<Vec<Word>>,
     /// For each table plan: the changes that the next tick starts with.
     pub pending: Vec<Change>,
     /// For each table plan: the keys that the next tick must check again, because one operator
@@ -55,6 +57,8 @@ pub struct Engine {
     /// For each send plan: may rows of several ticks share a frame? They may if the channel has no
     /// key, because the rows are then a plain set.
     mixing: Vec<bool>,
+    /// For each output plan: should ticks leave out its rows?
+    pub hidden: Vec<bool>,
     /// For each relation: its last copy for a snapshot.
     pub frozen: Vec<Option<Arc<Relation>>>,
     /// Snapshots whose values a sweep must keep.
@@ -105,7 +109,7 @@ impl Engine {
                 Relation::new(spec.arity, spec.key, spec.ranked, sourced, indexes)
             })
             .collect();
-        let queue: Vec<Relation> = plan
+        let stood: Vec<Relation> = plan
             .sends
             .iter()
             .map(|send| {
@@ -130,11 +134,13 @@ impl Engine {
             pending: vec![Change::default(); plan.tables.len()],
             contested: vec![Vec::new(); plan.tables.len()],
             staged: vec![Default::default(); plan.staged.len()],
+            hidden: vec![false; plan.outputs.len()],
             plan: Arc::new(plan),
             interner,
             externals: Arc::new(externals),
-            stood: queue.clone(),
-            queue,
+            converted: Converted::default(),
+            queue: vec![Vec::new(); stood.len()],
+            stood,
             here,
             number: 0,
             round: 0,
@@ -311,7 +317,7 @@ impl Engine {
         let plan = Arc::clone(&self.plan);
         let agenda = Arc::clone(&self.agenda);
         let externals = Arc::clone(&self.externals);
-        self.work.begin(&agenda);
+        self.work.begin(&agenda, &self.relations);
         self.next.clear();
         for &place in &self.lapsing {
             let relation = &mut self.relations[place];
@@ -330,10 +336,12 @@ impl Engine {
             env: Env {
                 interner: &mut self.interner,
                 externals: &externals,
+                converted: &mut self.converted,
                 py,
                 here: self.here,
                 now,
                 tick: number,
+                last_union: [NONE; 3],
             },
             first: number == 1,
             round: self.round,
@@ -347,6 +355,7 @@ impl Engine {
                 outcome.rows_in = rows_in;
                 run.strata()?;
                 run.next(&self.contested, &self.staged, next, &mut outcome)?;
+                run.outputs(&self.hidden, &mut outcome);
                 Ok(marks)
             },
         );
@@ -365,12 +374,12 @@ impl Engine {
     /// Queue the rows that leave. Return how many distinct rows there are.
     fn queue_up(&mut self) -> usize {
         let mut count = 0;
-        for (rows, queue) in self.next.leaving.iter().zip(&mut self.queue) {
-            if rows.is_empty() {
-                continue;
+        for ((rows, queue), stood) in self.next.leaving.iter().zip(&mut self.queue).zip(&self.stood)
+        {
+            if !rows.is_empty() {
+                count += rows.len() / stood.arity;
+                queue.extend_from_slice(rows);
             }
-            count += rows.len() / queue.arity;
-            queue.insert_all(rows, 0);
         }
         count
     }
@@ -385,7 +394,7 @@ impl Engine {
             };
             for row in self.relations[standing].rows() {
                 count += 1;
-                let _ = queue.insert(row, 0);
+                queue.extend_from_slice(row);
             }
         }
         count
@@ -403,7 +412,7 @@ impl Engine {
             let now = &self.relations[place];
             for row in now.rows().filter(|row| stood.find(row).is_some()) {
                 count += 1;
-                let _ = queue.insert(row, 0);
+                queue.extend_from_slice(row);
             }
             stood.clear();
             for row in now.rows() {
@@ -441,10 +450,10 @@ impl Engine {
     fn mark(&mut self) {
         self.interner.begin_sweep();
         self.interner.mark(&[self.here]);
-        for relation in self.relations.iter().chain(&self.queue).chain(&self.stood) {
+        for relation in self.relations.iter().chain(&self.stood) {
             self.interner.mark(relation.words());
         }
-        for rows in self.arrivals.iter().chain(&self.contested) {
+        for rows in self.arrivals.iter().chain(&self.contested).chain(&self.queue) {
             self.interner.mark(rows);
         }
         for change in &self.pending {
@@ -457,6 +466,8 @@ impl Engine {
             self.interner.mark(&change.new);
         }
         self.mark_snapshots();
+        self.interner.forget_unmarked();
+        self.converted.forget_unmarked(&self.interner);
     }
 }
 

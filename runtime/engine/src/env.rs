@@ -2,7 +2,7 @@
 
 use crate::interner::Interner;
 use crate::lattice::{self, Callbacks, Lattice, Type};
-use crate::python::{from_python, to_python};
+use crate::python::{from_python, to_python, Converted};
 use crate::values::{Value, Word};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
@@ -21,10 +21,13 @@ pub struct Externals {
 pub struct Env<'a> {
     pub interner: &'a mut Interner,
     pub externals: &'a Externals,
+    pub converted: &'a mut Converted,
     pub py: Python<'a>,
     pub here: Word,
     pub now: f64,
     pub tick: i64,
+    /// Two sets and their union. One voter is often added to the same voters in many rows.
+    pub last_union: [Word; 3],
 }
 
 struct Merges<'a> {
@@ -57,10 +60,10 @@ impl Env<'_> {
     }
 
     pub fn call(&mut self, number: usize, args: &[Word]) -> Result<Word, String> {
-        let run = || -> PyResult<Bound<'_, PyAny>> {
+        let mut run = || -> PyResult<Bound<'_, PyAny>> {
             let mut values = Vec::with_capacity(args.len());
             for &arg in args {
-                values.push(to_python(self.py, self.interner, arg)?);
+                values.push(self.converted.argument(self.py, self.interner, arg)?);
             }
             self.externals.functions[number].bind(self.py).call1(PyTuple::new(self.py, values)?)
         };
@@ -151,6 +154,12 @@ impl Env<'_> {
     }
 
     pub fn merge(&mut self, a: Word, b: Word, lattice: &Lattice) -> Result<Word, String> {
+        if matches!(lattice, Lattice::Set(_)) && a != b {
+            if self.last_union[..2] != [a, b] {
+                self.last_union = [a, b, lattice::union(self.interner, a, b)];
+            }
+            return Ok(self.last_union[2]);
+        }
         let mut calls = Merges { externals: self.externals, py: self.py };
         lattice::merge(self.interner, &mut calls, a, b, lattice)
     }

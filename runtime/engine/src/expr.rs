@@ -3,6 +3,7 @@
 //! `None` is a bottom: arithmetic with it gives `None`, and every order comparison with it is
 //! false. Errors are plain texts. The caller adds the rule and the rows.
 
+use crate::batch::{Batch, Lanes, Registers};
 use crate::env::Env;
 use crate::interner::Interner;
 use crate::lattice::{self, Lattice, Type};
@@ -60,15 +61,27 @@ pub struct Field {
 impl Field {
     /// Return the item in the usual case: the tuple is in a register, and nothing is converted.
     #[inline(always)]
-    fn at_sight(&self, regs: &[Word], interner: &Interner) -> Option<Word> {
+    fn at_sight(&self, regs: Registers, interner: &Interner) -> Option<Word> {
         let Expr::Reg(reg) = self.of else {
             return None;
         };
-        let item = *interner.tuple_items(regs[usize::from(reg)]).get(self.place)?;
+        let item = *interner.tuple_items(regs[reg]).get(self.place)?;
         lattice::fits_at_sight(interner, item, &self.type_).then_some(item)
     }
 
-    fn eval(&self, regs: &[Word], env: &mut Env) -> Eval {
+    /// Do the same for a batch. Return the lanes that are no usual case.
+    fn all_at_sight(&self, reg: u16, batch: &mut Batch, interner: &Interner) -> Lanes {
+        let mut rest = batch.lanes;
+        for lane in batch.lanes {
+            if let Some(item) = self.at_sight(batch.lane(lane), interner).filter(|&it| it != NONE) {
+                batch.set(reg, lane, item);
+                rest = rest.without(Lanes::only(lane));
+            }
+        }
+        rest
+    }
+
+    fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
         let word = self.of.eval(regs, env)?;
         let item = match env.interner.value(word) {
             Value::Tuple(items) => items.get(self.place).copied(),
@@ -118,10 +131,67 @@ pub enum Compare {
 pub type Eval = Result<Word, String>;
 
 impl Expr {
-    #[inline(always)]
-    pub fn eval(&self, regs: &[Word], env: &mut Env) -> Eval {
+    /// Put the value into a register for the matches where that is easy. Return the other lanes.
+    pub fn at_sight(&self, reg: u16, batch: &mut Batch, env: &mut Env) -> Lanes {
+        let word = match self {
+            Expr::Const(word) if *word != NONE => *word,
+            Expr::Here => env.here,
+            Expr::Field(field) => return field.all_at_sight(reg, batch, env.interner),
+            Expr::Tuple(_) if batch.lanes.size() > 1 && self.only_gathers() => {
+                let words = self.gathered(batch, env);
+                batch.lanes.zip(words).for_each(|(lane, word)| batch.set(reg, lane, word));
+                return Lanes::default();
+            }
+            _ => return batch.lanes,
+        };
+        batch.lanes.for_each(|lane| batch.set(reg, lane, word));
+        Lanes::default()
+    }
+
+    /// Is it a register, a constant, or a tuple of such expressions?
+    fn only_gathers(&self) -> bool {
         match self {
-            Expr::Reg(reg) => Ok(regs[usize::from(*reg)]),
+            Expr::Tuple(items) => !items.is_empty() && items.iter().all(Expr::only_gathers),
+            other => matches!(other, Expr::Reg(_) | Expr::Const(_) | Expr::Here),
+        }
+    }
+
+    /// Return the value of such an expression for each match.
+    fn gathered(&self, batch: &Batch, env: &mut Env) -> Vec<Word> {
+        let Expr::Tuple(items) = self else {
+            let value = |lane| self.eval(batch.lane(lane), env).expect("nothing is computed");
+            return batch.lanes.map(value).collect();
+        };
+        let mut rows = vec![NONE; batch.lanes.size() * items.len()];
+        for (place, item) in items.iter().enumerate() {
+            let cells = rows[place..].iter_mut().step_by(items.len());
+            cells.zip(item.gathered(batch, env)).for_each(|(cell, word)| *cell = word);
+        }
+        env.interner.tuples(rows.chunks_exact(items.len()))
+    }
+
+    /// Add the registers that the expression reads.
+    pub fn reads(&self, regs: &mut Vec<u16>) {
+        let parts: Vec<&Expr> = match self {
+            Expr::Reg(reg) => return regs.push(*reg),
+            Expr::Const(_) | Expr::Here | Expr::Now | Expr::TickNumber => return,
+            Expr::Neg(a) | Expr::Not(a) | Expr::Size(a) | Expr::Conform(_, _, a) => vec![a],
+            Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b) => {
+                vec![a, b]
+            }
+            Expr::Arith(_, a, b) | Expr::Compare(_, a, b) | Expr::Merge(_, a, b) => vec![a, b],
+            Expr::At(a, b, c) => vec![a, b, c],
+            Expr::Call(_, all) | Expr::Tuple(all) | Expr::Set(all) => all.iter().collect(),
+            Expr::Map(pairs) => pairs.iter().flat_map(|(key, value)| [key, value]).collect(),
+            Expr::Field(field) => vec![&field.of],
+        };
+        parts.into_iter().for_each(|part| part.reads(regs));
+    }
+
+    #[inline(always)]
+    pub fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
+        match self {
+            Expr::Reg(reg) => Ok(regs[*reg]),
             Expr::Const(word) => Ok(*word),
             Expr::Here => Ok(env.here),
             Expr::Field(field) => match field.at_sight(regs, env.interner) {
@@ -132,9 +202,9 @@ impl Expr {
         }
     }
 
-    fn compute(&self, regs: &[Word], env: &mut Env) -> Eval {
+    fn compute(&self, regs: Registers, env: &mut Env) -> Eval {
         match self {
-            Expr::Reg(reg) => Ok(regs[usize::from(*reg)]),
+            Expr::Reg(reg) => Ok(regs[*reg]),
             Expr::Const(word) => Ok(*word),
             Expr::Neg(operand) => {
                 let word = operand.eval(regs, env)?;
@@ -235,7 +305,7 @@ impl Expr {
 
     /// Return the value of a condition.
     #[inline(always)]
-    pub fn truth(&self, regs: &[Word], env: &mut Env) -> Result<bool, String> {
+    pub fn truth(&self, regs: Registers, env: &mut Env) -> Result<bool, String> {
         if let Expr::Compare(op, left, right) = self {
             let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
             return Ok(compare(env.interner, *op, a, b));
@@ -248,7 +318,7 @@ impl Expr {
     }
 }
 
-fn list(items: &[Expr], regs: &[Word], env: &mut Env) -> Result<Vec<Word>, String> {
+fn list(items: &[Expr], regs: Registers, env: &mut Env) -> Result<Vec<Word>, String> {
     items.iter().map(|item| item.eval(regs, env)).collect()
 }
 

@@ -5,8 +5,13 @@
 //! last id of a bucket replaces one that is removed. Both take constant time, however many rows
 //! share a key.
 
+use crate::batch::LANES;
 use crate::table::Table;
 use crate::values::{hash_words, Word};
+use std::hint::black_box;
+
+/// With fewer buckets, reading ahead takes more time than it saves.
+const LARGE: usize = 1 << 13;
 
 #[derive(Clone, Copy, Default)]
 struct Bucket {
@@ -40,6 +45,10 @@ impl Index {
             free: Vec::new(),
             places: Vec::new(),
         }
+    }
+
+    pub fn is_large(&self) -> bool {
+        self.buckets.len() >= LARGE
     }
 
     pub fn clear(&mut self) {
@@ -84,6 +93,29 @@ impl Index {
             self.free.resize(size as usize + 1, Vec::new());
         }
         self.free[size as usize].push(start);
+    }
+
+    /// Add rows whose words are in `data` already.
+    pub fn link_all(
+        &mut self,
+        data: &[Word],
+        arity: usize,
+        mut ids: impl Iterator<Item = u32> + Clone,
+    ) {
+        while ids.clone().next().is_some() {
+            if self.is_large() {
+                // Read ahead, so that the cache misses overlap.
+                let mut room = [0; LANES];
+                let hashes =
+                    ids.clone().map(|id| self.hash_row(&data[id as usize * arity..][..arity]));
+                let count = room.iter_mut().zip(hashes).map(|(place, hash)| *place = hash).count();
+                let found = &mut room[..count];
+                self.guess(found);
+                let word = |id: u64| data.get(id as usize * arity).unwrap_or(&0);
+                black_box(found.iter().fold(0, |seen, &id| seen ^ word(id)));
+            }
+            ids.by_ref().take(LANES).for_each(|id| self.link(data, arity, id));
+        }
     }
 
     /// Add the row `id`, whose words are in `data` already.
@@ -150,9 +182,7 @@ impl Index {
     /// Replace each hash by the id of a row that probably has it.
     pub fn guess(&self, found: &mut [u64]) {
         self.heads.guess(found);
-        for one in found.iter_mut() {
-            *one = self.buckets.get(*one as usize).map_or(0, |bucket| bucket.start.into());
-        }
+        found.iter_mut().for_each(|one| *one = self.buckets[*one as usize].start.into());
         found.iter_mut().for_each(|one| *one = self.ids[*one as usize].into());
     }
 

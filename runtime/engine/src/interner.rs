@@ -6,11 +6,12 @@
 //! rows cost nothing. Each tick frees a part, because ten million values take a second.
 
 use crate::values::{
-    cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, short_str, small_float, small_int,
-    Text, Value, Word, FALSE, FLOAT, INT, OBJ, SHORT, TAG, TRUE,
+    cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str, small_float,
+    small_int, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SHORT, TAG, TRUE,
 };
 use hashbrown::HashTable;
 use std::cmp::Ordering;
+use std::hint::black_box;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Obj {
@@ -67,6 +68,10 @@ pub struct Interner {
     kept: usize,
 }
 
+fn has_bit(bits: &[u64], place: usize) -> bool {
+    bits[place / 64] & (1 << (place % 64)) != 0
+}
+
 fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut hash = mix(seed ^ bytes.len() as u64);
     let mut chunks = bytes.chunks_exact(8);
@@ -98,10 +103,9 @@ impl Interner {
         }
     }
 
-    fn hash_items(&self, seed: u64, items: &[Word]) -> u64 {
-        items
-            .iter()
-            .fold(mix(seed ^ items.len() as u64), |hash, &item| mix(hash ^ self.content_hash(item)))
+    fn hash_tuple(&self, items: &[Word]) -> u64 {
+        let add = |hash, &item: &Word| mix(hash ^ self.content_hash(item));
+        items.iter().fold(mix(5 ^ items.len() as u64), add)
     }
 
     #[inline(never)]
@@ -116,27 +120,19 @@ impl Interner {
             let entry = &entries[handle as usize];
             entry.hash == hash && same(&entry.obj)
         }) {
-            return self.marked(handle);
+            return handle_word(handle);
         }
-        let entry = Entry { obj: make(), hash };
+        let handle = self.free.pop().unwrap_or_else(|| {
+            self.entries.push(Entry { obj: Obj::Free, hash });
+            (self.entries.len() - 1) as u32
+        });
+        let entry = &mut self.entries[handle as usize];
+        entry.hash = hash;
+        // A free entry owns nothing. To drop it would keep the new value from going straight there.
+        std::mem::forget(std::mem::replace(&mut entry.obj, make()));
         self.fresh += entry.obj.weight();
-        let handle = match self.free.pop() {
-            Some(handle) => {
-                self.entries[handle as usize] = entry;
-                handle
-            }
-            None => {
-                self.entries.push(entry);
-                (self.entries.len() - 1) as u32
-            }
-        };
         self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
-        self.marked(handle)
-    }
-
-    /// Return the word for a value that is in use from now on.
-    fn marked(&mut self, handle: u32) -> Word {
-        // The caller has its items, so they are marked already.
+        // A sweep that is under way must keep it.
         if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
             *marks |= 1 << (handle % 64);
         }
@@ -191,10 +187,25 @@ impl Interner {
     }
 
     pub fn tuple(&mut self, items: &[Word]) -> Word {
-        let hash = self.hash_items(5, items);
+        self.intern_tuple(self.hash_tuple(items), items)
+    }
+
+    /// Intern many tuples. This first touches their places in the table, so that the waits overlap.
+    pub fn tuples<'i>(&mut self, all: impl Iterator<Item = &'i [Word]> + Clone) -> Vec<Word> {
+        let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
+        for &hash in &words {
+            black_box(self.table.find(hash, |_| true));
+        }
+        for (word, items) in words.iter_mut().zip(all) {
+            *word = self.intern_tuple(*word, items);
+        }
+        words
+    }
+
+    fn intern_tuple(&mut self, hash: u64, items: &[Word]) -> Word {
         self.intern(
             hash,
-            |obj| matches!(obj, Obj::Tuple(known) if **known == *items),
+            |obj| matches!(obj, Obj::Tuple(known) if same_words(known, items)),
             || Obj::Tuple(items.into()),
         )
     }
@@ -284,12 +295,23 @@ impl Interner {
         }
     }
 
+    /// Will the current sweep keep this value?
+    pub fn is_marked(&self, word: Word) -> bool {
+        handle_of(word).is_none_or(|handle| has_bit(&self.marks, handle as usize))
+    }
+
+    /// End the marking. Values without a mark can no longer be found, and `sweep` frees them.
+    pub fn forget_unmarked(&mut self) {
+        let marks = &self.marks;
+        self.table.retain(|&mut handle| has_bit(marks, handle as usize));
+    }
+
     /// Go on with the sweep, faster if values come faster.
     pub fn sweep(&mut self) {
         let end = self.entries.len().min(self.marks.len() * 64);
         let next = end.min(self.swept + SWEEP_STEP + self.fresh / 8);
         for handle in self.swept..next {
-            if self.marks[handle / 64] & (1 << (handle % 64)) != 0 {
+            if has_bit(&self.marks, handle) {
                 continue;
             }
             let entry = &mut self.entries[handle];
@@ -297,9 +319,6 @@ impl Interner {
                 continue;
             }
             entry.obj = Obj::Free;
-            if let Ok(place) = self.table.find_entry(entry.hash, |&other| other == handle as u32) {
-                place.remove();
-            }
             self.free.push(handle as u32);
         }
         self.swept = next;

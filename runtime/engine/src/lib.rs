@@ -4,8 +4,8 @@
 //!
 //! 1. `values` and `interner`: what a value is.
 //! 2. `relation`, with `table` and `index`: where rows are kept.
-//! 3. `plan`: a program as data. `read` receives it from Python.
-//! 4. `exec` and `expr`: how one join plan runs.
+//! 3. `plan`: a program as data. `read` receives it from Python, and `steps` prepares it.
+//! 4. `batch`, `exec`, `atoms` and `expr`: how one join plan runs.
 //! 5. `maintain` and `aggregate`: how a stratum follows the strata below it.
 //! 6. `agenda`: which strata a tick has to visit.
 //! 7. `tick` and `stage`: how a tick begins and ends. `engine` puts them together.
@@ -16,6 +16,8 @@
 mod agenda;
 mod aggregate;
 mod allocator;
+mod atoms;
+mod batch;
 mod digest;
 mod engine;
 mod env;
@@ -33,6 +35,7 @@ mod relation;
 mod snapshot;
 mod stage;
 mod state;
+mod steps;
 mod table;
 mod tick;
 mod turns;

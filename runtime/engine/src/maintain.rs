@@ -24,13 +24,16 @@ use crate::env::Env;
 use crate::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
 use crate::lattice::Lattice;
 use crate::plan::{
-    origin_name, Access, DeltaPlan, Kind, Plan, RulePlan, Step, Steps, StratumPlan, RULES, TABLE,
+    origin_name, Access, DeltaPlan, Kind, Plan, RulePlan, Step, StratumPlan, RULES, TABLE,
 };
-use crate::relation::{Relation, AHEAD};
+use crate::relation::Relation;
+use crate::steps::Steps;
 use crate::values::{same_words, Word};
 
 /// How many words of derived rows are gathered before they enter their relation.
 const BATCH: usize = 1 << 13;
+/// How many rows are inserted at once. Those that must be merged are then still in the cache.
+const AT_ONCE: usize = 1 << 8;
 /// How many delta rows are processed at once.
 const CHUNK: u32 = 1 << 10;
 
@@ -225,7 +228,7 @@ impl Fixpoint<'_, '_> {
 
     /// Fail if a rule computes new values from those that it has computed before.
     fn refuse_endless(&self, stratum: &StratumPlan) -> Run<()> {
-        let computes = |&&rule: &&usize| self.plan.rules[rule].full.computes();
+        let computes = |&&rule: &&usize| self.plan.rules[rule].full.computes;
         match stratum.rules.iter().find(computes) {
             Some(&rule) => Err(Box::new(Fail {
                 origins: vec![RULES + rule as u32],
@@ -271,7 +274,7 @@ impl Fixpoint<'_, '_> {
     }
 
     fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
-        exec::run(job, self.relations, &mut self.env, &mut self.work.scratch, out)
+        exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out)
     }
 
     /// Run a plan, and insert the derived rows into the head of the rule.
@@ -349,25 +352,28 @@ impl Fixpoint<'_, '_> {
         }
         self.work.fired[rule] = true;
         let head = self.plan.rules[rule].head;
-        let arity = self.plan.relations[head].arity;
-        let relation = &mut self.relations[head];
-        if relation.key == arity && arity > 0 && !self.plan.relations[head].sourced {
-            relation.insert_all(buffer, self.round);
-        } else if arity == 0 {
-            let _ = relation.insert(&[], self.round);
-        } else {
-            let spec = &self.plan.relations[head];
-            if let ([], [(_, Lattice::Set(_))]) = (&spec.plain[..], &spec.merges[..]) {
-                gather_sets(&mut self.env, buffer, arity);
-            }
-            for rows in buffer.chunks(AHEAD * arity) {
-                self.relations[head].read_ahead(rows);
-                for row in rows.chunks_exact(arity) {
-                    self.put_from(head, row, RULES + rule as u32, self.work.hi[head])?;
-                }
+        let spec = &self.plan.relations[head];
+        if let ([], [(_, Lattice::Set(_))]) = (&spec.plain[..], &spec.merges[..]) {
+            gather_sets(&mut self.env, buffer, spec.arity);
+        }
+        self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?;
+        buffer.clear();
+        Ok(())
+    }
+
+    /// Insert or merge rows. Rows from id `fresh` on may change in place, because no other rule
+    /// has read them yet.
+    pub fn put_all(&mut self, head: usize, rows: &[Word], origin: u32, fresh: u32) -> Run<()> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let arity = self.relations[head].arity;
+        for rows in rows.chunks(AT_ONCE * arity) {
+            let others = self.relations[head].insert_all(rows, self.round, origin);
+            for row in others.chunks_exact(arity) {
+                self.put_from(head, row, origin, fresh)?;
             }
         }
-        buffer.clear();
         Ok(())
     }
 
@@ -376,9 +382,6 @@ impl Fixpoint<'_, '_> {
         self.put_from(head, row, origin, ALL)
     }
 
-    /// Insert or merge a row. Rows from id `fresh` on may change in place, because no other rule
-    /// has read them yet.
-    #[inline(always)]
     fn put_from(&mut self, head: usize, row: &[Word], origin: u32, fresh: u32) -> Run<bool> {
         let round = self.round;
         match self.relations[head].insert(row, round) {
@@ -541,7 +544,8 @@ impl Fixpoint<'_, '_> {
         let mut suspects: Vec<(usize, u32)> = Vec::new();
         for &rule in &stratum.rules {
             let spec = &plan.rules[rule];
-            if plan.relations[spec.head].kind != Kind::View {
+            let had_none = |&read: &usize| self.relations[read].was_empty();
+            if plan.relations[spec.head].kind != Kind::View || spec.reads.iter().any(had_none) {
                 continue;
             }
             for delta in &spec.deltas {
@@ -703,6 +707,10 @@ fn gather_sets(env: &mut Env, rows: &mut Vec<Word>, arity: usize) {
         return;
     }
     let key = arity - 1;
+    // Rows of one sender have different keys, and mostly the same set.
+    if rows.chunks_exact(arity).all(|row| row[key] == rows[key]) {
+        return;
+    }
     let mut ordered: Vec<&[Word]> = rows.chunks_exact(arity).collect();
     ordered.sort_by(|a, b| a[..key].cmp(&b[..key]));
     let mut gathered = Vec::with_capacity(rows.len());

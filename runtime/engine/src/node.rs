@@ -12,9 +12,9 @@ use crate::lattice::Type;
 use crate::python::{from_python, quick, row_to_python, to_python};
 use crate::read::read_plan;
 use crate::relation::Relation;
-use crate::state::{Outcome, Shown, Snapshot};
-use crate::values::Word;
-use crate::wire::{self, Frames, Reader};
+use crate::state::{recycle, Outcome, Shown, Snapshot};
+use crate::values::{same_words, Word};
+use crate::wire::{self, Frames, Reader, Writer};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
@@ -192,24 +192,31 @@ impl Node {
         ids
     }
 
-    /// Return the queue grouped by destination: (destination, send plan, sorted row ids).
-    fn runs(&self) -> Vec<(Word, usize, Vec<u32>)> {
-        let mut runs: Vec<(Word, usize, Vec<u32>)> = Vec::new();
-        for &place in &self.wires {
-            let queue = &self.engine.queue[place];
-            if queue.is_empty() {
-                continue;
+    /// Return the queue grouped by destination: (destination, send plan, sorted rows).
+    fn runs(&self) -> Vec<(Word, usize, Vec<&[Word]>)> {
+        let Engine { plan, interner, queue, .. } = &self.engine;
+        let mut runs = Vec::new();
+        for &place in self.wires.iter().filter(|&&place| !queue[place].is_empty()) {
+            let arity = plan.relations[plan.sends[place].channel].arity;
+            let mut by_peer: HashMap<Word, Vec<&[Word]>, Mixer> = HashMap::default();
+            for row in queue[place].chunks_exact(arity) {
+                by_peer.entry(row[0]).or_default().push(row);
             }
-            let mut by_peer: HashMap<Word, Vec<u32>, Mixer> = HashMap::default();
-            queue.ids().for_each(|id| by_peer.entry(queue.row(id)[0]).or_default().push(id));
-            runs.extend(by_peer.into_iter().map(|(to, ids)| (to, place, self.sorted(queue, ids))));
+            for (to, mut rows) in by_peer {
+                let order = |a: &&[Word], b: &&[Word]| interner.cmp_rows(&a[1..], &b[1..]);
+                if !rows.is_sorted_by(|a, b| order(a, b).is_lt()) {
+                    rows.sort_unstable_by(order);
+                    rows.dedup_by(|a, b| same_words(a, b));
+                }
+                runs.push((to, place, rows));
+            }
         }
-        runs.sort_by(|a, b| self.engine.interner.cmp(a.0, b.0));
+        runs.sort_by(|a, b| interner.cmp(a.0, b.0));
         runs
     }
 
     fn clear_queue(&mut self) {
-        self.engine.queue.iter_mut().for_each(|queue| queue.clear());
+        self.engine.queue.iter_mut().for_each(recycle);
     }
 
     /// Read a frame that is regular throughout. Return the number of rows and the sender, or
@@ -422,14 +429,9 @@ impl Node {
                     shown.push(self.show(py, outcome, PyDict::new(py))?);
                 }
                 let packed = self.packed(py)?;
-                let none = || PyDict::new(py);
                 self.series_class.bind(py).call1((
                     self.engine.number,
                     series.again,
-                    none(),
-                    none(),
-                    none(),
-                    none(),
                     series.rows_in,
                     series.rows_out,
                     series.ticks,
@@ -489,14 +491,13 @@ impl Node {
         if self.engine.queue.iter().all(|queue| queue.is_empty()) {
             return Ok(found);
         }
-        let runs = self.runs();
-        for peer in runs.chunk_by(|a, b| a.0 == b.0) {
+        let mut writer = Writer::new(&self.engine.interner);
+        for peer in self.runs().chunk_by(|a, b| a.0 == b.0) {
             let mut frames = Frames::new(&self.address, limit);
-            for (_, place, ids) in peer {
+            for (_, place, rows) in peer {
                 let wire = &self.engine.plan.sends[*place].wire;
-                let queue = &self.engine.queue[*place];
-                for (nth, &id) in ids.iter().enumerate() {
-                    frames.row(wire, nth == 0, &self.engine.interner, queue.row(id));
+                for (nth, row) in rows.iter().enumerate() {
+                    frames.row(wire, nth == 0, writer.row(row));
                 }
             }
             frames.flush();
@@ -515,11 +516,10 @@ impl Node {
         py: Python<'py>,
     ) -> PyResult<Vec<(Bound<'py, PyAny>, String, Bound<'py, PyTuple>)>> {
         let mut found = Vec::new();
-        for (peer, place, ids) in self.runs() {
-            let queue = &self.engine.queue[place];
+        for (peer, place, rows) in self.runs() {
             let peer = to_python(py, &self.engine.interner, peer)?;
-            for id in ids {
-                let row = row_to_python(py, &self.engine.interner, queue.row(id))?;
+            for row in rows {
+                let row = row_to_python(py, &self.engine.interner, row)?;
                 let wire = self.engine.plan.sends[place].wire.clone();
                 found.push((peer.clone(), wire, row));
             }
@@ -538,6 +538,12 @@ impl Node {
 
     fn keep_to_itself(&mut self) {
         self.engine.keep_to_itself();
+    }
+
+    fn hide(&mut self, outputs: &Bound<'_, PyAny>) -> PyResult<()> {
+        let names = self.engine.plan.outputs.iter().map(|output| &output.name);
+        self.engine.hidden = names.map(|name| outputs.contains(name)).collect::<PyResult<_>>()?;
+        Ok(())
     }
 
     fn contents<'py>(&self, py: Python<'py>, collection: &str) -> PyResult<Rows<'py>> {

@@ -4,6 +4,7 @@
 
 use crate::expr::Expr;
 use crate::lattice::{Lattice, Type};
+use crate::steps::Steps;
 use crate::values::Word;
 use pyo3::FromPyObject;
 
@@ -251,6 +252,8 @@ pub struct Atom {
     pub binds: Box<[(u16, u16)]>,
     pub checks: Box<[(u16, Operand)]>,
     pub equal: Box<[(u16, u16)]>,
+    /// The registers of earlier steps that later steps or the head still read.
+    pub carried: Box<[u16]>,
 }
 
 #[derive(Clone, Debug)]
@@ -275,95 +278,20 @@ pub enum Step {
         type_: Option<Type>,
         uses: Box<[u16]>,
     },
-    Each {
-        source: Expr,
-        count: usize,
-        binds: Box<[(u16, u16)]>,
-        same: Box<[(u16, Operand)]>,
-        equal: Box<[(u16, Word)]>,
-        uses: Box<[u16]>,
-    },
+    Each(Each),
 }
 
-/// Where a head column comes from, if the last step is an atom. The row is then derived without
-/// registers in between.
-#[derive(Clone, Copy, Debug)]
-pub enum Out {
-    Reg(u16),
-    Column(u16),
-    Here,
-    Const(Word),
-}
-
-/// An index that a plan reads.
+/// The elements of a set or a tuple. Each of them has `count` parts.
 #[derive(Clone, Debug)]
-pub struct UsedIndex {
-    pub relation: usize,
-    pub slot: usize,
-    pub columns: Box<[u16]>,
-}
-
-/// A join plan.
-#[derive(Clone, Debug, Default)]
-pub struct Steps {
-    steps: Vec<Step>,
-    /// The head columns, if the last step is an atom and nothing has to be computed.
-    pub tail: Option<Box<[Out]>>,
-    pub indexes: Vec<UsedIndex>,
-    /// Set if the plan reads relations of its own stratum.
-    pub recursive: bool,
-}
-
-impl std::ops::Deref for Steps {
-    type Target = [Step];
-
-    fn deref(&self) -> &[Step] {
-        &self.steps
-    }
-}
-
-impl Steps {
-    pub fn new(steps: Vec<Step>, head: &[HeadArg]) -> Steps {
-        let tail = match steps.last() {
-            Some(Step::Rows(atom)) => tail_of(atom, head),
-            _ => None,
-        };
-        let mut indexes = Vec::new();
-        let mut recursive = false;
-        for step in &steps {
-            let (Step::Rows(atom) | Step::Absent(atom)) = step else {
-                continue;
-            };
-            if let Access::Index(slot) = atom.access {
-                let columns = atom.columns.clone();
-                indexes.push(UsedIndex { relation: atom.relation, slot, columns });
-            }
-            let rows = matches!(step, Step::Rows(_));
-            recursive |= rows && atom.same && atom.access != Access::Delta;
-        }
-        Steps { steps, tail, indexes, recursive }
-    }
-
-    /// Can the head have values that are in none of the rows?
-    pub fn computes(&self) -> bool {
-        self.tail.is_none()
-            || self.steps.iter().any(|step| matches!(step, Step::Let { .. } | Step::Each { .. }))
-    }
-}
-
-fn tail_of(atom: &Atom, head: &[HeadArg]) -> Option<Box<[Out]>> {
-    head.iter()
-        .map(|arg| match arg.value {
-            _ if arg.known => None,
-            Expr::Reg(reg) => {
-                let bound = atom.binds.iter().find(|(_, bound)| *bound == reg);
-                Some(bound.map_or(Out::Reg(reg), |&(column, _)| Out::Column(column)))
-            }
-            Expr::Here => Some(Out::Here),
-            Expr::Const(word) => Some(Out::Const(word)),
-            _ => None,
-        })
-        .collect()
+pub struct Each {
+    pub source: Expr,
+    pub count: usize,
+    pub binds: Box<[(u16, u16)]>,
+    pub same: Box<[(u16, Operand)]>,
+    pub equal: Box<[(u16, Word)]>,
+    pub uses: Box<[u16]>,
+    /// As for an atom.
+    pub carried: Box<[u16]>,
 }
 
 #[derive(Clone, Debug)]
@@ -373,28 +301,19 @@ pub struct HeadArg {
     pub known: bool,
 }
 
-/// The columns of a head. Most of them come straight from registers.
-pub struct Head {
-    /// The register of each column, or 0 if the column is among the others.
-    pub regs: Vec<u16>,
-    pub others: Vec<(usize, HeadArg)>,
+/// A column of a head that no step has a register for.
+pub struct Computed {
+    pub arg: HeadArg,
+    /// The register that takes the value.
+    pub reg: u16,
+    /// The register that the value depends on, if there is only one.
+    pub source: Option<u16>,
 }
 
-impl Head {
-    pub fn new(args: &[HeadArg]) -> Head {
-        let mut head = Head { regs: vec![0; args.len()], others: Vec::new() };
-        for (place, arg) in args.iter().enumerate() {
-            match arg.value {
-                Expr::Reg(reg) => head.regs[place] = reg,
-                _ => head.others.push((place, arg.clone())),
-            }
-        }
-        head
-    }
-
-    pub fn len(&self) -> usize {
-        self.regs.len()
-    }
+/// The columns of a head, as registers.
+pub struct Head {
+    pub regs: Vec<u16>,
+    pub computed: Vec<Computed>,
 }
 
 pub fn origin_name(plan: &Plan, origin: u32) -> &str {

@@ -1,8 +1,10 @@
 //! Converts values from and to Python.
 
+use crate::aggregate::Mixer;
 use crate::interner::Interner;
 use crate::lattice::{conform, NoCallbacks, Type};
-use crate::values::{bool_word, Value, Word, NONE};
+use crate::values::{bool_word, handle_of, Value, Word, NONE};
+use hashbrown::hash_map::{Entry, HashMap};
 use pyo3::prelude::*;
 use pyo3::types::{
     PyBool, PyBytes, PyDict, PyFloat, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple,
@@ -10,6 +12,8 @@ use pyo3::types::{
 
 /// How deep `regular` looks. Python decides about values that nest deeper.
 const DEEPEST: usize = 8;
+/// A value with this many items is long.
+const LONG: usize = 64;
 
 pub fn to_python<'py>(
     py: Python<'py>,
@@ -44,6 +48,45 @@ pub fn row_to_python<'py>(
         items.push(to_python(py, interner, word)?);
     }
     PyTuple::new(py, items)
+}
+
+/// The items of long values that functions got, as Python objects.
+///
+/// A large map or set mostly changes in few items. So the next call converts only those.
+#[derive(Default)]
+pub struct Converted(HashMap<Word, Py<PyAny>, Mixer>);
+
+impl Converted {
+    /// Convert the argument of a function.
+    pub fn argument<'py>(
+        &mut self,
+        py: Python<'py>,
+        interner: &Interner,
+        word: Word,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let mut convert = |&item: &Word| match handle_of(item).map(|_| self.0.entry(item)) {
+            None => to_python(py, interner, item),
+            Some(Entry::Occupied(known)) => Ok(known.get().bind(py).clone()),
+            Some(Entry::Vacant(place)) => {
+                Ok(place.insert(to_python(py, interner, item)?.unbind()).bind(py).clone())
+            }
+        };
+        let mut all = |items: &[Word]| items.iter().map(&mut convert).collect::<PyResult<Vec<_>>>();
+        match interner.value(word) {
+            Value::Tuple(items) if items.len() >= LONG => {
+                Ok(PyTuple::new(py, all(items)?)?.into_any())
+            }
+            Value::Set(items) if items.len() >= LONG => {
+                Ok(PyFrozenSet::new(py, all(items)?)?.into_any())
+            }
+            _ => to_python(py, interner, word),
+        }
+    }
+
+    /// Forget the values that the current sweep frees, because others will get their words.
+    pub fn forget_unmarked(&mut self, interner: &Interner) {
+        self.0.retain(|&word, _| interner.is_marked(word));
+    }
 }
 
 /// Convert a value that a column of this type takes unchanged. Otherwise return `None`, and

@@ -4,10 +4,11 @@ use crate::expr::{Arith, Compare, Expr, Field};
 use crate::interner::Interner;
 use crate::lattice::{Lattice, Type};
 use crate::plan::{
-    Access, AggregateColumn, AggregateName, AggregatePlan, Atom, BoundPlan, DeltaPlan, FactsPlan,
-    Head, HeadArg, Kind, Operand, Plan, RelationPlan, RulePlan, Step, Steps,
+    Access, AggregateColumn, AggregateName, AggregatePlan, Atom, BoundPlan, DeltaPlan, Each,
+    FactsPlan, Head, HeadArg, Kind, Operand, Plan, RelationPlan, RulePlan, Step,
 };
 use crate::python::from_python;
+use crate::steps::Steps;
 use crate::values::Word;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -165,79 +166,77 @@ fn read_operand(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Operand
     }
 }
 
-fn read_atom(items: &[Bound<'_, PyAny>], interner: &mut Interner) -> PyResult<Atom> {
-    let access: i64 = items[4].extract()?;
-    let mut key = Vec::new();
-    for operand in list(&items[6])? {
-        key.push(read_operand(&operand, interner)?);
-    }
-    let mut checks = Vec::new();
-    for check in list(&items[8])? {
-        let (column, operand): (u16, Bound<'_, PyAny>) = check.extract()?;
-        checks.push((column, read_operand(&operand, interner)?));
-    }
+/// Read pairs of a place and an operand.
+fn read_operands(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Box<[(u16, Operand)]>> {
+    let pairs: Vec<(u16, Bound<'_, PyAny>)> = value.extract()?;
+    pairs.iter().map(|(place, operand)| Ok((*place, read_operand(operand, interner)?))).collect()
+}
+
+/// Read an attribute that is a list of numbers, or of pairs of them.
+fn numbers<'py, T: FromPyObjectOwned<'py>>(value: Any<'_, 'py>, name: &str) -> PyResult<Box<[T]>> {
+    value.getattr(name)?.extract::<Vec<T>>().map(Into::into)
+}
+
+fn read_atom(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Atom> {
+    let key = list(&value.getattr("key")?)?;
     Ok(Atom {
-        literal: items[0].extract()?,
-        relation: items[1].extract()?,
-        same: items[2].extract()?,
-        ordered: items[3].extract()?,
-        access: match access {
+        literal: value.getattr("literal")?.extract()?,
+        relation: value.getattr("relation")?.extract()?,
+        same: value.getattr("same")?.extract()?,
+        ordered: value.getattr("ordered")?.extract()?,
+        access: match value.getattr("access")?.extract::<i64>()? {
             -1 => Access::Scan,
             -2 => Access::Primary,
             -3 => Access::Delta,
             slot => Access::Index(slot as usize),
         },
-        columns: items[5].extract::<Vec<u16>>()?.into(),
-        key: key.into(),
-        binds: items[7].extract::<Vec<(u16, u16)>>()?.into(),
-        checks: checks.into(),
-        equal: items[9].extract::<Vec<(u16, u16)>>()?.into(),
+        columns: numbers(value, "columns")?,
+        key: key.iter().map(|operand| read_operand(operand, interner)).collect::<PyResult<_>>()?,
+        binds: numbers(value, "binds")?,
+        checks: read_operands(&value.getattr("checks")?, interner)?,
+        equal: numbers(value, "equal")?,
+        carried: Box::default(),
     })
 }
 
-fn read_step(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
-    let (tag, items) = parts(value)?;
-    let uses = |place: usize| items[place].extract::<Vec<u16>>().map(Into::into);
-    Ok(match tag.as_str() {
-        "rows" => Step::Rows(read_atom(&items, interner)?),
-        "absent" => Step::Absent(read_atom(&items, interner)?),
-        "test" => Step::Test { test: read_expr(&items[0], interner)?, uses: uses(1)? },
-        "same" => Step::Same {
-            reg: items[0].extract()?,
-            value: read_expr(&items[1], interner)?,
-            type_: optional_type(&items[2], interner)?,
-            uses: uses(3)?,
+fn read_each(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Each> {
+    let constant = |&(place, operand): &(u16, Operand)| match operand {
+        Operand::Const(word) => Ok((place, word)),
+        Operand::Reg(_) => Err(bad("each: a constant was expected")),
+    };
+    let equal = read_operands(&value.getattr("equal")?, interner)?;
+    Ok(Each {
+        source: read_expr(&value.getattr("source")?, interner)?,
+        count: value.getattr("width")?.extract()?,
+        binds: numbers(value, "binds")?,
+        same: read_operands(&value.getattr("same")?, interner)?,
+        equal: equal.iter().map(constant).collect::<PyResult<_>>()?,
+        uses: numbers(value, "uses")?,
+        carried: Box::default(),
+    })
+}
+
+fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
+    let kind: String = step.getattr("kind")?.extract()?;
+    Ok(match kind.as_str() {
+        "rows" => Step::Rows(read_atom(step, interner)?),
+        "absent" => Step::Absent(read_atom(step, interner)?),
+        "each" => Step::Each(read_each(step, interner)?),
+        "test" => Step::Test {
+            test: read_expr(&step.getattr("test")?, interner)?,
+            uses: numbers(step, "uses")?,
         },
-        "let" => Step::Let {
-            reg: items[0].extract()?,
-            value: read_expr(&items[1], interner)?,
-            type_: optional_type(&items[2], interner)?,
-            uses: uses(3)?,
-        },
-        "each" => {
-            let mut same = Vec::new();
-            for pair in list(&items[4])? {
-                let (place, operand): (u16, Bound<'_, PyAny>) = pair.extract()?;
-                same.push((place, read_operand(&operand, interner)?));
-            }
-            let mut equal = Vec::new();
-            for pair in list(&items[5])? {
-                let (place, operand): (u16, Bound<'_, PyAny>) = pair.extract()?;
-                match read_operand(&operand, interner)? {
-                    Operand::Const(word) => equal.push((place, word)),
-                    Operand::Reg(_) => return Err(bad("each: a constant was expected")),
-                }
-            }
-            Step::Each {
-                source: read_expr(&items[1], interner)?,
-                count: items[2].extract()?,
-                binds: items[3].extract::<Vec<(u16, u16)>>()?.into(),
-                same: same.into(),
-                equal: equal.into(),
-                uses: uses(6)?,
+        "same" | "let" => {
+            let reg = step.getattr("register")?.extract()?;
+            let value = read_expr(&step.getattr("value")?, interner)?;
+            let type_ = optional_type(&step.getattr("type")?, interner)?;
+            let uses = numbers(step, "uses")?;
+            match kind == "let" {
+                true => Step::Let { reg, value, type_, uses },
+                false => Step::Same { reg, value, type_, uses },
             }
         }
-        _ => return Err(bad(&tag)),
+        _ => return Err(bad(&kind)),
     })
 }
 
@@ -328,10 +327,12 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
     }
     let bound = value.getattr("bound")?;
     let aggregate = value.getattr("aggregate")?;
+    let registers: u16 = value.getattr("registers")?.extract()?;
+    let head = Head::new(&args, registers);
     Ok(RulePlan {
         name: value.getattr("name")?.extract()?,
         head: value.getattr("head")?.extract()?,
-        registers: value.getattr("registers")?.extract()?,
+        registers: usize::from(registers) + head.computed.len(),
         each_tick: value.getattr("each_tick")?.extract()?,
         full: read_steps(&value.getattr("full")?, &args, interner)?,
         deltas,
@@ -349,7 +350,7 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         },
         reads: value.getattr("reads")?.extract()?,
         copies: value.getattr("copies")?.extract()?,
-        args: Head::new(&args),
+        args: head,
     })
 }
 

@@ -6,6 +6,7 @@
 //! them instead, and drops the rows that came. Ids grow with time, which gives the rows of
 //! recursive views their age (see `maintain`).
 
+use crate::batch::{Lanes, LANES};
 use crate::index::Index;
 use crate::table::Table;
 use crate::values::{hash_words, same_words, unrolled, Word};
@@ -28,9 +29,9 @@ const DEAD: u8 = 2;
 const BACK: u8 = 4;
 
 /// How many rows are read ahead, before the first of them is used.
-pub const AHEAD: usize = 64;
-/// A relation with fewer rows is probably in the processor's cache.
-const CACHED: usize = 1 << 12;
+const AHEAD: usize = LANES;
+/// A relation with fewer rows is probably in the processor's cache, which other processes use too.
+const CACHED: usize = 1 << 9;
 /// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
 
@@ -114,6 +115,11 @@ impl Relation {
 
     pub fn is_empty(&self) -> bool {
         self.live == 0
+    }
+
+    /// Was it empty at the start of the tick?
+    pub fn was_empty(&self) -> bool {
+        self.live == self.came && self.removed.is_empty()
     }
 
     /// Is it in the state that `clear` leaves?
@@ -224,16 +230,19 @@ impl Relation {
         if self.is_empty() {
             return None;
         }
-        self.look_up(key)
+        self.find_any_width(key)
     }
 
-    fn look_up(&self, key: &[Word]) -> Option<u32> {
-        unrolled!(width = self.key, {
-            let key = &key[..width];
-            self.table.find(hash_words(key), |id| {
-                same_words(&self.data[id as usize * self.arity..][..key.len()], key)
-                    && (self.whole() || self.alive(id))
-            })
+    fn find_any_width(&self, key: &[Word]) -> Option<u32> {
+        unrolled!(width = self.key, self.look_up(&key[..width]))
+    }
+
+    /// Return the live row with exactly this key.
+    #[inline(always)]
+    pub fn look_up(&self, key: &[Word]) -> Option<u32> {
+        self.table.find(hash_words(key), |id| {
+            same_words(&self.data[id as usize * self.arity..][..key.len()], key)
+                && (self.whole() || self.alive(id))
         })
     }
 
@@ -268,27 +277,104 @@ impl Relation {
         unrolled!(width = self.key, self.insert_by(&row[..width], row, rank))
     }
 
-    /// Insert rows into a relation whose key is the whole row.
-    pub fn insert_all(&mut self, rows: &[Word], rank: u64) {
+    /// Insert the rows whose keys are new. Return the others, unless they are there already.
+    pub fn insert_all(&mut self, rows: &[Word], rank: u64, origin: u32) -> Vec<Word> {
+        let (before, mut others) = (self.len(), Vec::new());
         for rows in rows.chunks(AHEAD * self.arity) {
-            self.read_ahead(rows);
-            unrolled!(width = self.arity, {
-                for row in rows.chunks_exact(width) {
-                    // A row that is already there changes nothing.
-                    let _ = self.insert_by(row, row, rank);
+            self.table.reserve(rows.len() / self.arity);
+            match (self.key, self.arity) {
+                (1, 1) => self.append(rows, 1, 1, &mut others),
+                (1, 2) => self.append(rows, 1, 2, &mut others),
+                (2, 2) => self.append(rows, 2, 2, &mut others),
+                (3, 3) => self.append(rows, 3, 3, &mut others),
+                (key, arity) => self.append(rows, key, arity, &mut others),
+            }
+        }
+        self.register(before, rank, origin);
+        others
+    }
+
+    /// Add rows to the words and the hash table. The compiler unrolls this for constant widths.
+    #[inline(always)]
+    fn append(&mut self, rows: &[Word], key: usize, arity: usize, others: &mut Vec<Word>) {
+        let count = rows.len() / arity;
+        let mut open = Lanes::first(count);
+        if self.is_large(None) {
+            open = open.without(self.there_at_sight(rows, key, arity));
+        }
+        let Relation { data, state, table, removed, .. } = self;
+        let mut next = (data.len() / arity) as u32;
+        for row in open.map(|nth| &rows[nth * arity..][..arity]) {
+            let known = |id: u32| &data[id as usize * arity..][..arity];
+            let is_gone = |id: u32| state.get(id as usize).is_some_and(|state| state & GONE != 0);
+            let has_key = |id| {
+                same_words(&known(id)[..key], &row[..key]) && (removed.is_empty() || !is_gone(id))
+            };
+            match table.find_or_insert(hash_words(&row[..key]), next, has_key) {
+                None => {
+                    data.extend_from_slice(row);
+                    next += 1;
                 }
-            })
+                Some(id) if same_words(&known(id)[key..], &row[key..]) => {}
+                Some(_) => others.extend_from_slice(row),
+            }
+        }
+    }
+
+    /// Return most of those rows that are there already. This reads ahead for the others, too.
+    #[inline(always)]
+    fn there_at_sight(&self, rows: &[Word], key: usize, arity: usize) -> Lanes {
+        let mut room = [0; AHEAD];
+        let ids = &mut room[..rows.len() / arity];
+        for (nth, id) in ids.iter_mut().enumerate() {
+            *id = hash_words(&rows[nth * arity..][..key]);
+        }
+        self.read_hashes_ahead(None, ids);
+        let mut there = Lanes::default();
+        for (nth, &id) in ids.iter().enumerate() {
+            let known = &self.data[id as usize * arity..][..arity];
+            let row = &rows[nth * arity..][..arity];
+            let difference = (0..arity).fold(0, |all, place| all | known[place] ^ row[place]);
+            // 0 may mean that nothing was found.
+            there.add_if((id != 0) & (difference == 0), nth);
+        }
+        // A row that was removed in this tick is still in the table.
+        match self.whole() {
+            true => there,
+            false => Lanes::default(),
+        }
+    }
+
+    /// Finish the insertion of the rows from this id on, which are in `data` already.
+    fn register(&mut self, from: u32, rank: u64, origin: u32) {
+        let rows = self.data.len() / self.arity;
+        self.state.resize(rows, 0);
+        if self.ranked {
+            self.rank.resize(rows, rank);
+        }
+        if self.sourced {
+            self.origin.resize(rows, origin);
+        }
+        self.live += rows - from as usize;
+        self.came += rows - from as usize;
+        for index in self.indexes.iter_mut().flatten() {
+            index.link_all(&self.data, self.arity, from..rows as u32);
         }
     }
 
     /// Is it worthwhile to read rows ahead of their use, so that their cache misses overlap?
-    pub fn is_large(&self) -> bool {
-        self.live >= CACHED
+    ///
+    /// The rows are found by their keys, or in an index.
+    pub fn is_large(&self, index: Option<usize>) -> bool {
+        match index {
+            Some(slot) => self.indexes[slot].as_ref().is_some_and(Index::is_large),
+            None => self.live >= CACHED,
+        }
     }
 
     /// Read ahead the rows that have the same keys as these.
     pub fn read_ahead(&self, rows: &[Word]) {
-        if !self.is_large() {
+        if !self.is_large(None) {
             return;
         }
         let mut hashes = [0; AHEAD];
@@ -312,13 +398,6 @@ impl Relation {
         }
         let word = |id: u64| self.data.get(id as usize * self.arity).unwrap_or(&0);
         black_box(found.iter().fold(0, |seen, &id| seen ^ word(id)));
-    }
-
-    /// Read ahead the rows with these ids.
-    pub fn read_rows_ahead(&self, ids: &[u32]) {
-        if self.is_large() {
-            black_box(ids.iter().fold(0, |seen, &id| seen ^ self.row(id)[0]));
-        }
     }
 
     #[inline(always)]
@@ -546,9 +625,7 @@ impl Relation {
         }
         for index in self.indexes.iter_mut().flatten() {
             index.clear();
-            for id in 0..rows {
-                index.link(&self.data, self.arity, id);
-            }
+            index.link_all(&self.data, self.arity, 0..rows);
         }
     }
 
@@ -558,11 +635,7 @@ impl Relation {
             return;
         }
         let mut index = Index::new(columns.into());
-        for id in 0..self.len() {
-            if self.known(id) {
-                index.link(&self.data, self.arity, id);
-            }
-        }
+        index.link_all(&self.data, self.arity, self.span().filter(|&id| self.known(id)));
         self.indexes[slot] = Some(index);
     }
 

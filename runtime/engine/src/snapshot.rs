@@ -72,7 +72,7 @@ impl Engine {
         };
         let mut relation = |relation: &Relation| relation.translated(&mut words);
         self.relations = snapshot.relations.iter().map(|shared| relation(shared)).collect();
-        self.queue = snapshot.queue.iter().map(&mut relation).collect();
+        self.queue = snapshot.queue.iter().map(|rows| words(rows)).collect();
         let mut change =
             |change: &Change| Change { out: words(&change.out), new: words(&change.new) };
         self.pending = snapshot.pending.iter().map(&mut change).collect();
@@ -137,7 +137,7 @@ impl Engine {
             if let Some(standing) = send.standing {
                 digest.take(4, place, self.rows_hash(self.relations[standing].rows()));
             }
-            digest.take(5, place, self.rows_hash(self.queue[place].rows()));
+            digest.take(5, place, self.distinct_hash(send.channel, &self.queue[place]));
         }
         for (place, output) in plan.outputs.iter().enumerate() {
             if let Some(view) = output.view {
@@ -145,17 +145,20 @@ impl Engine {
             }
         }
         for (place, (spec, rows)) in plan.arrivals.iter().zip(&self.arrivals).enumerate() {
-            let arity = plan.relations[spec.relation].arity;
-            let mut set = Relation::new(arity, arity, false, false, 0);
-            for row in rows.chunks_exact(arity.max(1)) {
-                // A repeated row is the same row.
-                let _ = set.insert(row, 0);
-            }
-            digest.take(7, place, self.rows_hash(set.rows()));
+            digest.take(7, place, self.distinct_hash(spec.relation, rows));
         }
         let number = self.number.min(plan.last_time.max(1)) as u64;
         digest.take(8, usize::from(self.loaded), Sum(number, number));
         digest.bytes()
+    }
+
+    /// Return the hash of rows of a relation. A repeated row is the same row.
+    fn distinct_hash(&self, relation: usize, words: &[Word]) -> Sum {
+        let mut rows: Vec<&[Word]> =
+            words.chunks(self.plan.relations[relation].arity.max(1)).collect();
+        rows.sort_unstable();
+        rows.dedup();
+        self.rows_hash(rows.into_iter())
     }
 
     fn rows_hash<'r>(&self, rows: impl Iterator<Item = &'r [Word]>) -> Sum {

@@ -48,7 +48,6 @@ impl Fixpoint<'_, '_> {
                 self.leaving(place, &mut next.leaving[place])?;
             }
         }
-        self.outputs(outcome);
         Ok(())
     }
 
@@ -368,29 +367,28 @@ impl Fixpoint<'_, '_> {
         Ok(merged.rows().flatten().copied().collect())
     }
 
-    fn outputs(&mut self, outcome: &mut Outcome) {
+    /// Note what the tick hands out. Of a hidden output, note only that it has changed.
+    pub fn outputs(&self, hidden: &[bool], outcome: &mut Outcome) {
         for (place, output) in self.plan.outputs.iter().enumerate() {
             if !self.work.either_changed(output.events, output.view) {
                 continue;
             }
-            if let Some(events) = output.events {
-                let rows = self.relations[events].rows().map(<[Word]>::to_vec).collect();
-                self.show(place, rows, &mut outcome.events);
+            let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {
+                let mut ids = ids.peekable();
+                if ids.peek().is_some() {
+                    let listed = ids.take_while(|_| !hidden[place]);
+                    let mut rows: Rows = listed.map(|id| from.row(id).to_vec()).collect();
+                    rows.sort_unstable_by(|a, b| self.env.interner.cmp_rows(a, b));
+                    shown.push((place, rows));
+                }
+            };
+            if let Some(events) = output.events.map(|events| &self.relations[events]) {
+                show(events, &mut events.ids(), &mut outcome.events);
             }
-            if let Some(view) = output.view {
-                let relation = &self.relations[view];
-                let added = relation.added().map(|id| relation.row(id).to_vec()).collect();
-                let removed = relation.removed().map(|id| relation.row(id).to_vec()).collect();
-                self.show(place, added, &mut outcome.added);
-                self.show(place, removed, &mut outcome.removed);
+            if let Some(view) = output.view.map(|view| &self.relations[view]) {
+                show(view, &mut view.added(), &mut outcome.added);
+                show(view, &mut view.removed(), &mut outcome.removed);
             }
-        }
-    }
-
-    fn show(&self, output: usize, mut rows: Rows, shown: &mut Shown) {
-        if !rows.is_empty() {
-            rows.sort_unstable_by(|a, b| self.env.interner.cmp_rows(a, b));
-            shown.push((output, rows));
         }
     }
 }

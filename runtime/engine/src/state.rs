@@ -88,7 +88,7 @@ impl Next {
 /// The state of an engine, without its interned values.
 pub struct Snapshot {
     pub relations: Vec<Arc<Relation>>,
-    pub queue: Vec<Relation>,
+    pub queue: Vec<Vec<Word>>,
     pub arrivals: Vec<Vec<Word>>,
     pub pending: Vec<Change>,
     pub contested: Vec<Vec<Word>>,
@@ -104,7 +104,7 @@ impl Snapshot {
         self.relations
             .iter()
             .map(|relation| relation.words())
-            .chain(self.queue.iter().map(Relation::words))
+            .chain(self.queue.iter().map(Vec::as_slice))
             .chain(self.arrivals.iter().map(Vec::as_slice))
             .chain(self.contested.iter().map(Vec::as_slice))
             .chain(self.staged.iter().map(|(events, _)| events.as_slice()))

@@ -4,6 +4,8 @@
 //! the id. So a failed lookup rarely touches a row, and a deletion can move its successors back
 //! without reading their rows.
 
+use std::hint::black_box;
+
 const EMPTY: u64 = u64::MAX;
 const SMALLEST: usize = 8;
 /// Below this many slots, a table is at most a quarter full.
@@ -155,17 +157,18 @@ impl Table {
         self.len -= 1;
     }
 
-    /// Replace each hash by the id in one of its first two slots, or by 0. The table is not empty.
+    /// Replace each hash by the id in one of its first two slots, or by 0 if neither has this
+    /// hash. The table is not empty.
     ///
-    /// This needs no branch, so the processor waits for all slots at the same time.
+    /// The first loop is short and has no branch. So the processor waits for all slots at once.
+    #[inline(always)]
     pub fn guess(&self, hashes: &mut [u64]) {
+        let slot = |hash: u64| self.slots[hash as usize & self.mask()];
+        black_box(hashes.iter().fold(0, |seen, &hash| seen ^ slot(hash)));
         for hash in hashes {
-            let tag = *hash & 0xFFFF_FFFF;
-            let id_at = |at: u64| {
-                let entry = self.slots[at as usize & self.mask()];
-                u64::from(entry as u32) & u64::from(entry >> 32 == tag).wrapping_neg()
-            };
-            *hash = id_at(tag) | id_at(tag + 1);
+            let (first, second) =
+                (slot(*hash) ^ *hash << 32, slot(hash.wrapping_add(1)) ^ *hash << 32);
+            *hash = Some(first.min(second)).filter(|&id| id < u32::MAX.into()).unwrap_or(0);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! How a tick begins: staged rows, facts and arrivals enter their relations.
 
-use crate::exec::Run;
+use crate::exec::{Run, ALL};
 use crate::maintain::Fixpoint;
 use crate::plan::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
 use crate::relation::Relation;
@@ -44,7 +44,7 @@ impl Fixpoint<'_, '_> {
         }
         for (spec, (events, view)) in plan.staged.iter().zip(staged) {
             if let (Some((_, base)), false) = (spec.events, events.is_empty()) {
-                self.put_all(base, events, STAGED)?;
+                self.put_all(base, events, STAGED, ALL)?;
                 self.note(base);
             }
             if let (Some((_, base)), false) = (spec.view, view.is_empty()) {
@@ -68,14 +68,7 @@ impl Fixpoint<'_, '_> {
                 self.relations[head].remove(id);
             }
         }
-        self.put_all(head, &change.new, origin)
-    }
-
-    fn put_all(&mut self, head: usize, rows: &[Word], origin: u32) -> Run<()> {
-        for row in rows.chunks_exact(self.plan.relations[head].arity.max(1)) {
-            self.put(head, row, origin)?;
-        }
-        Ok(())
+        self.put_all(head, &change.new, origin, ALL)
     }
 
     fn facts(&mut self, facts: &FactsPlan, loaded: bool) -> Run<()> {
@@ -118,7 +111,7 @@ impl Fixpoint<'_, '_> {
             let relation = &mut self.relations[head];
             let before = relation.live();
             relation.reserve(rows.len() / arity);
-            relation.insert_all(rows, 0);
+            relation.insert_all(rows, 0, ARRIVAL);
             return Ok(relation.live() - before);
         }
         let mut distinct = Relation::new(arity, arity, false, false, 0);

@@ -6,11 +6,14 @@
 
 use crate::interner::Interner;
 use crate::lattice::Type;
-use crate::values::{bool_word, Text, Value, Word, NONE};
+use crate::values::{bool_word, is_small_int, Text, Value, Word, NONE};
+use std::ops::Range;
 
 pub const VERSION: u8 = 1;
 /// How deep arrays from the network may nest.
 const DEEPEST: usize = 64;
+/// From this many tuples on, it pays to intern them together.
+const MANY: usize = 16;
 /// Larger frames are rejected unread, as in the `Evaluator` interface.
 pub const LARGEST: usize = 16 << 20;
 
@@ -138,6 +141,39 @@ pub fn put_exact_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
     }
 }
 
+/// Writes rows. Addresses repeat from row to row, and long values from peer to peer. So it copies
+/// the bytes of a value that it has written for the same column before.
+pub struct Writer<'w> {
+    interner: &'w Interner,
+    /// For each column: its last value, and where that is in `bytes`.
+    last: Vec<(Word, Range<usize>)>,
+    bytes: Vec<u8>,
+}
+
+impl<'w> Writer<'w> {
+    pub fn new(interner: &'w Interner) -> Writer<'w> {
+        Writer { interner, last: Vec::new(), bytes: Vec::with_capacity(1 << 13) }
+    }
+
+    /// Return the bytes of a row.
+    pub fn row(&mut self, row: &[Word]) -> &[u8] {
+        let Writer { interner, last, bytes } = self;
+        let start = bytes.len();
+        last.resize(last.len().max(row.len()), (0, 0..0));
+        put_array(bytes, row.len());
+        for (&word, (known, place)) in row.iter().zip(last) {
+            if word == *known && !is_small_int(word) {
+                bytes.extend_from_within(place.clone());
+            } else {
+                let from = bytes.len();
+                put_word(bytes, interner, word);
+                (*known, *place) = (word, from..bytes.len());
+            }
+        }
+        &bytes[start..]
+    }
+}
+
 /// Writes the frames for one peer, each at most `limit` bytes long.
 pub struct Frames {
     limit: usize,
@@ -156,42 +192,25 @@ impl Frames {
         Frames { limit, start, channels: Vec::new(), size: 0, done: Vec::new() }
     }
 
-    fn open(&mut self, wire: &str) {
-        let mut name = Vec::new();
-        put_str(&mut name, wire.as_bytes());
-        self.size += name.len() + 5;
-        self.channels.push((name, 0, Vec::new()));
-    }
-
     /// Add a row. The rows of one channel must follow each other.
-    pub fn row(&mut self, wire: &str, new_channel: bool, interner: &Interner, row: &[Word]) {
-        if self.channels.is_empty() {
-            self.size = self.start.len() + 5;
-            self.open(wire);
-        } else if new_channel {
+    pub fn row(&mut self, wire: &str, new_channel: bool, row: &[u8]) {
+        if new_channel || self.size + row.len() > self.limit {
+            let mut name = Vec::new();
+            put_str(&mut name, wire.as_bytes());
             // The headers of the map and of each array take at most 5 bytes.
-            self.open(wire);
-        }
-        let last = self.channels.len() - 1;
-        let rows = &mut self.channels[last].2;
-        let before = rows.len();
-        put_row(rows, interner, row);
-        let more = rows.len() - before;
-        let alone = last == 0 && self.channels[0].1 == 0;
-        if self.size + more > self.limit && !alone {
-            let packed = self.channels[last].2.split_off(before);
-            if self.channels[last].1 == 0 {
-                self.channels.pop();
+            if self.size + name.len() + 5 + row.len() > self.limit {
+                self.flush();
             }
-            self.flush();
-            self.size = self.start.len() + 5;
-            self.open(wire);
-            self.channels[0].2 = packed;
-            self.channels[0].1 = 1;
-        } else {
-            self.channels[last].1 += 1;
+            if self.channels.is_empty() {
+                self.size = self.start.len() + 5;
+            }
+            self.size += name.len() + 5;
+            self.channels.push((name, 0, Vec::with_capacity(1 << 12)));
         }
-        self.size += more;
+        let (_, count, rows) = self.channels.last_mut().expect("a channel is open");
+        *count += 1;
+        rows.extend_from_slice(row);
+        self.size += row.len();
     }
 
     pub fn flush(&mut self) {
@@ -418,13 +437,37 @@ impl<'b> Reader<'b> {
             return Err(Odd);
         }
         let start = self.items.len();
-        for _ in 0..length {
-            let item = self.any(interner, depth + 1)?;
-            self.items.push(item);
+        while self.items.len() - start < length {
+            let left = length - (self.items.len() - start);
+            if left >= MANY && depth + 1 < DEEPEST && self.has_short_array() {
+                self.short_arrays(interner, left, depth + 1)?;
+            } else {
+                let item = self.any(interner, depth + 1)?;
+                self.items.push(item);
+            }
         }
         let word = interner.tuple(&self.items[start..]);
         self.items.truncate(start);
         Ok(word)
+    }
+
+    fn has_short_array(&self) -> bool {
+        matches!(self.bytes.first(), Some(0x90..=0x9F))
+    }
+
+    /// Read up to `most` short arrays in a row, such as the commands of a batch, as `items`.
+    fn short_arrays(&mut self, interner: &mut Interner, most: usize, depth: usize) -> Taken<()> {
+        let mut starts = vec![self.items.len()];
+        while starts.len() <= most.min(4 * MANY) && self.has_short_array() {
+            for _ in 0..self.array()? {
+                let item = self.any(interner, depth + 1)?;
+                self.items.push(item);
+            }
+            starts.push(self.items.len());
+        }
+        let tuples = interner.tuples(starts.windows(2).map(|pair| &self.items[pair[0]..pair[1]]));
+        self.items.splice(starts[0].., tuples);
+        Ok(())
     }
 }
 
