@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import logging
 import os
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+import uvloop
 
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -150,7 +150,8 @@ def node(
         log_rows=log_rows,
         http=http,
     )
-    return asyncio.run(
+    # uvloop takes half as long as the loop of asyncio to pass on a message.
+    return uvloop.run(
         serve(file, name, options, lambda: node_listener(file, name, listen, insecure))
     )
 

@@ -139,15 +139,6 @@ def count_rows(body: bytes) -> int:
     return sum(len(rows) for rows in rows_in_frame(body).values())
 
 
-def has_failed(transport: asyncio.Transport) -> bool:
-    """Return whether writing is useless, even if asyncio has not reported the failure yet."""
-    if transport.is_closing():
-        return True
-    # asyncio's TLS transport does not report that the connection below it has failed.
-    below = getattr(getattr(transport, "_ssl_protocol", None), "_transport", None)
-    return below is not None and bool(below.is_closing())
-
-
 class FramedConnection(asyncio.BufferedProtocol):
     """A connection that passes on whole frames.
 
@@ -157,6 +148,8 @@ class FramedConnection(asyncio.BufferedProtocol):
     """
 
     transport: asyncio.Transport
+    _socket_transport: asyncio.Transport
+    """The transport below that of TLS, or else `transport` itself."""
 
     def __init__(self) -> None:
         self.limit = HELLO_MAXIMUM
@@ -222,9 +215,15 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Accept frames of full size.  Call this once the other side has identified itself."""
         self.limit = FRAME_MAXIMUM
 
+    def works(self) -> bool:
+        """Return whether writing is of use.  asyncio reports a failed connection only later."""
+        return self.open and not (
+            self.transport.is_closing() or self._socket_transport.is_closing()
+        )
+
     def send(self, body: bytes) -> None:
         """Write one frame, or drop it if the connection is closed or has failed."""
-        if not self.open or has_failed(self.transport):
+        if not self.works():
             return
         if not self.gathers:
             self.transport.write(framed(body))
@@ -261,6 +260,9 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Remember the transport of the new connection."""
         # Not `isinstance`, because the transports of uvloop have a base class of their own.
         self.transport = cast(asyncio.Transport, transport)
+        # asyncio's TLS transport does not report that the connection below it has failed.
+        below = getattr(getattr(transport, "_ssl_protocol", None), "_transport", None)
+        self._socket_transport = below or self.transport
         self.open = True
 
     def get_buffer(self, sizehint: int) -> memoryview:

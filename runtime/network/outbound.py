@@ -28,7 +28,6 @@ from bloomish.runtime.network.framing import (
     Malformed,
     count_rows,
     framed,
-    has_failed,
     hello,
     pack,
     unpack,
@@ -51,14 +50,6 @@ class OutboundConnection(FramedConnection):
         self.heard = 0
         """Number of messages that have arrived."""
         self.writable = True
-
-    @property
-    def accepts_frames(self) -> bool:
-        """Whether frames may be written.
-
-        asyncio reports a failed connection only later.  Until then frames stay in the queue.
-        """
-        return self.writable and self.open and not has_failed(self.transport)
 
     def cancel(self) -> None:
         """Close the connection because nobody waits for its WELCOME any more."""
@@ -171,7 +162,7 @@ class Outbound:
         """Write a frame at once if possible, or queue it."""
         self.last_number += 1
         connection = self._connection
-        if connection is not None and not self.queue and connection.accepts_frames:
+        if connection is not None and not self.queue and connection.writable and connection.works():
             self.unacknowledged.append(body)
             connection.transport.write(framed(body))
             return
@@ -186,7 +177,7 @@ class Outbound:
     def write_queue(self) -> None:
         """Write queued frames for as long as the connection accepts them."""
         connection = self._connection
-        while connection is not None and self.queue and connection.accepts_frames:
+        while connection is not None and self.queue and connection.writable and connection.works():
             body = self.queue.popleft()
             self.queued_bytes -= len(body)
             self.unacknowledged.append(body)

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -98,7 +98,8 @@ class _Insert:
 class ClientRequests:
     """The clients of one node, what they have asked for, and what they watch."""
 
-    def __init__(self, program: ir.Program, node: NodeState) -> None:
+    def __init__(self, program: ir.Program, node: NodeState, outputs: Set[str]) -> None:
+        """Answer for a node.  `outputs` are those whose rows nobody needs but clients."""
         self._program = program
         self._node = node
         self._collections = {collection.name: collection for collection in program.collections}
@@ -140,6 +141,11 @@ class ClientRequests:
         }
         """Collections that have current rows, not only events."""
         self._questions = Questions(program, self._views)
+        self._watchable = frozenset(outputs).difference(self._questions.outputs)
+
+    def hide_unread_outputs(self) -> None:
+        """Tell the evaluator which outputs nobody watches, because listing rows takes time."""
+        self._node.evaluator.hide(self._watchable.difference(self._watchers))
 
     @property
     def busy(self) -> bool:
@@ -308,6 +314,7 @@ class ClientRequests:
         if declared.kind not in WATCHABLE:
             raise RequestError(f"clients can watch only outputs; {collection} is {_a(declared)}")
         self._watchers.setdefault(collection, {})[(client, request)] = None
+        self.hide_unread_outputs()
         is_view = collection in self._views
         if is_view:
             self._send_contents(client, request, self._node.evaluator.contents(collection))
@@ -329,6 +336,7 @@ class ClientRequests:
             watchers.pop((client, watch), None)
             if not watchers:
                 del self._watchers[name]
+                self.hide_unread_outputs()
 
     def _contents(self, client: ClientConnection, request: int, collection: str) -> None:
         self._find(collection)

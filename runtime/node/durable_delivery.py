@@ -132,25 +132,21 @@ class StoredRows(dict[Any, StoredRow]):
 
     def __init__(self) -> None:
         super().__init__()
-        self._before: dict[Any, StoredRow | None] = {}
+        self.before: dict[Any, StoredRow | None] = {}
+        """For each key whose row may have changed: the row at the last commit."""
 
     def __setitem__(self, key: Any, row: StoredRow) -> None:
-        self._before.setdefault(key, self.get(key))
+        self.before.setdefault(key, self.get(key))
         super().__setitem__(key, row)
 
     def __delitem__(self, key: Any) -> None:
-        self._before.setdefault(key, self[key])
+        self.before.setdefault(key, self[key])
         super().__delitem__(key)
-
-    @property
-    def changed(self) -> bool:
-        """Whether a row may have changed."""
-        return bool(self._before)
 
     def changes(self) -> Changes:
         """Return the removed and the added rows since the last call."""
-        pairs = [(old, self.get(key)) for key, old in self._before.items()]
-        self._before = {}
+        pairs = [(old, self.get(key)) for key, old in self.before.items()]
+        self.before = {}
         removed = [old for old, new in pairs if old is not None and old != new]
         added = [new for old, new in pairs if new is not None and old != new]
         return removed, added
@@ -179,7 +175,8 @@ class DurableDelivery:
         self._stream = stream
         self._outbox, self._sent, self._taken = StoredRows(), StoredRows(), StoredRows()
         self._outgoing: dict[str, Outgoing] = {}
-        self._waiting: dict[tuple[str, str, int], Waiting] = {}
+        self.waiting: dict[tuple[str, str, int], Waiting] = {}
+        """The messages that wait for a tick, by sender, stream and number."""
         self._owed: dict[tuple[str, str], None] = {}
         """Senders and streams that get an acknowledgement after the next commit."""
 
@@ -189,14 +186,9 @@ class DurableDelivery:
         return bool(self._channels)
 
     @property
-    def waiting(self) -> bool:
-        """Whether messages wait for a tick."""
-        return bool(self._waiting)
-
-    @property
     def unfinished(self) -> bool:
         """Whether a commit has something to store or to acknowledge."""
-        return bool(self._owed or self._outbox.changed or self._taken.changed or self._sent.changed)
+        return bool(self._owed or self._outbox.before or self._taken.before or self._sent.before)
 
     # -- sending
 
@@ -291,9 +283,7 @@ class DurableDelivery:
             self._owed[peer, stream] = None
         else:
             frame = frame_of_rows(peer, rows)
-            self._waiting[peer, stream, number] = Waiting(
-                first, frame, _keys(frame, self._channels)
-            )
+            self.waiting[peer, stream, number] = Waiting(first, frame, _keys(frame, self._channels))
 
     def take(self) -> Frames:
         """Return the rows for the next tick, as frames with their senders.
@@ -303,12 +293,12 @@ class DurableDelivery:
         """
         frames: Frames = []
         there: set[object] = set()
-        while self._waiting:
-            (sender, stream, number), message = next(iter(self._waiting.items()))
+        while self.waiting:
+            (sender, stream, number), message = next(iter(self.waiting.items()))
             if not message.keys.isdisjoint(there):
                 break
             there |= message.keys
-            del self._waiting[sender, stream, number]
+            del self.waiting[sender, stream, number]
             streams = self._streams(sender)
             taken = _with_number(streams.pop(stream, (0, ())), message.first, number)
             newest = [*streams.items(), (stream, taken)][-STREAMS:]
@@ -335,7 +325,7 @@ class DurableDelivery:
     def changes(self) -> dict[str, Changes]:
         """Return the removed and added rows of each table since the last call."""
         tables = {OUTBOX.name: self._outbox, SENT.name: self._sent, TAKEN.name: self._taken}
-        return {name: rows.changes() for name, rows in tables.items() if rows.changed}
+        return {name: rows.changes() for name, rows in tables.items() if rows.before}
 
     def load(self, stored: Mapping[str, Iterable[StoredRow]]) -> dict[str, Iterable[StoredRow]]:
         """Continue from these stored tables.  Return those of the program."""

@@ -1,11 +1,11 @@
 """One running node: takes rows in, takes ticks, commits them, and sends the results.
 
 A tick takes all rows that have arrived when it starts.  Small batches make a node quick
-to answer; big batches make it fast under load.  So if nothing else is ready in this turn
-of the event loop, rows tick at once.  Otherwise the tick waits for the end of the turn
-and takes everything that has arrived by then.  A tick may want another one without any
-new rows; such ticks follow each other directly and share one commit.  Nothing is polled:
-a node without work sleeps.
+to answer; big batches make it fast under load.  So a tick waits only for the end of the
+event loop's turn, and takes everything that has arrived by then.  Rows of peers do not even
+wait for that if the node has few peers and no disk.  A tick may want another one without
+any new rows; such ticks follow each other directly and share one commit.  Nothing is
+polled: a node without work sleeps.
 
 The way of a row from the network: `rows_arrived` checks it and keeps it for the next
 tick.  `batch_arrived` starts the tick.  `_take_tick` runs the rules, commits what has
@@ -19,6 +19,7 @@ import time
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
+from operator import itemgetter
 from secrets import token_hex
 from typing import Any
 
@@ -75,6 +76,8 @@ RESEND_ROUND_TRIPS = 4
 """The first repetition waits for this many round trips, or half of it: see `Resend`."""
 LONGEST_FIRST_RESEND = 1.0
 """It waits no longer than this.  A peer that was paused for a moment looks like a slow network."""
+FEW_NODES = 5
+"""Up to this size of a cluster, rows of several peers seldom arrive in one turn of the loop."""
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
 
@@ -122,13 +125,14 @@ class Node:
         self.log = context.log
         self.warn = context.warn
         self._log_rows = context.log_rows
-        self.clients = ClientRequests(program, self)
+        self._switches = membership_inputs(program, SWITCH)
+        outputs = {c.name for c in program.collections if c.kind == "output" and trace is None}
+        self.clients = ClientRequests(program, self, outputs.difference(self._switches))
         self._incarnation = context.incarnation
         self._store = store
         self._on_stop = on_stop
         self.next_version = ""
         """The node has stopped because its log demands this version of the program."""
-        self._switches = membership_inputs(program, SWITCH)
         self._skip_inputs = skip_inputs(program)
         self._invariants = {c.name for c in program.collections if c.kind == "invariant"}
         self._channels = {c.wire for c in program.collections if c.kind == "channel"}
@@ -136,9 +140,7 @@ class Node:
         self._begun = False
         self._early_requests: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests of clients that came before the first tick."""
-        self._loop_ready: Sequence[object] = (None,)
-        """What else is ready in this turn of the event loop."""
-        self._turn_scheduled = False
+        self._ticks_at_once = store is None and len(context.directory.nodes) <= FEW_NODES
         self._tick_wanted = False
         self._has_new_rows = False
         self._last_progress = time.monotonic()
@@ -217,12 +219,11 @@ class Node:
             rows = self._store.rows()
             if rows is not None:
                 self.evaluator.load(self._delivery.load(rows))
-        # asyncio's own queue of ready callbacks.  Other loops (uvloop) do not have it.  Then each
-        # tick waits for the end of the turn, which is slower but correct.
-        self._loop_ready = getattr(asyncio.get_running_loop(), "_ready", (None,))
+        self.clients.hide_unread_outputs()
         self._trace_event("start")
         for periodic in self._periodics:
             periodic.start()
+        self._tick_wanted = True
         self._tick()
         if self.founding is not None:
             self.founding.begun = True
@@ -308,34 +309,26 @@ class Node:
             )
 
     def batch_arrived(self) -> None:
-        """Tick at once if nothing else is ready in this turn of the event loop, else soon.
-
-        In the second case other arrivals come first and share the tick.
-        """
+        """Take a tick if a read has brought rows for it."""
         if not self._has_new_rows:
             return
-        if self._turn_scheduled or self._loop_ready:
-            self.wake()
-        else:
+        if self._ticks_at_once and not self._tick_wanted:
+            self._tick_wanted = True
             self._tick()
+        else:
+            self.wake()
 
     def wake(self) -> None:
-        """Take a tick in the next turn of the event loop."""
-        self._tick_wanted = True
-        if not self._turn_scheduled:
-            self._turn_scheduled = True
-            asyncio.get_running_loop().call_soon(self._turn)
-
-    def _turn(self) -> None:
-        self._turn_scheduled = False
-        if self._tick_wanted:
-            self._tick()
+        """Take a tick at the end of the event loop's turn, so that other arrivals share it."""
+        if not self._tick_wanted:
+            self._tick_wanted = True
+            asyncio.get_running_loop().call_soon(self._tick)
 
     # -- a tick
 
     def _tick(self) -> None:
-        """Take a tick.  The node stops if this cannot be done."""
-        if not self._begun or self.stopped is not None:
+        """Take the tick that is wanted.  The node stops if this cannot be done."""
+        if not (self._tick_wanted and self._begun) or self.stopped is not None:
             return
         try:
             self._take_tick()
@@ -349,8 +342,10 @@ class Node:
 
     def _take_tick(self) -> None:
         self._tick_wanted = self._has_new_rows = False
-        for sender, frame in self._delivery.take():
-            self._report_refused(sender, self.evaluator.receive(frame).refused)
+        delivery = self._delivery
+        if delivery.waiting:
+            for sender, frame in delivery.take():
+                self._report_refused(sender, self.evaluator.receive(frame).refused)
         now = time.time()
         rejected: Sequence[RejectedRow] = ()
         try:
@@ -358,12 +353,13 @@ class Node:
         except TickFailed as failure:
             done, rejected = self._recover(failure, now)
             self._keep(done)
-        if self._store is not None or self._delivery.unfinished:
+        unfinished = delivery.unfinished
+        if self._store is not None or unfinished:
             told = done.rows_out or rejected or self.clients.concerned_by(done)
-            must = self._must_commit or self._delivery.unfinished
+            must = self._must_commit or unfinished
             if self._trace is not None or self._has_voted or (told and must):
                 self._commit()
-            elif self._delivery.unfinished or (self._store and self._store.uncommitted):
+            elif unfinished or (self._store and self._store.uncommitted):
                 self._commit_soon()
         # What the node could forget is committed now, so rows, outputs and answers may leave it.
         self.tick_number = done.number
@@ -372,28 +368,35 @@ class Node:
         counters.rows_in += done.rows_in
         frames: Sequence[tuple[str, bytes]] = ()
         if done.rows_out:
-            counters.rows_out += done.rows_out
             if self._commits_series:
-                frames, self._frames = [*self._frames, *self._delivery.due()], []
+                later = delivery.due()
                 self._repeat.sent_something()
             else:
-                frames = self.evaluator.frames()
-            self._send(frames)
-            if self._resend is not None:
-                self._resend.sent_something()
+                later = self.evaluator.frames()
+            frames = self._send_rows(done.rows_out, later)
         if self._invariants:
             for tick in done.shown:
                 self._report_violations(tick)
         if self._trace is not None:
-            self._trace_tick(done.shown[0] if done.shown else done, now)
+            self._trace_tick(done.shown[0] if done.shown else Tick(done.number), now)
         if self.clients.busy:
             self.clients.after_ticks(done.shown, rejected)
         if self._switches and done.shown:
             self._follow_log(done.shown)
-        if done.again or self._delivery.waiting:
+        if done.again or delivery.waiting:
             self.wake()
         if done.again or done.shown or done.packed or rejected or self._says_news(frames):
             self._last_progress = time.monotonic()
+
+    def _send_rows(self, count: int, frames: list[tuple[str, bytes]]) -> list[tuple[str, bytes]]:
+        """Send the frames that have waited, and these later ones.  Return all of them."""
+        if self._frames:
+            frames, self._frames = sorted(self._frames + frames, key=itemgetter(0)), []
+        self.counters.rows_out += count
+        self._send(frames)
+        if self._resend is not None:
+            self._resend.sent_something()
+        return frames
 
     def _says_news(self, frames: Sequence[tuple[str, bytes]]) -> bool:
         """Return whether the node sends more than signs of life.
@@ -411,8 +414,8 @@ class Node:
     def _series(self, now: float) -> Series:
         """Take a tick and the ticks that it wants, and pass their changes to the store.
 
-        If the first tick sends rows and nothing else waits for a commit, the series ends
-        with it.  Then its rows leave at once, and peers work on them during the next commit.
+        If the rows of the first tick need no commit, they leave before that of later ticks.  Then
+        peers work on them while the disk does.
         """
         if self._commits_series:
             return self._whole_series(now)
@@ -421,13 +424,18 @@ class Node:
             return self.evaluator.series(now, self._series_ticks, SERIES_SECONDS)
         first = self.evaluator.series(now, 1, SERIES_SECONDS)
         self._write(first)
-        if not first.again or self._series_ticks == 1 or (first.rows_out and not self._must_commit):
+        if not first.again or self._series_ticks == 1:
             return first
+        if first.rows_out and not self._must_commit:
+            self._frames = self.evaluator.frames()
         try:
             more = self.evaluator.series(now, self._series_ticks - 1, SERIES_SECONDS)
         except TickFailed:
             return first  # the next series starts with this tick and reports the failure
         self._write(more)
+        if self._frames and self._must_commit:
+            self._send_rows(first.rows_out, [])
+            first.rows_out = 0
         return followed(first, more)
 
     def _whole_series(self, now: float) -> Series:
@@ -628,7 +636,8 @@ class Node:
             if resend:
                 return
             self._durable_arrived(self.address, body)
-            self.batch_arrived()
+            if self._has_new_rows:
+                self.wake()
             return
         self._frames_to_self += 1
         if self._trace is not None:

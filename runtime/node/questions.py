@@ -26,7 +26,8 @@ class Questions:
             for one in program.collections
             if one.kind == "output" and one.columns[0].name == REQUEST
         ]
-        self._outputs = tuple(answering)
+        self.outputs = tuple(answering)
+        """The outputs that may have answers."""
         self._views = [name for name in answering if name in views]
         self._asked: dict[str, tuple[ClientSession, int]] = {}
 
@@ -54,7 +55,7 @@ class Questions:
     def find_answers(self, ticks: Sequence[Tick]) -> None:
         """Send the answers that these ticks have output."""
         for tick in ticks:
-            for output in self._outputs:
+            for output in self.outputs:
                 for rows in (tick.events.get(output, ()), tick.added.get(output, ())):
                     self._answer(output, rows)
 
