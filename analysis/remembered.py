@@ -55,6 +55,9 @@ def remembered(file: Path, find_out: Callable[[], CompiledCluster]) -> CompiledC
     Nodes that start together wait for the first of them.
     """
     try:
+        # Readers need no lock, because the file appears as a whole.
+        if (cluster := _read(file)) is not None:
+            return cluster
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with file.with_suffix(".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)

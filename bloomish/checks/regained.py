@@ -17,14 +17,14 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
         return frozenset()
     regained = {c.name for c in program.collections if c.kind not in SOURCES} | named
     rules = [rule for rule in program.rules if rule.head not in named]
-    before = 0
+    regained -= {rule.head for rule in rules if is_volatile(rule)}
+    before = -1
     while before != len(regained):
         before = len(regained)
         regained -= {
             rule.head
             for rule in rules
-            if is_volatile(rule)
-            or any(
+            if any(
                 isinstance(literal, ir.Atom) and literal.collection not in regained
                 for literal in rule.body
             )
