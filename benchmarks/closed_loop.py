@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from statistics import median
+from typing import cast
 
 from benchmarks.bare_clients import answered
 from benchmarks.etcd import Played
-from benchmarks.programs.sessions import SAMPLED
 from bloomish.runtime.client.client import RemoteNode
 
 WARM = 20
@@ -24,6 +24,8 @@ class Sessions:
     def __init__(self, node: RemoteNode) -> None:
         self.last = 0
         """The number of calls that the sessions have made."""
+        self.latencies: list[float] = []
+        """The seconds that some calls took, in the turns with the echo."""
         self._node = node
         self._done = node.watch("done")
 
@@ -35,11 +37,16 @@ class Sessions:
         await self._done.take(sessions)
         return time.perf_counter() - started
 
-    async def beside_echo(self, sessions: int, each: int) -> tuple[float, float]:
+    async def took(self) -> list[float]:
+        """Return the seconds that some calls of the last `play` took."""
+        return [cast(float, row[0]) for row in await self._node.contents("took")]
+
+    async def beside_echo(self, sessions: int, each: int, timed: bool) -> tuple[float, float]:
         """Take turns with the echo, with `each` calls in a turn.  Return both median rates."""
         ours, echo = [], []
         for _ in range(TURNS):
             seconds = await self.play(sessions, each)
+            self.latencies += await self.took() if timed else []
             ours.append(sessions * each / seconds)
             echo.append(await answered(sessions, seconds / 2))
         return median(ours), median(echo)
@@ -59,19 +66,15 @@ class Calls:
 
     def __init__(self, client: RemoteNode) -> None:
         self._sessions = Sessions(client)
-        self._took = client.watch("took", limit=10_000_000)
         self._each: dict[int, int] = {}
         """By the number of clients: how many calls of each one fill a turn."""
 
     async def warm_up(self, clients: int, seconds: float) -> None:
-        before = self._sessions.last
         self._each[clients] = await self._sessions.filling(clients, seconds)
-        await self._took.take((self._sessions.last - before) * min(clients, SAMPLED))
 
     async def play(self, clients: int, seconds: float) -> Played:
         """Return how many calls take about this many seconds, judging by the last turn."""
         each = self._each[clients]
         elapsed = await self._sessions.play(clients, each)
-        took = await self._took.take(each * min(clients, SAMPLED))
         self._each[clients] = max(WARM, round(each * seconds / elapsed))
-        return Played(clients * each, elapsed, [row[0] for row in took])  # type: ignore[misc]
+        return Played(clients * each, elapsed, await self._sessions.took())

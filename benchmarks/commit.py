@@ -60,6 +60,6 @@ async def committed(seconds: float) -> Measured:
         sessions = Sessions(await cluster.connect("coordinator-0"))
         each = await sessions.filling(SESSIONS, seconds / TURNS)
         before = await sent(cluster)
-        rate, echo = await sessions.beside_echo(SESSIONS, each)
+        rate, echo = await sessions.beside_echo(SESSIONS, each, timed=False)
         rows, frames, resent = await quiet(cluster, before)
         return Measured(TURNS * SESSIONS * each, rate, echo, rows, frames, resent)

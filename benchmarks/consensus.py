@@ -28,6 +28,7 @@ from bloomish.runtime.cluster.cluster import RunningCluster
 TARGET = str(Path(__file__).parent / "programs" / "consensus.py")
 REPLICAS = 3
 CLIENTS = 100
+MEDIAN_MS = 1.0
 HYDRO = 207_000
 BUD = 168
 
@@ -64,7 +65,7 @@ def run(quick: bool) -> Iterable[Row]:
         memory.echo, at_least=TIMES_ECHO,
         note=f"{REPLICAS} replicas, {CLIENTS} sessions, {memory.batch:.0f} commands a batch",
     )  # fmt: skip
-    yield from _latency("Multi-Paxos in memory", memory)
+    yield from _latency("Multi-Paxos in memory", memory, MEDIAN_MS)
     yield from _messages(memory)
     with TemporaryDirectory() as folder:
         durable = asyncio.run(multipaxos(seconds, folder))
@@ -81,10 +82,12 @@ def run(quick: bool) -> Iterable[Row]:
     yield from figures(quick)
 
 
-def _latency(name: str, measured: Measured) -> Iterable[Row]:
-    for part, share in (("p50", 0.5), ("p99", 0.99)):
-        note = f"of {len(measured.latencies):,} commands of {SAMPLED} sessions"
-        yield Row(f"{name}, {part}", "ms", measured.latency(share), note=note)
+def _latency(name: str, measured: Measured, limit: float | None = None) -> Iterable[Row]:
+    """Yield two latencies.  `limit` is the target for the median."""
+    note = f"of {len(measured.latencies):,} commands of {SAMPLED} sessions"
+    median = (f"{name}, p50", "ms", measured.latency(0.5))
+    yield Row(*median, note=note) if limit is None else at_most(*median, limit, note=note)
+    yield Row(f"{name}, p99", "ms", measured.latency(0.99), note=note)
 
 
 def _messages(measured: Measured) -> Iterable[Row]:
@@ -116,11 +119,9 @@ async def multipaxos(seconds: float, data: str | None) -> Measured:
     """Run a load for about this many seconds."""
     async with _cluster(data) as (cluster, client, leader):
         sessions = Sessions(client)
-        took = await client.watch("took", limit=10_000_000)
         each = await sessions.filling(CLIENTS, seconds / TURNS)
-        await took.take(sessions.last * SAMPLED)
         before, slot = await sent(cluster), await _slot(leader)
-        rate, echo = await sessions.beside_echo(CLIENTS, each)
+        rate, echo = await sessions.beside_echo(CLIENTS, each, timed=True)
         rows, frames, resent = await quiet(cluster, before)
         return Measured(
             operations=TURNS * CLIENTS * each,
@@ -130,7 +131,7 @@ async def multipaxos(seconds: float, data: str | None) -> Measured:
             rows=rows,
             frames=frames,
             resent=resent,
-            latencies=[one[0] for one in await took.take(TURNS * each * SAMPLED)],  # type: ignore[misc]
+            latencies=sessions.latencies,
         )
 
 

@@ -22,9 +22,7 @@ class Load(Coordinator):
 
     digits <= [(n, f"{n:03}") for n in range(1000)]
     goal(session, last) <+- go(session, _, last)
-    decided(tx, session, number) <= (
-        Coordinator.unanimous(tx) & current(tx, session, number)
-    )
+    decided(tx, session, number) <= Coordinator.result(tx, True) & current(tx, session, number)
     next_one(session, number) <= go(session, number, _)
     next_one(session, number + 1) <= (
         decided(_, session, number) & goal(session, last) & (number < last)

@@ -18,11 +18,12 @@ class Sessions(Client):
     word = input(place=int, key=str, value=str)
     go = input(session=int, number=int, last=int)
     done = output(session=int)
-    took = output(seconds=float, session=int, number=int)
 
     words = table(place=Key(int), key=str, value=str)
     goal = table(session=Key(int), last=int)
     begun = table(session=Key(int), at=float)
+    # The latencies are read afterwards, because a process that watches them needs a core, too.
+    took = table(seconds=float, session=int, number=int)
 
     words(place, key, value) <= word(place, key, value)
     goal(session, last) <+- go(session, _, last)
@@ -34,4 +35,5 @@ class Sessions(Client):
     took(now() - then, session, number) <= (
         Client.answer(session, number, _, _) & begun(session, then)
     )
+    took(then, session, number) <- go(0, _, _) & took(then, session, number)
     done(session) <= Client.answer(session, number, _, _) & goal(session, number)
