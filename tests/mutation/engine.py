@@ -17,6 +17,8 @@ from tests.mutation.forks import Forks
 from tests.mutation.survivors import Mutant
 
 CRATE = "runtime/engine"
+CORE = ("engine", "tick", "stage", "exec", "atoms", "maintain", "aggregate", "lattice")
+"""The files that decide what a tick derives.  Any other file is tried if it is named."""
 TARGET = COPY.with_name("mutation-engine")
 """Where cargo keeps what it has built, also for the next run."""
 WITHOUT_ENGINE = "not [reference and not permuting and not quiet and not generator"
@@ -24,7 +26,7 @@ WITHOUT_ENGINE = "not [reference and not permuting and not quiet and not generat
 
 
 def run(place: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], int]:
-    """Try the mutants of a file or of all.  Return the survivors, and how many were tried."""
+    """Try the mutants of a file, or of `CORE`.  Return the survivors, and how many were tried."""
     tree = fresh_copy()
     _name_results(tree / CRATE / "src")
     judges = Forks(tree, [*tests, "-k", WITHOUT_ENGINE])
@@ -41,7 +43,8 @@ def _name_results(source: Path) -> None:
 
 def _mutants(tree: Path, place: str, sample: slice) -> Iterator[tuple[Mutant, str]]:
     """Yield mutants, each with the text of its file."""
-    part = [] if place == CRATE else ["--file", str(Path(place).relative_to(CRATE))]
+    names = CORE if place == CRATE else [Path(place).stem]
+    part = [f"--file=src/{name}.rs" for name in names]
     listing = ["cargo", "mutants", "--list", "--json", "--diff", *part]
     listed = subprocess.run(listing, cwd=tree / CRATE, stdout=subprocess.PIPE, check=True)
     for one in json.loads(listed.stdout)[sample]:
