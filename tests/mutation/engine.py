@@ -17,6 +17,7 @@ from tests.mutation.forks import Forks
 from tests.mutation.survivors import Mutant
 
 CRATE = "runtime/engine"
+MODULE = "bloomish/_engine.abi3.so"
 CORE = ("engine", "tick", "stage", "exec", "atoms", "maintain", "aggregate", "lattice")
 """The files that decide what a tick derives.  Any other file is tried if it is named."""
 TARGET = COPY.with_name("mutation-engine")
@@ -29,7 +30,11 @@ def run(place: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], 
     """Try the mutants of a file, or of `CORE`.  Return the survivors, and how many were tried."""
     tree = fresh_copy()
     _name_results(tree / CRATE / "src")
+    # If the process that forks could load an engine, its forks would never see a mutant.
+    (tree / MODULE).write_bytes(b"")
     judges = Forks(tree, [*tests, "-k", WITHOUT_ENGINE])
+    if judges.succeed():
+        raise SystemExit("the tests pass with a broken engine\nhelp: name tests that use it")
     return judge(tree, _mutants(tree, place, sample), _build, judges.succeed)
 
 
@@ -59,12 +64,12 @@ def _mutants(tree: Path, place: str, sample: slice) -> Iterator[tuple[Mutant, st
 
 
 def _build(tree: Path) -> bool:
-    """Build the engine without optimisation, and put it into the tree."""
+    """Build the engine with little optimisation, and put it into the tree."""
     cargo = ["cargo", "build", "--features", "extension-module", "--target-dir", str(TARGET)]
-    quick = ["--config", "profile.dev.debug=false"]
+    quick = ["--config", "profile.dev.debug=false", "--config", "profile.dev.opt-level=1"]
     if not succeeds([*cargo, *quick, "--manifest-path", f"{CRATE}/Cargo.toml"], tree):
         return False
-    module = tree / "bloomish" / "_engine.abi3.so"
+    module = tree / MODULE
     module.unlink(missing_ok=True)
     os.link(TARGET / "debug" / "lib_engine.so", module)
     return True

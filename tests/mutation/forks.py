@@ -16,7 +16,7 @@ import pytest
 
 from tests.mutation.copies import environment
 
-SECONDS = 10
+SECONDS = 20
 """Processor time that a test may take. Without a mutant, none takes a third of it."""
 MEMORY = 4 << 30
 
