@@ -71,6 +71,16 @@ WRONG = {
     "a list without an end": (["[" + line(1, "invoke")], 2, "not JSON"),
     "no EDN": (["{:f :read\n", "{:f}\n"], 2, "not EDN: a key of this map has no value"),
     "an open map": (["\n", "{:f :read\n"], 2, "not EDN: this `{` has no end"),
+    "an open vector": (["\n", "[{:f :read}\n"], 2, "not EDN: this list has no end"),
+    "an open text": (["{:f :read}\n", '{:f "read}\n'], 2, "not EDN: this text has no end"),
+    "a tag of nothing": (["; a remark\n", "#tag\n"], 2, "not EDN: nothing follows here"),
+    "closed twice": (["; a remark\n", "{:f ]}\n"], 2, "not EDN: nothing is open that this `]`"),
+    "EDN nested too deep": (["{:f " + "[" * 5_000 + "\n"], 1, "nested too deep"),
+    "no EDN in a log": (["\n", "started\n", "0 :invoke :read {\n"], 3, "not EDN: this `{` has no"),
+    "prose": (["\n", "nothing\n", "happened\n"], 2, "neither JSON, nor EDN, nor a log"),
+    "prose later on": ([line(1, "invoke"), "\n", "7\n"], 3, "not an object or a map: 7$"),
+    "a time of no number": ([line(1, "invoke", time=1.5)], 1, "`time` is not a whole number"),
+    "header after a note": (['{"type": "note"}\n', '{"type": "history"}\n'], 2, "only the first"),
     "two headers": (['{"type": "history"}\n'] * 2, 2, "only the first line can"),
     "not JSON": (["{\n"], 1, "not JSON"),
     "no object": (["[1]\n"], 1, r"not an object or a map: \[1\]"),
@@ -154,6 +164,56 @@ def test_histories_of_jepsen_are_read_as_they_are(text: str) -> None:
     assert [note.text for _, note in history.notes] == ["nemesis start ['n1', 'n2']"]
 
 
+@pytest.mark.parametrize(
+    ("f", "value", "answer", "fields", "kept"),
+    [
+        ("add", 1, 1, {"index": 0}, None),
+        ("add", 1, 1, {}, 1),
+        ("add", 1, 2, {"index": 0}, 2),
+        ("read", 1, 1, {"index": 0}, 1),
+        ("claim", 0, False, {"index": 0}, False),
+    ],
+)
+def test_only_an_update_of_jepsen_answers_with_an_echo(
+    f: str, value: int, answer: int, fields: dict[str, int], kept: object
+) -> None:
+    lines = [line(0, "invoke", f, value=value, **fields), line(0, "ok", f, value=answer)]
+    assert parse_history(lines).operations[0].answer is kept
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        [line(0, "invoke", "cas", value=[1, None])],
+        [line(0, "invoke", value=[1, None]), line(1, "invoke", value=[1, 2])],
+        [line(0, "invoke", value=[1, None]), line(1, "invoke", "write", value=[1, 2, 3])],
+        [line(0, "invoke", value=[1, None]), line(1, "invoke", "write", value="ab")],
+        [line(0, "invoke", value=[1, None]), line(1, "invoke", "write", value=[1, 2], key="x")],
+    ],
+)
+def test_not_every_pair_begins_with_a_key(lines: list[str]) -> None:
+    first = parse_history(lines).operations[0]
+    assert (first.key, first.value) == (None, [1, None])
+
+
+def test_what_a_file_looks_like(tmp_path: Path) -> None:
+    path = tmp_path / "run.jsonl"
+    with HistoryFile.at(path, HistoryHeader("text", "é")) as file:
+        file.write(HistoryEvent(1, 0, "invoke", "read"))
+        file.write(HistoryNote(1, "crash"))
+        file.write(HistoryEvent(3, 0, "info", "read", error="timeout"))
+    event = {"process": 0, "f": "read", "value": None}
+    assert [json.loads(text) for text in path.read_bytes().splitlines()] == [
+        {"type": "history", "version": 1, "model": "text", "initial": "é"},
+        {**event, "time": 1, "type": "invoke"},
+        {"time": 1, "type": "note", "text": "crash"},
+        {**event, "time": 3, "type": "info", "error": "timeout"},
+    ]
+    found = read_history(path)
+    assert (found.name, found.notes) == (str(path), ((3, HistoryNote(1, "crash")),))
+    assert found.operations[0].node == ""
+
+
 def test_values_of_edn() -> None:
     text = r"""(nil true -3N 1.5M 1/2 :a/b sym \x "q\"\n" #{1} {1 2} #inst "1985" #_ 4)"""
     values = [value for _, value in read_edn(text)]
@@ -184,6 +244,11 @@ def test_a_byte_order_mark_is_no_part_of_the_first_line(tmp_path: Path) -> None:
     file.write_bytes(line(1, "invoke").encode() + b"\xef\xbb\xbf" + line(2, "invoke").encode())
     with pytest.raises(InvalidHistory, match=r"marked.jsonl:2: not JSON"):
         read_history(file)
+
+
+def test_the_order_of_jepsen_counts_and_not_its_clocks() -> None:
+    lines = [line(1, "invoke", time=9, index=0), line(1, "ok", time=8, index=1)]
+    assert [(one.began, one.ended) for one in parse_history(lines).operations] == [(9, 9)]
 
 
 def test_a_clock_may_begin_before_zero() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 import pytest
@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from bloomish.runtime.simulation.linearizability.history import (
+    ClientOperation,
     History,
     HistoryEvent,
     parse_history,
@@ -21,11 +22,18 @@ from bloomish.runtime.simulation.linearizability.linearizable import (
     linearizable,
 )
 from bloomish.runtime.simulation.linearizability.models import MODELS, InvalidOperation, find_model
-from bloomish.runtime.simulation.linearizability.report import report_lines, summary_line
+from bloomish.runtime.simulation.linearizability.report import (
+    as_data,
+    report_lines,
+    summary_line,
+)
 from bloomish.runtime.simulation.linearizability.sequential import sequentially_consistent
 from tests.sim.histories import (
+    FIRST,
+    asked,
     brute_force,
     brute_force_sequential,
+    done,
     history_of,
     simulated,
     written,
@@ -118,6 +126,18 @@ GOOD = {
     "fencing tokens grow": (
         "lock",
         "0 acquire 'a'\n0 ok 3\n0 release 'a'\n0 ok\n1 acquire 'b'\n1 ok 7",
+    ),
+    "the first fencing token may be 0": (
+        "lock",
+        "0 acquire 'a'\n0 ok 0\n1 read\n1 ok 'a'",
+    ),
+    "the owner of a lock is the process, unless it names another": (
+        "lock",
+        "7 acquire\n7 ok\n1 read\n1 ok 7\n1 release 7\n1 ok",
+    ),
+    "an append that only says yes": (
+        "list",
+        "0 append 1\n0 ok true\n1 append 2\n1 ok [1, 2]\n0 append 3\n0 ok",
     ),
     "appends in the order that the reader saw": (
         "list",
@@ -218,6 +238,26 @@ BAD = {
         "0 acquire 'a'\n0 ok 3\n0 release 'a'\n0 ok\n1 acquire 'b'\n1 ok 3",
         6,
     ),
+    "a fencing token while another holds the lock": (
+        "lock",
+        "0 acquire 'a'\n0 ok 3\n1 acquire 'b'\n1 ok 4",
+        4,
+    ),
+    "a turn without a fencing token does not make the last one forgotten": (
+        "lock",
+        "0 acquire\n0 ok 3\n0 release\n0 ok\n1 acquire\n1 ok\n1 release\n1 ok\n2 acquire\n2 ok 2",
+        10,
+    ),
+    "a claim of unknown outcome replaces another": (
+        "once",
+        "0 claim 1\n0 ok true\n1 claim 2\n1 info\n2 read\n2 ok 2",
+        6,
+    ),
+    "an append answers with a list that lacks an earlier item": (
+        "list",
+        "0 append 1\n0 ok\n0 append 2\n0 ok [2]",
+        4,
+    ),
     "two readers disagree about the order": (
         "list",
         "0 append 1\n1 append 2\n2 read\n3 read\n2 ok [1]\n3 ok [2]\n0 ok\n1 ok",
@@ -314,6 +354,49 @@ def test_the_states_before_a_wrong_list_are_shown() -> None:
     wrong = written(BAD["two readers disagree about the order"][1])
     lines = report_lines(linearizable(wrong, find_model("list")))
     assert any("a valid order up to there leaves the state [" in line for line in lines)
+
+
+def test_a_long_report_says_how_much_it_leaves_out() -> None:
+    text = "".join(f"0 write {n}\n0 ok\n" for n in range(8))
+    text += "".join(f"{n} cas [7, {n}]\n" for n in range(10, 23)) + "1 read\n1 ok 'wrong'"
+    judgement = linearizable(written(text), find_model("register"))
+    lines = list(report_lines(judgement))
+    assert lines[16:20] == [
+        "    process 21: cas [7, 21] -> outcome unknown  (line 28)",
+        "    and 1 more",
+        "  a valid order up to there leaves the state 10:",
+        "    ... (3 earlier operations)",
+    ]
+    assert len(lines) == 18 + 3 * 8  # three orders, and six operations of each
+
+
+def test_a_refusal_is_not_shown_as_a_success() -> None:
+    """Python takes false for 0."""
+    lines = report_lines(linearizable(written("1 acquire 0\n1 ok false"), find_model("lock")))
+    assert list(lines)[3:] == [
+        "    process 1: acquire 0 -> false  (lines 1-2)",
+        "  other operations that could have taken effect before it:",
+        "    none",
+        "  a valid order up to there leaves the state free:",
+    ]
+
+
+def test_the_judgement_as_data() -> None:
+    text = "0 add.x 1\n0 ok 1\n1 add.x 0\n0 read.x\n0 ok 2\n0 read.y\n0 ok 0\n2 add.y 1\n2 fail"
+    judgement = replace(linearizable(written(text), find_model("counter")), seconds=0.12345)
+    first = {"process": 0, "f": "add", "value": 1, "answer": 1, "outcome": "ok", "lines": [1, 2]}
+    lost = {"process": 1, "f": "add", "value": 0, "answer": None, "outcome": "open", "lines": [3]}
+    wrong = {**first, "f": "read", "value": None, "answer": 2, "lines": [4, 5]}
+    ends = [{"state": "1", "placed": 1, "last": [first]}]
+    trouble = {"line": 5, "operation": wrong, "beside": [lost], "dead_ends": ends}
+    assert as_data(judgement, "linearizable", "counter") == {
+        "property": "linearizable", "model": "counter", "verdict": "no",
+        "operations": 4, "open": 1, "states": 1, "seconds": 0.123,
+        "keys": [
+            {"key": "x", "verdict": "no", "operations": 3, "open": 1, "trouble": trouble},
+            {"key": "y", "verdict": "yes", "operations": 1, "open": 0},
+        ],
+    }  # fmt: skip
 
 
 def test_of_a_long_value_the_beginning_and_the_end_are_shown() -> None:
@@ -450,10 +533,29 @@ def test_a_stale_read_of_another_process_is_sequentially_consistent() -> None:
 
 
 def test_its_own_write_a_process_must_see() -> None:
-    history = written("0 write 1\n0 ok\n0 read\n0 ok null")
-    judgement = sequentially_consistent(history, find_model("register"))
-    assert judgement.verdict == "no"
-    assert "read" in "\n".join(report_lines(judgement))
+    """The report blames the read, although the search already refuses the write before it."""
+    text = "0 write.x 1\n0 ok\n0 write.y 2\n0 ok\n0 read.x\n0 ok 1\n0 read.y\n0 ok null\n"
+    text += "1 read.x\n1 ok 7\n2 write.x 3\n2 fail\n2 read.x"
+    judgement = sequentially_consistent(written(text), find_model("register"))
+    assert [(one.key, one.operations, one.open) for one in judgement.keys] == [(None, 6, 1)]
+    assert list(report_lines(judgement))[3:] == [
+        "    process 0: read -> null  (lines 7-8)",
+        "  other operations that could have taken effect before it:",
+        "    process 0: write 2 -> ok  (lines 3-4)",
+        "    process 1: read -> 7  (lines 9-10)",
+        '  a valid order up to there leaves the state "x": 1; "y": null:',
+        "    process 0: write 1 -> ok  (lines 1-2)",
+    ]
+
+
+@pytest.mark.parametrize("judge", [linearizable, sequentially_consistent])
+def test_an_object_begins_with_its_initial_value(judge: Callable[..., HistoryJudgement]) -> None:
+    for kind, initial in {"register": 5, "lock": "ada", "set": [1], "list": [1, 2]}.items():
+        history = written(f"0 read\n0 ok {initial!r}")
+        assert judge(history, find_model(kind), initial).verdict == "yes"
+        assert judge(history, find_model(kind)).verdict == "no"
+    stale = written("0 write 1\n0 ok\n1 read\n1 ok 5")
+    assert sequentially_consistent(stale, find_model("register"), 5).verdict == "yes"
 
 
 def test_sequential_consistency_does_not_compose() -> None:
@@ -511,40 +613,62 @@ def mutated(events: list[HistoryEvent], chance: random.Random) -> list[HistoryEv
     return changed
 
 
-@given(KINDS, SEEDS, st.integers(1, 6), st.integers(1, 4))
-@settings(max_examples=300, deadline=None)
-def test_it_agrees_with_every_permutation(
-    kind: str, seed: int, operations: int, clients: int
-) -> None:
-    chance = random.Random(seed)
-    events = simulated(kind, chance, operations, clients, unknown=0.3)
-    for _ in range(chance.randrange(4)):
-        events = mutated(events, chance)
-    history = history_of(events)
-    found = linearizable(history, find_model(kind), INITIAL.get(kind))
-    assert (found.verdict == "yes") == brute_force(
-        history.operations, find_model(kind), INITIAL.get(kind)
-    )
-    if found.verdict == "no":  # and the prefix is the shortest: without its last answer it passes
-        trouble = found.keys[0].contradiction
-        assert trouble is not None
-        last = trouble.operation.end or 0
-        before = [one for one in history.operations if one.begin < last and (one.end or 0) < last]
-        assert brute_force(before, find_model(kind), INITIAL.get(kind))
+@pytest.mark.parametrize("kind", MODELS)
+def test_a_model_accepts_only_what_its_object_answers(kind: str) -> None:
+    """The judge that tries every order uses the models, so these need a judge of their own."""
+    chance = random.Random(kind)
+    for _ in range(40):
+        state, text = FIRST[kind], ""
+        for _ in range(5):
+            f, value = asked(kind, chance)
+            other = done(kind, FIRST[kind], f, value)[1]
+            state, answer = done(kind, state, f, value)
+            text += f"0 {f} {value!r}\n0 ok "
+            for said in (answer, not answer if isinstance(answer, bool) else other):
+                verdict = linearizable(written(text + repr(said)), find_model(kind)).verdict
+                assert verdict == ("yes" if said == answer else "no"), text + repr(said)
+            text += f"{answer!r}\n"
 
 
-@given(SEEDS, st.integers(1, 6), st.integers(1, 3))
-@settings(max_examples=150, deadline=None)
-def test_sequential_agrees_with_every_permutation(seed: int, operations: int, clients: int) -> None:
-    chance = random.Random(seed)
-    events = simulated("register", chance, operations, clients, ("x", "y"), unknown=0.2)
-    for _ in range(chance.randrange(4)):
-        events = mutated(events, chance)
-    history = history_of(events)
-    found = sequentially_consistent(history, find_model("register"))
-    assert (found.verdict == "yes") == brute_force_sequential(
-        history.operations, find_model("register")
-    )
+def doubtful(kind: str, keys: Sequence[str]) -> Iterator[History]:
+    """Yield short histories, of which many are right only just, or wrong only just."""
+    chance = random.Random(kind)
+    for number in range(300 if kind == "register" else 60):
+        events = simulated(kind, chance, chance.randint(3, 6), chance.randint(2, 3), keys, 0.25)
+        for _ in range(chance.randrange(4)):
+            events = mutated(events, chance)
+        yield history_of(late(events, chance) if number % 2 else events)
+
+
+@pytest.mark.parametrize("kind", MODELS)
+def test_it_agrees_with_every_permutation(kind: str) -> None:
+    model, verdicts = find_model(kind), set()
+    for history in doubtful(kind, ["x"]):
+        (found,) = linearizable(history, model).keys
+        verdicts.add(found.verdict)
+        assert (found.verdict == "yes") == brute_force(history.operations, model), history
+        if found.contradiction is not None:  # no shorter beginning is wrong
+            last = found.contradiction.operation.end or 0
+            assert brute_force(before(history, last), model), history
+            assert not brute_force(before(history, last + 1), model), history
+    assert verdicts == {"yes", "no"}
+
+
+def before(history: History, line: int) -> list[ClientOperation]:
+    """Return the operations that began before a line.  Those that end later may have no effect."""
+    return [
+        replace(one, end=None) if (one.end or 0) >= line else one
+        for one in history.operations
+        if one.begin < line
+    ]
+
+
+@pytest.mark.parametrize("kind", MODELS)
+def test_sequential_agrees_with_every_permutation(kind: str) -> None:
+    model = find_model(kind)
+    for history in doubtful(kind, ["x", "x", "x", "y"]):
+        found = sequentially_consistent(history, model).verdict
+        assert (found == "yes") == brute_force_sequential(history.operations, model), history
 
 
 @given(SEEDS, st.integers(1, 25), st.integers(1, 4))

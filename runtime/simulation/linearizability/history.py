@@ -124,6 +124,12 @@ class ClientOperation:
         """Its lines in the file, as text."""
         return f"line {self.begin}" if self.end is None else f"lines {self.begin}-{self.end}"
 
+    @property
+    def echoes(self) -> bool:
+        """Whether it is an update whose answer only repeats its value."""
+        same_type = type(self.answer) is type(self.value)  # Python takes a refusal, False, for 0
+        return self.f != "read" and same_type and self.answer == self.value
+
 
 @dataclass(frozen=True)
 class History:
@@ -219,8 +225,7 @@ def with_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, History
 
 def _without_echo(operation: ClientOperation) -> ClientOperation:
     """Return an operation without the answer of an update that only repeats its value."""
-    echo = operation.f != "read" and operation.answer == operation.value
-    return replace(operation, answer=None) if echo else operation
+    return replace(operation, answer=None) if operation.echoes else operation
 
 
 def _header(name: str, line: int, fields: dict[str, Any]) -> HistoryHeader:

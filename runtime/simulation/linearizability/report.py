@@ -89,7 +89,7 @@ def operation_text(operation: ClientOperation) -> str:
     value = "" if operation.value is None else f" {_short(json_text(operation.value))}"
     if operation.outcome == "open":
         answer = "outcome unknown"
-    elif operation.f != "read" and operation.answer in (None, operation.value):
+    elif operation.echoes or (operation.f != "read" and operation.answer is None):
         answer = "ok"
     else:
         answer = _short(json_text(operation.answer))
