@@ -11,10 +11,11 @@ from bloomish.ir.errors import ProgramError
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
 from bloomish.runtime.simulation.ldfi.execution import execute
 from bloomish.runtime.simulation.ldfi.exhaustive import MOST_SETS, exhaust, number_of_sets
-from bloomish.runtime.simulation.ldfi.faults import FaultBounds
+from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
 from bloomish.runtime.simulation.ldfi.report import as_text
 from bloomish.runtime.simulation.ldfi.search import Attack, AttackResult
 from bloomish.runtime.simulation.ldfi.specification import violations
+from tests.sim.plain_dedalus import PlainProgram
 from tests.sim.random_dedalus import random_program
 
 PROGRAMS = sorted((Path(__file__).parent / "ded").glob("*.ded"))
@@ -57,19 +58,38 @@ def test_search_and_exhaustion_agree(path: Path) -> None:
         assert word(exhaust(Attack(program, bounds))) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(60))
-def test_search_and_exhaustion_agree_on_random_programs(seed: int) -> None:
+def test_the_search_agrees_with_a_judge_that_shares_no_code_with_it(seed: int) -> None:
     nodes = ("a", "b") if seed % 3 else ("a", "b", "c")
     mode = "frozen" if seed % 4 == 0 else "zombie"
-    crashes = seed % 3 if len(nodes) == 2 else seed % 2
-    bounds = FaultBounds(nodes, 4, 3 if len(nodes) == 2 else 2, crashes, mode)
-    program = read_dedalus_text(random_program(seed, nodes)).program
-    attack = Attack(program, bounds)
-    found = attack.search()
-    assert word(found) == word(exhaust(Attack(program, bounds)))
-    if found.counterexample:
-        check_counterexample(attack, found)
+    eff, crashes = [(2, 0), (3, 1), (2, 2), (1, 2), (3, 0), (3, 1)][seed % 6]
+    bounds = FaultBounds(nodes, 4, eff, crashes, mode)
+    text = random_program(seed, nodes)
+    found = Attack(read_dedalus_text(text).program, bounds).search()
+    plain = PlainProgram(text, nodes, bounds.eot, mode == "frozen")
+    assert set(found.goals) == plain.goals
+    if found.counterexample is None:
+        assert not plain.goals or not plain.can_break(bounds.eff - 1, crashes)
+        return
+    faults = found.counterexample.faults
+    for some in [faults, *(faults - {fault} for fault in faults)]:
+        crashed = {one.node: one.time for one in some if isinstance(one, Crash)}
+        lost = {(one.sender, one.receiver, one.time) for one in some if not isinstance(one, Crash)}
+        assert len(crashed) <= crashes and all(time < bounds.eff for _, _, time in lost)
+        assert plain.breaks(crashed, lost) == (some == faults)
+
+
+@pytest.mark.parametrize(
+    ("mode", "runs"), [("zombie", 4 + 2 * (2 + 4)), ("frozen", 4 + 2 * (1 + 2))]
+)
+def test_exhaustion_runs_each_set_of_faults_that_differs_in_its_effect(
+    mode: str, runs: int
+) -> None:
+    """Two messages may be lost, and a node may crash at tick 1 or 2, which stops some anyway."""
+    program = read_dedalus_text('p("a")@2; pre(X) :- p(X); post(X) :- p(X);').program
+    bounds = FaultBounds(("a", "b"), 2, 2, 1, mode)  # type: ignore[arg-type]
+    assert number_of_sets(bounds) == 4 * 5
+    assert exhaust(Attack(program, bounds)).runs == 1 + runs
 
 
 def attack(text: str, nodes: str, eot: int, eff: int = 1, crashes: int = 0) -> Attack:

@@ -160,3 +160,56 @@ def test_what_post_does_not_certify_is_told(
     if status != 2:
         assert run([*arguments, "--format", "json"]) == status
         assert bool(json.loads(capsys.readouterr().out)["untested"]) == bool(said)
+
+
+OWING = """
+from bloomish import *
+
+node, x = variables("node x")
+
+
+class Wire(Program):
+    ask = channel(to=Address, x=int)
+
+
+class Asking(Wire):
+    servers = roster("server")
+    wanted = table(x=int)
+
+    wanted <= [({wanted},)]
+    Wire.ask(node, x) <~ wanted(x) & servers(node)
+
+
+class Serving(Wire):
+    shares = table(x=int)
+    served = eventually(x=int)
+
+    shares(10 // x) <= Wire.ask(_, x)
+    served(x) <= shares(x)
+
+
+cluster = Cluster(client=Asking, server=Serving)
+"""
+
+
+@pytest.mark.parametrize(
+    ("wanted", "eff", "crashes", "faults"),
+    [
+        (5, 2, 0, None),
+        (5, 3, 0, ["loss from client-0 to server-0 at 1", "loss from client-0 to server-0 at 2"]),
+        (5, 1, 1, ["crash of client-0 at 1"]),
+        (0, 1, 0, []),  # the server rejects the row whenever it comes, also in the last tick
+    ],
+)
+def test_what_must_hold_in_the_end_is_judged_in_the_last_tick(
+    wanted: int, eff: int, crashes: int, faults: list[str] | None, tmp_path: Path
+) -> None:
+    path = tmp_path / f"owing_{wanted}.py"
+    path.write_text(OWING.format(wanted=wanted))
+    cluster = load_cluster(f"{path}:cluster")
+    swept = sweep(cluster, [], FaultBounds(cluster.nodes, 3, eff, crashes))
+    assert (None if swept.faults is None else sorted(map(str, swept.faults))) == faults
+    assert swept.broken == (() if faults is None else ("served is empty at server-0",))
+    if faults and not crashes:
+        sent = ("client-0", "server-0", "ask", ("server-0", 5), False)
+        assert [(one.time, one.sent) for one in swept.ticks] == [(1, (sent,)), (2, (sent,))]

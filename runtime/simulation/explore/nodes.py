@@ -193,7 +193,7 @@ class ExploredNode:
         disk, number, tick = before.disk, before.number, None
         for _ in range(MOST_TICKS if self.settles else 1):
             try:
-                tick, rejected = self._tick(arrivals, EPOCH + number)
+                tick, rejected = self.tick(arrivals, EPOCH + number)
             except UnrecoverableTick as failure:
                 violated.append(ReachedViolation(self.name, "", None, str(failure)))
                 stopped = self._number_of_stopped(before, frozenset(outputs))
@@ -211,8 +211,8 @@ class ExploredNode:
         state = self._number_of(tick, frozenset(outputs), disk)
         return NodeStep(state, tuple(sent), tuple(violated))
 
-    def _tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
-        """Run one tick; return it with the rows that it had to reject."""
+    def tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
+        """Run one tick of the evaluator; return it with the rows that it had to reject."""
         self.evaluator.set_arrivals(arrivals)
         try:
             return self.evaluator.tick(now), frozenset()

@@ -27,7 +27,8 @@ from dataclasses import dataclass, field
 from itertools import combinations, product
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.node.rejected_rows import UnrecoverableTick
 from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
 from bloomish.runtime.simulation.explore.nodes import (
     ExploredNode,
@@ -310,10 +311,9 @@ class _Sweep:
         node = self.nodes[receiver]
         node.evaluator.restore(node.states[local].snapshot)
         messages = (self.registry.messages[number] for number in arrivals)
-        node.evaluator.set_arrivals([(m.collection, m.row) for m in messages])
         try:
-            node.evaluator.tick(EPOCH + node.states[local].number)
-        except TickFailed:
+            node.tick([(m.collection, m.row) for m in messages], EPOCH + node.states[local].number)
+        except UnrecoverableTick:
             return local  # `tick` has reported the violation
         rows = tuple(
             (name, tuple(map(str, node.evaluator.contents(name)))) for name in self.judged[receiver]
