@@ -8,7 +8,7 @@ reason.
 
 | what | tool |
 |---|---|
-| functions in Python | mutmut, which runs the tests that reach the function |
+| functions in Python | mutmut makes the mutants; `trials.py` runs the tests that reach each one |
 | rules of the programs | `rules.py`: mutmut leaves code outside of functions alone |
 | the engine in Rust | cargo-mutants |
 """

@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from tests.mutation import engine, functions, rules
-from tests.mutation.parts import TESTS, tests_of
+from tests.mutation.parts import EVERY, TESTS, tests_of
 from tests.mutation.survivors import report
 
 
@@ -19,7 +19,7 @@ def main() -> int:
     )
     parser.add_argument("part", help="a file or folder, such as analysis/rules")
     parser.add_argument("tests", nargs="*", help="the tests to ask, if not the usual ones")
-    parser.add_argument("--every", type=int, default=10, metavar="N", help="1: try all mutants")
+    parser.add_argument("--every", type=int, metavar="N", help="1: try all mutants")
     parser.add_argument("--first", type=int, default=1, metavar="N", help="try another sample")
     options = parser.parse_intermixed_args()
     part = options.part.strip("/")
@@ -30,7 +30,8 @@ def main() -> int:
         judge = rules.run
     else:
         judge = functions.run
-    return report(*judge(part, tests, slice(options.first - 1, None, options.every)))
+    every = options.every or EVERY.get(part, 10)
+    return report(*judge(part, tests, slice(options.first - 1, None, every)))
 
 
 if __name__ == "__main__":

@@ -14,19 +14,22 @@ def _in(folder: str, *names: str) -> tuple[str, ...]:
     return tuple(f"{folder}/{name}" for name in names)
 
 
+EVERY = {
+    "analysis/rules": 16,
+    "analysis/coordination": 100,
+    "runtime/simulation/explore": 25,
+    "runtime/simulation/ldfi": 35,
+    "runtime/simulation/world": 20,
+}
+"""Large folders, of which a sample has fewer than every tenth mutant, unless it asks for more."""
+
 TESTS: dict[str, tuple[str, ...]] = {
     "analysis/rules": _in(
         ANALYSIS, "test_judgements.py", "test_rules.py", "test_counterexamples.py",
-        "test_contracts.py", "test_conditions.py",
+        "test_contracts.py", "test_conditions.py", "test_edges.py",
     ),
     "analysis/coordination": (
-        *_in(
-            f"{ANALYSIS}/coordination", "test_every_program.py", "test_order.py", "test_seal.py",
-            "test_commit.py", "test_settling.py", "test_rewrite.py", "test_meeting.py",
-            "test_at_home.py", "test_shared_ticks.py", "test_other_styles.py",
-        ),
-        *_in(ANALYSIS, "test_deliveries.py"),
-        *_in(PROGRAMS, "test_coordinated.py::test_the_plan"),
+        *_in(ANALYSIS, "coordination", "test_deliveries.py"), "-m", "not slow",
     ),
     "runtime/store": _in(
         f"{RUNTIME}/nodes", "test_parts.py", "test_torn_store.py", "test_power_failure.py",
@@ -47,7 +50,8 @@ TESTS: dict[str, tuple[str, ...]] = {
     ),
     "runtime/simulation/explore": _in(
         SIMULATION, "test_explore.py", "test_moves.py", "test_checking.py", "test_trust.py",
-        "test_ends.py", "test_agreement.py", "test_witness_verb.py", "test_restless.py",
+        "test_agreement.py", "test_witness_verb.py", "test_explore_dedalus.py",
+        "test_ends.py::test_an_exploration_takes_the_end_last",
     ),
     "runtime/simulation/ldfi": _in(
         SIMULATION, "test_ldfi.py", "test_ldfi_python.py", "test_ldfi_shipped.py",
@@ -58,8 +62,8 @@ TESTS: dict[str, tuple[str, ...]] = {
     ),
     "runtime/simulation/world": _in(
         SIMULATION, "test_world.py", "test_network.py", "test_made_up.py", "test_agreement.py",
-        "test_coverage.py", "test_durable_channels.py",
-        "test_ends.py::test_a_file_ends_what_it_feeds",
+        "test_mishaps.py", "test_coverage.py", "test_durable_channels.py", "test_steps.py",
+        "test_ends.py::test_a_file_ends_what_it_feeds", "test_shared_plans.py",
     ),
     "runtime/engine": _in(
         RUNTIME, "test_agreement_cases.py", "test_decisions.py", "test_series.py",
