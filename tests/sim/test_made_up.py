@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +14,7 @@ from bloomish import (
     Bool,
     Cluster,
     GCounter,
+    Key,
     LWWRegister,
     MapUnion,
     Max,
@@ -20,18 +22,30 @@ from bloomish import (
     Program,
     SetUnion,
     _,
+    assume,
     channel,
+    count,
     each,
+    eventually,
     input,
     invariant,
+    max_,
+    notin,
     roster,
     scratch,
+    size,
     table,
     variables,
 )
+from bloomish.runtime.simulation.world.probes import judging_rules, premises
 from bloomish.runtime.simulation.world.relevant import Dependencies, only
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.runtime.simulation.world.workload import overlapping_inserts, random_inserts
+from bloomish.runtime.simulation.world.stated import stated
+from bloomish.runtime.simulation.world.workload import (
+    inserts_from_feeds,
+    overlapping_inserts,
+    random_inserts,
+)
 from bloomish.targets.load import load
 
 item, n, node, what, who, words = variables("item n node what who words")
@@ -138,3 +152,135 @@ def test_the_same_seed_makes_the_same_rows(seed: int) -> None:
     assert random_inserts(simulated("market"), seed, 3, 100) == random_inserts(
         simulated("market"), seed, 3, 100
     )
+
+
+class Shapes(Program):
+    """Inputs of several shapes."""
+
+    keyed = input(item=Key(str), n=int, what=str)
+    merged = input(item=Key(str), n=Max(int))
+    plain = input(n=int, item=str, rate=float)
+    flag = input(on=bool)
+    raw = input(data=bytes)
+    greet = input(who=Address)
+    command = input(what=str, item=str, n=int)
+    known = table(what=str, item=str)
+
+    known <= [("old", "old")]
+    known("", "") <= command("put", "a", _)
+    known("", "") <= command(what, item, n) & (what == "get") & (item == "b") & (n != 7)
+    known(what, what) <= keyed(_, _, what) & known(what, _)
+
+
+def made(name: str, collection: str, rows: int, all_numbers: bool = False) -> list[object]:
+    inserts = overlapping_inserts(simulated(name), rows, all_numbers)
+    return [row for one in inserts if one.collection == collection for row in one.rows]
+
+
+def test_few_rows_agree_in_as_many_columns_as_they_can() -> None:
+    assert made("Shapes", "keyed", 2) == [("x", 1, "old"), ("y", 1, "old")]
+    assert made("Shapes", "merged", 2) == [("x", 1), ("x", 2)]
+    assert made("Shapes", "plain", 2) == [(1, "x", 1), (1, "x", 2)]
+    assert made("Shapes", "plain", 5, True)[2:] == [(3, "x", 3), (6, "x", 6), (7, "x", 7)]
+    assert {type(row[2]) for row in made("Shapes", "plain", 5)[3:]} == {float}
+    assert made("Shapes", "flag", 3) == [(True,), (False,), (True,)]
+    assert made("Shapes", "raw", 4) == [(b"x",), (b"y",), (b"z",), (b"x",)]
+    assert made("Shapes", "greet", 2) == [("shapes-0",), ("stranger-1",)]
+    assert made("Shapes", "command", 5) == [
+        ("put", "a", 7), ("get", "a", 7), ("put", "b", 7), ("get", "b", 7), ("put", "a", 8),
+    ]
+
+
+def test_random_rows_keep_the_promise_of_a_key_and_have_few_values() -> None:
+    inserts = random_inserts(simulated("Shapes"), 0, 60, 1000)
+    times = [one.time for one in inserts]
+    assert times == sorted(times) and 0 <= times[0] < 50 and 950 < times[-1] < 1000
+
+    def column(name: str, position: int) -> list[object]:
+        return [one.rows[0][position] for one in inserts if one.collection == name]
+
+    assert sorted(column("keyed", 0)) == ["x", "y", "z"]
+    assert len(column("merged", 0)) == 60
+    assert set(column("plain", 2)) == {0, 1, 2} and set(column("flag", 0)) == {True, False}
+    numbers = column("plain", 0)
+    assert 20 < sum(number in (0, 1, 2) for number in numbers) < 45 and max(numbers) > 50
+    assert 30 < column("command", 2).count(7) < 55
+    assert inserts != random_inserts(simulated("Shapes"), 1, 60, 1000)
+
+
+class Measured(Program):
+    """A maximum is one of the values, and a count is not."""
+
+    counted = input(n=int)
+    compared = input(n=int)
+    many = scratch(n=int)
+    most = scratch(n=int)
+    found = table(n=int)
+
+    many(count(n)) <= counted(n)
+    most(max_(n)) <= compared(n)
+    found(0) <= many(50)
+    found(0) <= most(n) & (n < 20) & (n >= 10)
+
+
+def test_constants_pass_through_a_maximum_but_not_through_a_count() -> None:
+    assert made("Measured", "counted", 1) == [(1,)]
+    assert made("Measured", "compared", 4) == [(19,), (20,), (10,), (9,)]
+
+
+def test_the_rows_of_a_file_are_spread_over_time_and_nodes(tmp_path: Path) -> None:
+    file = tmp_path / "flags.jsonl"
+    file.write_text("[true]\n[false]\n[true]\n")
+    for target, nodes in (("s:flag", "010"), ("s-1:flag", "111")):
+        inserts = inserts_from_feeds([f"{target}={file}"], 400, simulated("shapes"))
+        assert [(one.time, one.node, one.rows) for one in inserts] == [
+            (time, f"s-{number}", ((on,),))
+            for time, number, on in zip((100, 200, 300), nodes, (True, False, True), strict=True)
+        ]
+
+
+shapes = Cluster(s=Shapes * 2)
+
+
+class Watched(Program):
+    """Properties that look through views."""
+
+    shops = roster("watched")
+    order = input(item=str, n=int)
+    orders = table(item=str, n=int)
+    log = table(item=str)
+    large = scratch(item=str)
+    odd = scratch(item=str)
+    shared = scratch(item=str)
+    kept = table(item=str, n=int)
+    wrong = invariant(item=str)
+    some = eventually(item=str)
+
+    kept <= [("a", 1)]
+    assume("fd", kept, key="item", value="n")
+    orders(item, n) <= order(item, n)
+    log(item) <= order(item, _)
+    large(item) <= orders(item, n) & (n > 9)
+    odd(item) <= orders(item, n) & (n % 2 == 1)
+    shared(item) <= orders(item, _)
+    kept(item, size(shops)) <= shared(item)
+    some(item) <= shared(item)
+    wrong(item) <= large(item) & log(item)
+    wrong(item) <= odd(item) & orders(item, n) & (n > 0) & (10 // n > 1) & notin(shared(item))
+
+
+def test_what_only_serves_a_property() -> None:
+    assert stated(Watched.ir) - {"pre", "post"} == {"wrong", "some", "large", "odd"}
+    joined, denying, viewed = judging_rules(Watched.ir)
+    assert [rule.head for rule in (joined, denying, viewed)] == ["wrong", "wrong", "large"]
+    assert premises(joined) is None and premises(viewed) == [viewed.body[0]]
+    assert premises(denying) == list(denying.body[:3])  # a probe must not divide
+
+
+def test_a_part_has_its_own_facts_and_assumptions_and_the_groups_that_it_counts() -> None:
+    whole = simulated("Watched")
+    assert Dependencies(whole).rules([("watched-0", "wrong")]) == 2
+    for wanted, names in (("kept", "shops order orders shared kept"), ("log", "order log")):
+        (part,) = only(whole, Dependencies(whole).causes([("watched-0", wanted)])).members
+        assert [c.name for c in part.program.collections] == names.split()
+        assert len(part.program.facts) == len(part.program.assumptions) == (wanted == "kept")

@@ -3,16 +3,24 @@
 
 from __future__ import annotations
 
+import random
+from itertools import combinations
 from pathlib import Path
+
+import networkx as nx
+import pytest
 
 from bloomish import (
     Address,
     Key,
     Program,
+    SetUnion,
     _,
+    assume,
     channel,
     here,
     input,
+    invariant,
     notin,
     output,
     periodic,
@@ -26,13 +34,16 @@ from bloomish import (
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
+    _final_components,
     by_decided_log,
     compare_replicas,
     endings,
     faults_before,
     outcomes,
 )
+from bloomish.runtime.simulation.explore.promises import covered, honest, keeps_assumptions
 from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.explore.witness import find_witness, schedule_of
 from bloomish.runtime.simulation.world.agreement import replicated, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
@@ -203,3 +214,242 @@ def test_replicas_may_differ_in_what_changes_for_ever() -> None:
     space = explored(cluster, ("a", "start", 1))
     compared = compare_replicas(space, endings(space), replicated(cluster))
     assert not compared.apart and not compared.tested
+
+
+def ends_of(space: StateSpace, name: str, collection: str) -> set[tuple[object, ...]]:
+    """Return the last column of a collection, for each way to end."""
+    return {tuple(row[-1] for row in end.rows(name, collection)) for end in outcomes(space)}
+
+
+class Passing(Program):
+    """Passes on what it is given, and counts on disk how often it has started."""
+
+    others = roster("node")
+    give = input(x=int)
+    passed = channel(to=Address, x=int)
+    got = table(x=int, durable=True)
+    fresh = table(x=int)
+    starts = table(one=Key(int), x=int, durable=True)
+
+    passed(node, x) <~ give(x) & others(node) & (node != here)
+    got(x) <= passed(_, x)
+    fresh <= [(0,)]
+    starts <= [(0, 0)]
+    fresh(x) <- fresh(x)
+    starts(0, x + 1) <+- starts(0, x) & fresh(_)
+
+
+@pytest.mark.parametrize("most", [0, 1, 2])
+def test_a_schedule_has_any_number_of_faults_up_to_the_limit(most: int) -> None:
+    given = [("a", "give", number) for number in (1, 2, 3)]
+    losing = explored(nodes(Passing, "a", "b"), *given, losses=most)
+    kept = {some for lost in range(most + 1) for some in combinations((1, 2, 3), 3 - lost)}
+    assert ends_of(losing, "b", "got") == kept
+    crashing = explored(nodes(Passing, "a"), crashes=most)
+    assert ends_of(crashing, "a", "starts") == {(1 + crashes,) for crashes in range(most + 1)}
+    counter = load_cluster(f"{MICRO}:Counter", ("a",))
+    message = Insert(0, "a", "message", (("a", 1),))
+    repeating = explore(counter, [message], ExplorationLimits(duplicates=most, losses=1))
+    assert ends_of(repeating, "a", "total") == {(1 + again,) for again in range(most + 1)}
+    for space in (losing, crashing, repeating):
+        assert {faults_before(space, end.state) for end in outcomes(space)} == {*range(most + 1)}
+
+
+class Together(Program):
+    """Notes which rows come with the first tick that has any."""
+
+    put = input(x=int)
+    first = table(x=int)
+
+    first(x) <+ put(x) & notin(first(_))
+
+
+@pytest.mark.parametrize(("rows", "sizes"), [(6, {1, 2, 3, 4, 5, 6}), (7, {1, 2, 7})])
+def test_any_rows_may_share_a_tick_unless_the_result_names_the_limit(
+    rows: int, sizes: set[int]
+) -> None:
+    space = explored(nodes(Together, "a"), *(("a", "put", n) for n in range(rows)), states=5)
+    assert {len(came[1].taken) for came in space.came_from if came and came[0] == 0} == sizes
+    assert len(space.bounded) == 1 + (rows == 7)
+
+
+class Late(Program):
+    """Goes wrong some ticks after its last row."""
+
+    put = input(x=int)
+    got = table(x=int)
+    batches = table(x=int)
+    full = scratch(x=int)
+    wrong = invariant(x=int)
+
+    got(x) <= put(x)
+    batches(x) <= put(x) & put(x + 1)
+    full(0) <+ got(1) & got(2) & got(3) & got(4)
+    wrong(x) <= full(x)
+
+
+def test_beyond_the_limit_some_schedules_are_followed_to_their_end() -> None:
+    rows = [("a", "put", number) for number in (1, 2, 3, 4)]
+    space = explored(nodes(Late, "a"), *rows, states=1, samples=1)
+    assert space.bounded == {"1 states"}
+    assert ends_of(space, "a", "batches") == {(), (2, 3)}
+    (path,) = space.violations.values()
+    assert [len(move.taken) for move in path] == [1, 3, 0]
+    stopped = explored(nodes(Late, "a"), *rows, stop_at_violation=True)
+    assert stopped.bounded == {"the first violation"}
+
+
+class Forgetting(Program):
+    put = input(x=int)
+    drop = input(x=int)
+    on_disk = table(x=int, durable=True)
+    dropped = table(x=int, durable=True)
+    in_memory = table(x=int)
+
+    on_disk(x) <= put(x)
+    in_memory(x) <= put(x)
+    on_disk(x) <- on_disk(x) & drop(x)
+    dropped(x) <= on_disk(x) & drop(x)
+
+
+def test_a_crash_takes_a_node_back_to_all_that_it_has_written_and_deleted() -> None:
+    rows = [("a", "put", 1), ("a", "put", 2), ("a", "drop", 1)]
+    ends = outcomes(explored(nodes(Forgetting, "a"), *rows, crashes=1))
+    stored = {(end.rows("a", "on_disk"), end.rows("a", "dropped")) for end in ends}
+    assert stored == {(((2,),), ((1,),)), (((1,), (2,)), ())}
+    assert len({end.rows("a", "in_memory") for end in ends}) == 4
+
+
+class Showing(Program):
+    """Has one collection of each kind that belongs to an outcome, and some that do not."""
+
+    put = input(x=int)
+    kept = table(x=int)
+    read = scratch(x=int)
+    view = scratch(x=int)
+    event = scratch(x=int)
+    sets = output(one=Key(int), xs=SetUnion(int), final=True)
+    nested = output(x=tuple[int, int])
+    away = channel(to=Address, x=int)
+    wrong = invariant(x=int)
+
+    kept <= [(0,)]
+    kept(x) <= put(x)
+    read(x) <= kept(x)
+    view(x) <= read(x)
+    event(x) <= put(x)
+    sets(0, {x}) <= kept(x)
+    nested((x, x)) <= put(x)
+    away("stranger", x) <~ put(x)
+    wrong(x) <= kept(x) & (x == 0)
+
+
+def test_what_an_outcome_consists_of() -> None:
+    space = explored(nodes(Showing, "a"), ("a", "put", 1))
+    (end,) = outcomes(space)
+    assert {name: rows for _node, name, rows in end.content} == {
+        "kept": ((0,), (1,)),
+        "view": ((0,), (1,)),
+        "event": ((1,),),
+        "sets": ((0, frozenset({0, 1})),),
+        "nested": (((1, 1),),),
+        "Showing.away to stranger": (("stranger", 1),),
+    }
+    assert {str(one): path for one, path in space.violations.items()} == {"wrong(0) at a": []}
+
+
+class Stopping(Program):
+    put = input(x=int)
+    told = output(x=int)
+    armed = table(x=int)
+    shares = table(x=int)
+
+    told(x) <= put(x)
+    armed(x) <+ put(x)
+    shares(1 // x) <= armed(x)
+
+
+def test_a_node_that_has_stopped_takes_nothing_and_no_verdict_speaks_about_it() -> None:
+    space = explored(nodes(Stopping, "a"), ("a", "put", 0), ("a", "put", 1))
+    assert ends_of(space, "a", "told") == {(0,), (0, 1)}
+    assert not any(covered(space, end) for end in outcomes(space))
+
+
+def test_schedules_end_where_no_move_leads_out_of_a_circle() -> None:
+    """The moves between the states of an exploration are replaced by random ones."""
+    space = explored(nodes(Together, "a"), *(("a", "put", number) for number in range(3)))
+    chance, states = random.Random(0), range(len(space.states))
+    for _round in range(100):
+        space.edges = [chance.sample(states, chance.choice((1, 1, 2))) for _state in states]
+        space.expanded = set(chance.sample(states, len(states) - 1))
+        graph = nx.DiGraph(dict(enumerate(space.edges)))
+        circles = {frozenset(one) for one in nx.attracting_components(graph)}
+        assert {*map(frozenset, _final_components(space))} == {
+            circle for circle in circles if circle <= space.expanded
+        }
+
+
+class Named(Program):
+    name = input(key=int, x=int)
+    keyed = input(key=Key(int), x=int)
+    names = table(key=int, x=int)
+
+    names(node, x) <= name(node, x)
+    names(node, x) <- names(node, x)
+
+
+class OneName(Named):
+    assume("fd", Named.names, key="key", value="x")
+
+
+class OwnName(Named):
+    assume("injective", Named.name, key="key", value="x")
+
+
+@pytest.mark.parametrize(
+    ("rows", "by_function", "one_to_one"),
+    [
+        (((1, 2), (2, 1)), True, True),
+        (((1, 1), (1, 2)), False, False),
+        (((1, 1), (2, 1)), True, False),
+    ],
+)
+def test_an_assumption_must_hold_among_all_nodes_and_ticks(
+    rows: tuple[tuple[int, int], ...], by_function: bool, one_to_one: bool
+) -> None:
+    for program, holds in ((OneName, by_function), (OwnName, one_to_one)):
+        cluster = nodes(program, "a", "b")
+        inserts = [Insert(0, at, "name", (row,)) for at, row in zip("ab", rows, strict=True)]
+        space = explore(cluster, inserts, ExplorationLimits())
+        assert [keeps_assumptions(space, end) for end in outcomes(space)] == [holds]
+        assert honest(cluster, inserts) == inserts
+        keyed = [Insert(0, one.node, "keyed", one.rows) for one in inserts * 2]
+        assert honest(cluster, keyed) == (keyed if by_function else keyed[::2])
+
+
+def test_a_schedule_is_told_move_by_move() -> None:
+    space = explored(nodes(Fetching, "a", "b"), ("a", "give", 1), duplicates=1, losses=1, crashes=1)
+    paths = map(space.path, range(len(space.states)))
+    assert {str(tick) for path in paths for tick in schedule_of(space, path).ticks} == {
+        'a receives give(1) and sends sent("b", 1) to b',
+        'b receives sent("b", 1)',
+        'b receives sent("b", 1) (sent("b", 1) will arrive again)',
+        'sent("b", 1) never reaches b',
+        "b ticks without input",
+        "a crashes and restarts",
+        "b crashes and restarts",
+    }
+
+
+def test_a_search_for_a_witness_says_how_far_it_went() -> None:
+    rows = [Insert(0, "a", "put", ((number,),)) for number in (1, 2)]
+    limits = ExplorationLimits(losses=1, crashes=2)
+    whole = find_witness(nodes(Together, "a"), ["put"], limits, rows)
+    assert (whole.witness, whole.outcomes, whole.complete) == (None, 4, True)
+    assert whole.bounds == (
+        "1 input of at most 5 rows, 200,000 states each, 1 duplicate, 1 lost message, 2 crashes"
+    )
+    cut = find_witness(nodes(Together, "a"), None, ExplorationLimits(states=1), rows)
+    assert cut.witness is not None and cut.witness.inserts == tuple(rows) and not cut.complete
+    (difference,) = cut.witness.differences
+    assert (difference.first, difference.second) == (((1,),), ((2,),))

@@ -219,6 +219,7 @@ def test_replicas_of_a_log_notice_an_empty_disk_and_change_their_version_togethe
                 if isinstance(one, EventRecord) and one.what == "restarted"]  # fmt: skip
     begun = recorder.records[0]
     assert isinstance(begun, RunRecord) and begun.nodes == made.cluster.nodes
+    assert begun.target == made.cluster.target
     assert restarts[0] == ("replica-2", "with an empty disk")
     assert sorted(restarts[1:]) == [(f"replica-{n}", "with version new") for n in range(3)]
     for number in range(3):
