@@ -274,10 +274,13 @@ def feed_back(program: ir.Program, rng: random.Random) -> ir.Program:
     args = tuple(ir.Var(f"x{i}") for i in range(len(types)))
     operators: tuple[ir.Operator, ...] = ("<=", "<=", "<+", "<-")
     body = (ir.Atom(rng.choice(alike).name, args),)
-    names = {rule.name for rule in program.rules}
-    name = next(f"copy{i}" for i in count(1) if f"copy{i}" not in names)
-    rule = ir.Rule(name, head.name, args, rng.choice(operators), body)
+    rule = ir.Rule(_new_name(program, "copy"), head.name, args, rng.choice(operators), body)
     return replace(program, rules=(*program.rules, rule))
+
+
+def _new_name(program: ir.Program, stem: str) -> str:
+    names = {rule.name for rule in program.rules}
+    return next(f"{stem}{i}" for i in count(1) if f"{stem}{i}" not in names)
 
 
 def split_atom(program: ir.Program, rng: random.Random) -> ir.Program:
@@ -303,13 +306,8 @@ def add_rival(program: ir.Program, rng: random.Random) -> ir.Program:
     terms = [argument for part in body if isinstance(part, ir.Atom) for argument in part.args]
     new = rng.choice([ir.Const(1), *(term for term in terms if isinstance(term, ir.Var))])
     args = (*old.args[:place], new, *old.args[place + 1 :])
-    return replace(
-        program,
-        rules=(
-            *program.rules,
-            replace(old, name=f"rival_{len(program.rules)}", args=args, body=body),
-        ),
-    )
+    rival = replace(old, name=_new_name(program, "rival_"), args=args, body=body)
+    return replace(program, rules=(*program.rules, rival))
 
 
 CHANGES: tuple[Change, ...] = (

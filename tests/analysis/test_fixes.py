@@ -210,6 +210,7 @@ def suggested() -> Iterator[tuple[type[Program], Fix]]:
             yield from ((program, fix) for fix in point.fixes if fix.edits)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "fix"), [pytest.param(p, f, id=f"{p.__name__}: {f.text}") for p, f in suggested()]
 )

@@ -124,6 +124,13 @@ def test_mutants_of_the_micro_programs_keep_their_promises(nodes: Sequence[str],
     mutant_keeps_its_promises(seed, nodes)
 
 
+@pytest.mark.parametrize(("seed", "kinds"), [(17367346, ()), (339, MORE_CHANGES)])
+def test_no_two_rules_of_a_mutant_have_one_name(seed: int, kinds: Sequence[Change]) -> None:
+    """These seeds add a rule, drop another, and add one again."""
+    names = [rule.name for rule in mutant(seed, kinds).rules]
+    assert len(names) == len(set(names))
+
+
 @pytest.mark.campaign
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("nodes", [(NODE,), NODES], ids=["one node", "two nodes"])
@@ -133,6 +140,7 @@ def test_many_mutants_keep_their_promises(nodes: Sequence[str], seed: int) -> No
     mutant_keeps_its_promises(seed, nodes, MORE_CHANGES)
 
 
+@pytest.mark.slow
 @COMMON
 @given(cases(Features(failures=False, durable=False, chance=False)), st.integers(0, 1 << 20))
 def test_random_programs_keep_their_promises(case: object, seed: int) -> None:
@@ -153,6 +161,7 @@ def test_the_micro_programs_themselves(seed: int) -> None:
     verify(program, rows, seed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "programs", [60, pytest.param(SAMPLE, marks=[pytest.mark.campaign, pytest.mark.timeout(1200)])]
 )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from bloomish import Key, Max, Program, _, ir, max_, notin, scratch, table, variables
 from bloomish.analysis.graph import System
 from bloomish.analysis.properties.unfolding import Unfolding
@@ -84,6 +86,7 @@ def test_what_a_rule_keeps_from_tick_to_tick_is_no_view() -> None:
     assert unfolded(program).rules[-1] == program.rules[-1]
 
 
+@pytest.mark.slow
 def test_random_programs_derive_the_same_rows() -> None:
     changed = 0
     for seed in range(200):

@@ -85,6 +85,7 @@ SYSTEMS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", SYSTEMS, ids=lambda program: program.__name__)
 def test_replicated_data_types_converge(program: type[Program]) -> None:
     report = check(program, replicas=3)

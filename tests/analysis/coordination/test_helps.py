@@ -30,6 +30,7 @@ def _affected(report: Report) -> int:
     return sum(verdict.word == "needs coordination" for verdict in report.verdicts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [*ONCE_WORSE, *range(100)])
 def test_a_plan_never_makes_a_program_worse(seed: int) -> None:
     check_plan(coordinate(mutant(seed), nodes=seed % 3 + 1, log="contract"))

@@ -64,7 +64,7 @@ def kept(made: Coordinated) -> set[str]:
 
 @pytest.mark.parametrize("shops", [1, 3])
 def test_what_is_cancelled_are_the_orders_so_far(shops: int) -> None:
-    made = coordinate(Cluster(shop=Shop * shops, customer=Customer))
+    made = coordinate(Cluster(shop=Shop * shops, customer=Customer), log="contract")
     (insertion,) = made.plan.insertions
     assert insertion.mechanism == ("local order" if shops == 1 else "consensus")
     assert insertion.entries == ("Orders.cancel", "Orders.order")

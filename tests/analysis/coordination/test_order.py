@@ -194,7 +194,7 @@ def test_a_log_leaves_alone_what_converges_without_it() -> None:
         tell(node, name, stamped) <~ latest(name, stamped) & nodes(node)
         latest(name, stamped) <= tell(_, name, stamped)
 
-    made = coordinate(Cluster(node=Both * 3))
+    made = coordinate(Cluster(node=Both * 3), log="contract")
     assert [one.entries for one in made.plan.insertions] == [("claim",)]
     assert made.after.verdict("latest").word == "convergent" and not made.plan.refusals
 
@@ -246,7 +246,7 @@ def test_a_broadcast_is_submitted_once_for_all() -> None:
 
 
 def test_a_message_to_some_names_them_and_is_one_command() -> None:
-    made = coordinate(cluster(ToSome))
+    made = coordinate(cluster(ToSome), log="contract")
     heads = {r.head for r in rules(made, "sender").values()}
     assert {"order.submit", "order.sent_write", "order.nodes_write"} <= heads
     delivered = rules(made, "replica")["order.ordered_write_1"]
@@ -315,6 +315,7 @@ def test_an_image_replaces_what_its_log_has_written_to_each_table(shards: int) -
         assert older.contents(kept) == [(one, new if one in its_own else old) for one in KEYS]
 
 
+@pytest.mark.slow
 def test_a_lattice_column_survives_the_log_and_its_images() -> None:
     class Sets(Program):
         add = channel(to=Address, key=str, values=SetUnion(str))
@@ -373,7 +374,7 @@ def test_what_a_node_concludes_from_its_own_clock_is_refused() -> None:
 
 
 def test_a_clock_that_is_sent_is_settled_where_it_arrives() -> None:
-    made = coordinate(racing.M20, nodes=2)
+    made = coordinate(racing.M20, nodes=2, log="contract")
     (insertion,) = made.plan.insertions
     assert insertion.entries == ("stamped",)
     assert made.after.status == 0
@@ -415,7 +416,7 @@ def test_a_deletion_that_reads_nothing_is_ordered_with_the_insertions() -> None:
         members(key) <+ added(_, key)
         members(key) <- removed(_, key)
 
-    made = coordinate(Cluster(peer=Shared * 3))
+    made = coordinate(Cluster(peer=Shared * 3), log="contract")
     (insertion,) = made.plan.insertions
     assert set(insertion.entries) == {"added", "removed"}
     assert not made.plan.refusals
@@ -531,13 +532,13 @@ class ToOne(Asked):
 
 
 def test_the_plan_says_what_only_some_nodes_keep() -> None:
-    made = coordinate(Cluster(replica=Replica * 3, sender=ToSome))
+    made = coordinate(Cluster(replica=Replica * 3, sender=ToSome), log="contract")
     assert made.plan.insertions[0].apart == ("Register.write",)
     assert "apart    Register.write: rows for some of the nodes change only these" in rendered(made)
     assert made.after.verdict("replica.register").label == "Diverge"
     forwarding = Cluster(replica=Forwarding * 3, client=ToOne)
     for target in (cluster(ToAll), forwarding):
-        made = coordinate(target)
+        made = coordinate(target, log="contract")
         assert made.plan.insertions[0].apart == ()
         labels = {one.label for one in made.after.verdicts if one.word == "ordered"}
         assert labels <= {"Run", "Async"}
@@ -638,12 +639,12 @@ def test_what_joins_two_keys_is_not_split() -> None:
         place(node, value) <+- move(_, key, node) & place(key, value)
         place <= [("a", "1")]
 
-    made = coordinate(Moves, nodes=3, shards=2)
+    made = coordinate(Moves, nodes=3, shards=2, log="contract")
     (insertion,) = made.plan.insertions
     assert insertion.gate == ()
     assert insertion.shards == 1
     assert "shards   none: no column" in rendered(made)
-    assert "shards" not in rendered(coordinate(Moves, nodes=3))
+    assert "shards" not in rendered(coordinate(Moves, nodes=3, log="contract"))
 
 
 def test_shards_run_beside_each_other_in_the_simulator() -> None:
@@ -711,7 +712,7 @@ def test_the_report_has_a_line_for_what_was_inserted() -> None:
 
 
 def test_an_invariant_over_a_log_is_not_broken_by_merging() -> None:
-    made = coordinate(str(PROGRAMS / "promotion.py"))
+    made = coordinate(str(PROGRAMS / "promotion.py"), log="contract")
     (before,), (after,) = made.before.invariants, made.after.invariants
     assert not before.confluent
     assert after.confluent
@@ -777,7 +778,7 @@ def test_notin_over_what_is_delivered_is_a_function_of_the_log() -> None:
 
         owner(key, client) <+ ask(_, key, client) & notin(owner(key, _))
 
-    assert coordinate(First, nodes=3).after.verdict("owner").word == "ordered"
+    assert coordinate(First, nodes=3, log="contract").after.verdict("owner").word == "ordered"
 
 
 def test_what_is_assumed_of_a_channel_goes_with_the_channel() -> None:

@@ -452,7 +452,7 @@ class Driver(Pump):
 
 
 def test_what_a_cycle_after_a_log_reads_first_is_not_constant_for_good() -> None:
-    made = coordinate(Cluster(tank=Tank * 2, driver=Driver))
+    made = coordinate(Cluster(tank=Tank * 2, driver=Driver), log="contract")
     assert mechanisms(made) == [("consensus", "tank")]
     alone = coordinate(Cluster(tank=Tank, driver=Driver), log="contract")
     inserts = [Insert(0, "driver-0", "want", (row,)) for row in ((1, 2), (2, 2))]
@@ -576,7 +576,7 @@ class Plus(Adding):
 
 
 def test_a_refusal_names_the_rule_that_writes_beside_the_log() -> None:
-    made = coordinate(Cluster(register=Register * 2, adder=Plus))
+    made = coordinate(Cluster(register=Register * 2, adder=Plus), log="contract")
     assert made.after.status == 1
     (why,) = {refusal.why for refusal in made.plan.refusals}
     assert why.startswith("register_1 writes to register at a tick of the node's own")
@@ -618,14 +618,14 @@ class Claimant(Claims):
 
 
 def test_no_log_is_put_before_what_a_clock_decides() -> None:
-    made = coordinate(Cluster(node=Lessor * 3, claimant=Claimant))
+    made = coordinate(Cluster(node=Lessor * 3, claimant=Claimant), log="contract")
     assert [insertion.mechanism for insertion in made.plan.insertions] == ["delivery"]
     assert {refusal.rule for refusal in made.plan.refusals} == {"lease_1", "lease_2"}
     assert all("asks for now()" in refusal.why for refusal in made.plan.refusals)
 
 
 def test_a_log_says_that_it_settles_what_it_settles_beside_a_clock() -> None:
-    made = coordinate(Cluster(node=Stamper * 3, claimant=Claimant))
+    made = coordinate(Cluster(node=Stamper * 3, claimant=Claimant), log="contract")
     assert [one.rules for one in made.plan.insertions] == [("owner_1",)]
     assert [refusal.rule for refusal in made.plan.refusals] == ["stamps_1"]
 
@@ -644,7 +644,7 @@ class Handing(Claims):
 
 
 def test_what_a_clock_spoils_for_others_is_named() -> None:
-    made = coordinate(Cluster(node=Handing * 3, claimant=Claimant))
+    made = coordinate(Cluster(node=Handing * 3, claimant=Claimant), log="contract")
     why = {refusal.rule: refusal.why for refusal in made.plan.refusals}
     assert "settles it before lease_1 and lease_2 can be settled: two rows" in why["first_1"]
     assert "say so: `protocol(by=...)`" in render(made)
@@ -670,9 +670,9 @@ class Basket(Claims):
 
 def test_a_cycle_that_never_ends_may_have_a_log_if_the_user_wants_one() -> None:
     cluster = Cluster(node=Basket * 2, claimant=Claimant)
-    (refusal,) = coordinate(cluster).plan.refusals
+    (refusal,) = coordinate(cluster, log="contract").plan.refusals
     assert refusal.rule == "paid_1" and refusal.why.endswith("order them: write `--with paxos`")
-    assert not coordinate(cluster, mechanism="paxos").after.needs_coordination
+    assert not coordinate(cluster, mechanism="paxos", log="contract").after.needs_coordination
 
 
 # ------------------------------------------------- a total that limits its own input

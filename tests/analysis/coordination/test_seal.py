@@ -358,6 +358,7 @@ def test_nor_does_a_crash_matter(name: str) -> None:
     assert len(outcomes(space)) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["marriage", "combined", "relayed", "local", "finishing"])
 def test_the_result_is_a_program(name: str, tmp_path: Path) -> None:
     made = sealed(name)

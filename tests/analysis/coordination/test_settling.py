@@ -204,7 +204,7 @@ def test_a_command_that_is_complete_in_the_next_tick_is_not_waited_for() -> None
         value(k, n) <+- Wire.cmd(_, k, n)
         before(k, other) <= Wire.cmd(_, k, _) & value(k, other)
 
-    made = coordinate(Cluster(replica=Register * 2, client=Client))
+    made = coordinate(Cluster(replica=Register * 2, client=Client), log="contract")
     heads = {rule.head for rule in role_of(made.deployed, "replica").program.rules}
     assert "order.deliver" in heads and "order.busy" not in heads
 
@@ -224,7 +224,7 @@ def test_what_may_never_end_is_not_waited_for() -> None:
         count(0, n + 1) <+- count(0, n) & notin(Wire.cmd(_, _, _))
         seen(n) <= Wire.cmd(_, _, _) & count(0, n)
 
-    made = coordinate(Cluster(replica=Counting * 2, client=Client))
+    made = coordinate(Cluster(replica=Counting * 2, client=Client), log="contract")
     assert made.after.status == 1
     assert any("goes on by itself" in refusal.why for refusal in made.plan.refusals)
 

@@ -196,6 +196,7 @@ def test_shipped_programs_save_ticks(name: str) -> None:
     assert "together" in {compared(roles, seed) for seed in range(10)}
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=40, suppress_health_check=[HealthCheck.too_slow])
 @given(st.integers(0, 1 << 40))
 @example(48081)  # a view with rows of commands and of a table
@@ -234,7 +235,7 @@ class Anything(Program):
 
 def keys(target: Checkable) -> set[str]:
     """Return the keys of all commands, as text."""
-    made = coordinate(target, nodes=3)
+    made = coordinate(target, nodes=3, log="sequencer")
     rules = [rule for role in made.deployed.deployment.roles for rule in role.program.rules]
     write = Writer()
     return {write.expr(rule.args[1]) for rule in rules if rule.head == TOUCHED}

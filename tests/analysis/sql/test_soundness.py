@@ -5,6 +5,7 @@ Random queries run in DuckDB over a part of some random data, and then over all 
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -22,6 +23,7 @@ def rows(t: list[tuple[object, ...]], u: list[tuple[object, ...]], query: str) -
     return theirs(f"{script}CREATE VIEW v AS {query};", ["v"])["v"]
 
 
+@pytest.mark.slow
 @given(
     t_rows,
     u_rows,
