@@ -14,6 +14,7 @@ from functools import cache
 from pathlib import Path
 
 from bloomish.analysis.checking import analyse
+from bloomish.analysis.report.text import render
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.elaborate import Compiled
@@ -63,6 +64,14 @@ def judgement(report: Report) -> str:
     )
     steps = dict.fromkeys(step.rule for one in report.derivations for step in one.steps)
     return f"{modes}{points}; {' '.join(steps)}"
+
+
+def is_worded(report: Report) -> bool:
+    """Return whether each point of order and each step has a text, and no word is missing."""
+    steps = [step for one in report.derivations for step in one.steps]
+    told = [*(point.why for point in report.points), *(step.text for step in steps)]
+    labels = [*(point.inference for point in report.points), *(step.rule for step in steps)]
+    return all(told) and "None" not in " ".join(map(str, [*told, *labels, render(report)]))
 
 
 @cache

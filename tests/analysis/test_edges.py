@@ -9,6 +9,7 @@ import pytest
 
 from bloomish.analysis.checking import analyse
 from bloomish.notation.elaborate import Compiled
+from tests.analysis.judgements import is_worded
 from tests.analysis.nearmiss.shape import compiled
 
 COMMON = """
@@ -77,7 +78,8 @@ def test_both_sides_of_an_edge(title: str) -> None:
     for rules, mode in programs(title):
         made = compiled(COMMON + rules)
         assert isinstance(made, Compiled)
-        assert analyse(made.program)[1].modes["left"] == mode, rules
+        report = analyse(made.program, explain=True)[1]
+        assert report.modes["left"] == mode and is_worded(report), rules
 
 
 @pytest.mark.parametrize(

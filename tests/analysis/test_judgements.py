@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bloomish.analysis.report.text import render
-from tests.analysis.judgements import GROUPS, golden, judgement, reports
+from tests.analysis.judgements import GROUPS, golden, is_worded, judgement, reports
 
 
 def test_no_program_is_left_out() -> None:
@@ -17,7 +16,4 @@ def test_programs_are_judged_as_they_were(group: str) -> None:
     """If a change is meant, write the golden file anew, and read the difference."""
     for (text, report), before in zip(reports(group), golden()[group], strict=True):
         assert judgement(report) == before, f"{text}\npython -m tests.analysis.judgements"
-        told = [point.why for point in report.points]
-        told += [step.text for one in report.derivations for step in one.steps]
-        assert all(told), text
-        assert "None" not in " ".join([*told, render(report)]), text
+        assert is_worded(report), text

@@ -48,12 +48,15 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Report
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.readers.dedalus import read_dedalus_text
+from tests.analysis.judgements import is_worded
 
 k, n, q, s, t, to, v, w, who, x, y, z = variables("k n q s t to v w who x y z")
 
 
 def report(program: type[Program]) -> Report:
-    return analyse(program, explain=True)[1]
+    found = analyse(program, explain=True)[1]
+    assert is_worded(found)
+    return found
 
 
 def mode(program: type[Program], collection: str) -> str:

@@ -12,6 +12,7 @@ from bloomish import (
     Program,
     _,
     channel,
+    const,
     coordinate,
     input,
     max_,
@@ -33,6 +34,7 @@ from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcome
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
+from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
@@ -235,6 +237,12 @@ def test_transactions_only_wait_for_those_with_their_key_if_all_roles_keep_to_it
     made = coordinate(Cluster(counter=Claiming, single=single, user=ToBoth), "2pc")
     assert made.after.status == 0
     assert [one.gate for one in made.plan.insertions] == [locked]
+    world = World(cluster_of_target(Target(TargetSpec("counters"), (), made.deployed), ()))
+    world.run(0)
+    world.insert("user-0", "more", [("x", 1)])
+    world.run(ticks=1)
+    locks = {part[-1] for _tag, parts in world.rows("user-0", "commit.submit") for part in parts}
+    assert locks == {"x" if locked else ""}
 
 
 def test_a_node_cannot_vote_on_what_the_clock_decides() -> None:
@@ -341,6 +349,41 @@ def test_a_deletion_that_needs_another_row_may_be_refused() -> None:
     program = compile(Booking).program
     effects = Effects(program, frozenset({"cancel", "refund"}))
     assert [effects.is_guarded(rule) for rule in program.rules] == [False, True, False]
+
+
+def test_only_what_may_change_can_make_a_node_refuse() -> None:
+    class Selling(Counting):
+        prices = const(key=str, value=int)
+        known = table(key=str, value=int)
+        stock = table(key=Key(str), value=int)
+        free = scratch(key=str)
+        sold = table(key=str)
+
+        stock(key, number) <+- Counting.add(_, key, number)
+        free(key) <= known(key, _) & notin(sold(key))
+        sold(key) <+ Counting.reset(_, key) & prices(key, value) & (value > 0)
+        sold(key) <+ Counting.add(_, key, number) & (number > 0) & notin(prices(key, _))
+        sold(key) <+ Counting.reset(_, key) & known(key, value) & (old == value + 1)
+        sold(key) <+ Counting.reset(_, key) & stock(key, value)
+        sold(key) <+ Counting.reset(_, key) & known(key, value) & (value > 0)
+        sold(key) <+ Counting.reset(_, key) & stock(key, 1)
+        sold(key) <+ Counting.add(_, key, number) & stock(key, number)
+        sold(key) <+ Counting.reset(_, key) & free(key)
+
+    program = compile(Selling).program
+    effects = Effects(program, frozenset({"add", "reset"}))
+    assert [effects.is_guarded(rule) for rule in program.rules[2:]] == [False] * 4 + [True] * 4
+
+
+def test_without_a_message_there_is_nothing_to_vote_on() -> None:
+    class Stamping(Counting):
+        peers = roster("node")
+        timer = periodic(1.0)
+
+        Counting.add(node, "x", number) <~ timer(number) & peers(node)
+
+    (refusal,) = coordinate(Cluster(node=Stamping, listener=Listener), "2pc").plan.refusals
+    assert refusal.rule == "add_1" and "can be voted on" in refusal.why
 
 
 def test_the_messages_of_a_transaction_are_those_that_one_event_prompts() -> None:

@@ -784,3 +784,11 @@ def test_notin_over_what_is_delivered_is_a_function_of_the_log() -> None:
 def test_what_is_assumed_of_a_channel_goes_with_the_channel() -> None:
     made = coordinate(str(PROGRAMS.parent / "tests/programs/micro/asking.py:vouched"), "paxos")
     assert made.after.status == 0
+
+
+@pytest.mark.parametrize(
+    ("replicas", "said"), [(2, "a third node helps"), (3, "2 of 3 nodes"), (4, "3 of 4 nodes")]
+)
+def test_a_log_goes_on_while_a_majority_is_up(replicas: int, said: str) -> None:
+    (insertion,) = coordinate(cluster(ToAll, replicas), log="contract").plan.insertions
+    assert said in insertion.price.stops

@@ -21,6 +21,7 @@ from bloomish import (
     _,
     channel,
     check,
+    const,
     coordinate,
     count,
     input,
@@ -159,6 +160,37 @@ def test_a_view_cannot_wait_for_an_end_if_another_rule_acts_on_it() -> None:
 
     (refusal,) = coordinate(Cluster(taker=Acting, giver=asking.Giver), "seal").plan.refusals
     assert "`noted_1` acts on passing as it passes" in refusal.why
+
+
+def test_a_stream_ends_in_the_parts_on_which_all_questions_of_a_rule_agree() -> None:
+    class Pairs(asking.Wedding):
+        couple = const(ceremony=int, who=str, other=str)
+        said = table(ceremony=int, who=str)
+        silent = table(ceremony=int)
+
+        couple <= [(1, "x", "y")]
+        said(job, x) <= asking.Wedding.i_do(_, job, x)
+        silent(job) <= couple(job, x, to) & notin(said(job, x)) & notin(said(job, to))
+
+    (insertion,) = coordinate(Cluster(registrar=Pairs, guest=asking.Guest), "seal").plan.insertions
+    assert insertion.gate == ("ceremony",)
+
+
+def test_a_sender_whose_rows_depend_on_the_schedule_cannot_say_that_it_has_finished() -> None:
+    class Joining(asking.Items):
+        takers = roster("taker")
+        give = input(id=int)
+        allow = input(id=int)
+
+        asking.Items.item(to, x) < ~give(x) & allow(x) & takers(to)
+
+    class Counting(asking.Items):
+        total = output(n=int, final=True)
+
+        total(count(x)) <= asking.Items.item(_, x)
+
+    (refusal,) = coordinate(Cluster(taker=Counting, giver=Joining), "seal").plan.refusals
+    assert refusal.why.endswith("the result of `item_1` may miss rows that come later")
 
 
 def test_the_price_is_a_manifest_and_its_acknowledgement() -> None:
