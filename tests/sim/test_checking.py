@@ -11,6 +11,7 @@ import pytest
 
 from bloomish import (
     Address,
+    Cluster,
     Key,
     Program,
     _,
@@ -138,6 +139,21 @@ class Overwritten(Program):
     put = channel(to=Address, k=int, v=int)
     register = table(k=Key(int), v=int)
     register(k, v) <+- put(_, k, v)
+
+
+class AlsoKept(Program):
+    put = channel(to=Address, k=int, v=int)
+    kept = table(k=int, v=int)
+    sizes = table(k=int, n=int)
+    kept(k, v) <= put(_, k, v)
+    sizes(k, count(v)) <= put(_, k, v)
+
+
+@pytest.mark.parametrize("target", [AlsoKept, Cluster(one=AlsoKept, other=Failing)])
+def test_only_the_collection_that_differs_loses_its_verdict(target: type[Program]) -> None:
+    verdicts = without_refuted(claimed(target), target).verdicts
+    refuted = [one.collection.removeprefix("one.") for one in verdicts if one.counterexample]
+    assert refuted == ["sizes"]
 
 
 @function

@@ -170,3 +170,13 @@ def test_the_command_claims_nothing(capsys: pytest.CaptureFixture[str]) -> None:
     assert run([*arguments, "--trust-verdicts", "--format", "json"]) == 3
     assert json.loads(capsys.readouterr().out)["trusting_verdicts"] is True
     assert run([*arguments, "--trust-verdicts", "--unreduced"]) == 2
+
+
+def test_a_row_is_not_trusted_if_it_starts_a_race_at_another_node() -> None:
+    cluster = load_cluster(f"{Path(__file__).with_name('planted.py')}:hasty")
+    names = ["Wire.ask", "Wire.ok", "server.seen"]
+    names += (f"client.{name}" for name in ("servers", "want", "open", "done", "answered"))
+    modes = dict.fromkeys(names, "Grow")
+    assert ("client-0", "want") in trusted_collections(cluster, modes, alone=False)
+    racing = trusted_collections(cluster, {**modes, "server.seen": "Nondet"}, alone=False)
+    assert ("client-0", "want") not in racing and ("client-0", "ok") in racing
