@@ -55,7 +55,7 @@ TESTS: dict[str, tuple[str, ...]] = {
     ),
     "runtime/simulation/ldfi": _in(
         SIMULATION, "test_ldfi.py", "test_ldfi_python.py", "test_ldfi_shipped.py",
-        "test_every_run.py", "test_sweep.py",
+        "test_every_run.py", "test_sweep.py", "test_ldfi_reports.py",
     ),
     "runtime/simulation/linearizability": (
         *_in(SIMULATION, "test_linearizable.py"), *_in(RUNTIME, "test_history.py"),

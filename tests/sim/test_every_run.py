@@ -94,6 +94,19 @@ def test_rows_that_depend_on_each_other(mode: CrashMode) -> None:
     compare(program, bounds, samples=60)
 
 
+@pytest.mark.parametrize("mode", ["zombie", "frozen"])
+def test_the_clock_and_what_is_summed_up_on_its_way(mode: CrashMode) -> None:
+    program = read_dedalus_text(
+        """
+        part("a", "c", 1)@1; part("b", "c", 2)@1; part(X, Y, N)@next :- part(X, Y, N);
+        total(Y, sum<N>, count<N>)@async :- part(X, Y, N);
+        due(X, Y, T) :- part(X, _, _), clock(X, Y, _, T);
+        pre(X) :- total(X, _, _); post(X) :- due(X, _, _);
+        """
+    ).program
+    compare(program, FaultBounds(("a", "b", "c"), 3, 3, 2, mode), samples=30)
+
+
 def test_an_average_depends_on_how_many_have_arrived() -> None:
     program = read_dedalus([HERE / "ded" / "sum_of_parts.ded"]).program
     of_parts = from_json(to_json(program).replace('"sum"', '"avg"'))

@@ -172,6 +172,35 @@ def test_integer_division_and_precedence() -> None:
     assert attack(text, "a", 1).result.goals == (("a",),)
 
 
+@pytest.mark.parametrize(
+    ("body", "values"),
+    [
+        ("n(X, N), N < 0", {-7}),
+        ("n(X, N), N <= 0", {-7, 0}),
+        ("n(X, N), N > 0", {7}),
+        ("n(X, N), N >= 0", {0, 7}),
+        ('n(X, N), N < "text", N != 0', {-7, 7}),
+        ("n(X, M), N == M / 2", {-3, 0, 3}),
+        ("n(X, M), M != 0, N == 14 / M", {-2, 2}),
+        ("n(X, M), M < 0, K == 0 - 2, N == M / K", {3}),
+        ("n(X, N), pair(X, N, _)", {7}),
+        ("n(X, N), notin pair(X, N, _)", {-7, 0}),
+        ("n(X, N), notin pair(_, _, N)", {-7, 7}),
+        ("n(X, N), notin pair(_, _, _)", set()),
+        ("n(X, N), notin pair(_, _, _)@1", {-7, 0, 7}),
+        ("n(X, N), pair(X, N, _)@2", {7}),
+        ("n(X, N), pair(X, N, _)@3", set()),
+    ],
+)
+def test_what_a_body_means(body: str, values: set[int]) -> None:
+    text = f"""
+        start("a", 0)@2; start("a", 7)@2; pair("a", 7, 0)@2; pair("a", 1, 1)@3;
+        n(X, N) :- start(X, N); n(X, 0 - N) :- start(X, N);
+        post(X, N) :- {body}; pre(X, N) :- post(X, N);
+    """
+    assert {value for _, value in attack(text, "a", 2).result.goals} == values
+
+
 def test_counts_are_of_distinct_values_and_sums_of_named_variables() -> None:
     text = """
         p("a", 1, "x")@1; p("a", 1, "y")@1; p("a", 2, "x")@1;

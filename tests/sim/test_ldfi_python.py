@@ -8,6 +8,24 @@ from typing import Any
 
 import pytest
 
+from bloomish import (
+    Address,
+    Cluster,
+    Key,
+    Program,
+    _,
+    channel,
+    const,
+    count,
+    here,
+    min_,
+    roster,
+    scratch,
+    size,
+    sum_,
+    table,
+    variables,
+)
 from bloomish.cli import ldfi as verb
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
@@ -30,7 +48,7 @@ def synchronous(cluster: SimulatedCluster, eot: int) -> list[dict[str, set[tuple
         if one.collection != "crash":
             evaluators[one.node].insert(one.collection, one.rows)
     history: list[dict[str, set[tuple[object, ...]]]] = [{}]
-    for _ in range(eot):
+    for _tick in range(eot):
         sends = []
         held: dict[str, set[tuple[object, ...]]] = {}
         for member in cluster.members:
@@ -53,9 +71,36 @@ def synchronous(cluster: SimulatedCluster, eot: int) -> list[dict[str, set[tuple
     return history
 
 
-@pytest.mark.parametrize("name", ["once", "again", "counting"])
+key, node, number, x = variables("key node number x")
+
+
+# fmt: off
+class Changing(Program):
+    """Has each kind of rule and of expression that lineage can follow."""
+
+    nodes = roster("node")
+    steps = const(key=int, x=int)
+    told = channel(to=Address, by=Address, x=int)
+    level = table(key=Key(int), x=int)
+    heard = table(by=Address, x=int)
+    totals = scratch(rows=int, values=int, sum=int, least=int)
+
+    steps <= [(0, 1), (1, -2)]
+    level <= [(0, 0), (1, 0), (2, 5)]
+    level(key, number + x * size(nodes)) <+- level(key, number) & steps(key, x)
+    told(node, here, -x) <~ level(0, x) & nodes(node) & (node != here)
+    heard(node, x) <= told(_, node, x)
+    heard(node, x) <- heard(node, x) & told(_, node, number) & (number < x - 2)
+    totals(count(), count(x), sum_(x), min_(x)) <= level(key, x)
+
+
+# fmt: on
+changing = Cluster(node=Changing * 2)
+
+
+@pytest.mark.parametrize("name", ["once", "again", "counting", "changing"])
 def test_the_global_program_is_what_the_nodes_do(name: str) -> None:
-    cluster = load_cluster(f"{SPREAD}:{name}")
+    cluster = load_cluster(f"{__file__ if name == 'changing' else SPREAD}:{name}")
     eot = 6
     program = global_program(cluster, overlapping_inserts(cluster, 1), eot)
     done = execute(compile_program(program), FaultBounds(cluster.nodes, eot, 1, 0))
