@@ -357,9 +357,11 @@ def test_only_what_may_change_can_make_a_node_refuse() -> None:
         known = table(key=str, value=int)
         stock = table(key=Key(str), value=int)
         free = scratch(key=str)
+        offered = scratch(key=str)
         sold = table(key=str)
 
         stock(key, number) <+- Counting.add(_, key, number)
+        offered(key) <= free(key)
         free(key) <= known(key, _) & notin(sold(key))
         sold(key) <+ Counting.reset(_, key) & prices(key, value) & (value > 0)
         sold(key) <+ Counting.add(_, key, number) & (number > 0) & notin(prices(key, _))
@@ -368,11 +370,12 @@ def test_only_what_may_change_can_make_a_node_refuse() -> None:
         sold(key) <+ Counting.reset(_, key) & known(key, value) & (value > 0)
         sold(key) <+ Counting.reset(_, key) & stock(key, 1)
         sold(key) <+ Counting.add(_, key, number) & stock(key, number)
-        sold(key) <+ Counting.reset(_, key) & free(key)
+        sold(key) <+ Counting.reset(_, key) & known(key, value) & (value % 2 == 0)
+        sold(key) <+ Counting.reset(_, key) & offered(key)
 
     program = compile(Selling).program
     effects = Effects(program, frozenset({"add", "reset"}))
-    assert [effects.is_guarded(rule) for rule in program.rules[2:]] == [False] * 4 + [True] * 4
+    assert [effects.is_guarded(rule) for rule in program.rules[3:]] == [False] * 4 + [True] * 5
 
 
 def test_without_a_message_there_is_nothing_to_vote_on() -> None:
@@ -402,3 +405,19 @@ def test_the_messages_of_a_transaction_are_those_that_one_event_prompts() -> Non
     (found,) = fan_outs("teller", program, [c.wire for c in program.collections])
     assert (found.trigger, len(found.messages)) == ("move", 2)
     assert goes_to_several(program, found)
+
+
+def test_an_address_may_have_another_name() -> None:
+    class Forwarding(Counting):
+        once = input(node=Address, other=Address)
+        twice = input(node=Address, other=Address)
+
+        Counting.reset(node, "x") <~ once(node, _)
+        Counting.add(value, "x", 1) <~ once(node, old) & (value == node)
+        Counting.reset(node, "x") <~ twice(node, _)
+        Counting.add(value, "x", 1) <~ twice(node, old) & (value == old)
+
+    program = compile(Forwarding).program
+    found = fan_outs("user", program, [c.wire for c in program.collections])
+    several = {one.trigger: goes_to_several(program, one) for one in found}
+    assert several == {"once": False, "twice": True}
