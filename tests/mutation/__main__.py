@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from functools import partial
 
 from tests.mutation import engine, functions, rules
 from tests.mutation.parts import EVERY, TESTS, tests_of
@@ -21,6 +22,9 @@ def main() -> int:
     parser.add_argument("tests", nargs="*", help="the tests to ask, if not the usual ones")
     parser.add_argument("--every", type=int, metavar="N", help="1: try all mutants")
     parser.add_argument("--first", type=int, default=1, metavar="N", help="try another sample")
+    parser.add_argument(
+        "--conditions", action="store_true", help="in Python functions, only leave out conditions"
+    )
     options = parser.parse_intermixed_args()
     part = options.part.strip("/")
     tests = options.tests or tests_of(part)
@@ -29,7 +33,7 @@ def main() -> int:
     elif part.startswith("programs/"):
         judge = rules.run
     else:
-        judge = functions.run
+        judge = partial(functions.run, conditions=options.conditions)
     every = options.every or EVERY.get(part, 10)
     return report(*judge(part, tests, slice(options.first - 1, None, every)))
 

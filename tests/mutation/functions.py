@@ -18,6 +18,7 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
+from tests.mutation.conditions import dropped
 from tests.mutation.copies import environment, fresh_copy
 from tests.mutation.survivors import Mutant, equivalent
 
@@ -34,14 +35,17 @@ Change = tuple[Path, Callable[[], str]]
 """A file, and a function that returns its changed text."""
 
 
-def run(place: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], int]:
+def run(
+    place: str, tests: Sequence[str], sample: slice, conditions: bool = False
+) -> tuple[list[Mutant], int]:
     """Try the mutants of a file or folder.  Return the survivors, and how many were tried."""
+    changes = dropped if conditions else _changes
     tree = fresh_copy()
     with (tree / "pyproject.toml").open("a") as settings:
         settings.write(SETTINGS)
     with contextlib.chdir(tree):  # mutmut looks for its settings here
         files = sorted(Path(place).rglob("*.py")) or [Path(place)]
-        mutants = plant([change for file in files for change in _changes(file)][sample])
+        mutants = plant([change for file in files for change in changes(file)][sample])
     verdicts = tree / "survivors.json"
     trials = [sys.executable, "-m", "tests.mutation.trials", str(len(mutants)), verdicts, *tests]
     if subprocess.run(trials, cwd=tree, env=environment(tree)).returncode:
