@@ -716,8 +716,8 @@ class Node:
         if not self._begun and message[2:3] not in (("introduce",), ("why_not_ready",)):
             self._early_requests.append((client, message))
             return
-        if message[2:3] not in (("insert",), ("ask",), ("confirm",)):
-            self._commit_or_stop()  # the answer may show pending changes
+        if _may_show_changes(message):
+            self._commit_or_stop()
         if not self.stopped:
             self.clients.request(client, message)
 
@@ -822,6 +822,17 @@ class Node:
             self._trace.write(
                 tracing.EventRecord(what, self.address, time.time(), text, ids, self.tick_number)
             )
+
+
+def _may_show_changes(request: tuple[Any, ...]) -> bool:
+    """Return whether the answer to a request may show changes that are not committed yet.
+
+    That of a repeated question may, because a view may have it already.
+    """
+    match request:
+        case (_, _, "insert" | "confirm", _) | (_, _, "ask", (_, _, False)):
+            return False
+    return True
 
 
 def frame_id(sender: str, incarnation: int, receiver: str, number: int) -> str:

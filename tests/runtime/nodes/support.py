@@ -12,6 +12,7 @@ from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.evaluator import Tick
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
 from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.store import Store
 
@@ -57,6 +58,16 @@ def async_test(
         runner(limited())
 
     return run
+
+
+def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    """Run an async test whose clock jumps from timer to timer.  It must not use real sockets."""
+    return async_test(test, run_in_virtual_time)
+
+
+def now() -> float:
+    """Return the time of the event loop, without the errors of rounding."""
+    return round(asyncio.get_running_loop().time(), 6)
 
 
 async def until(check: Callable[[], Awaitable[bool]]) -> None:

@@ -19,6 +19,7 @@ from bloomish import (
     channel,
     input,
     notin,
+    output,
     protocol,
     scratch,
     table,
@@ -27,13 +28,15 @@ from bloomish import (
 )
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.node import COMMIT_DELAY, Node
 from tests.runtime.nodes.desk import Desk
-from tests.runtime.nodes.support import async_test, until
+from tests.runtime.nodes.support import async_test, in_virtual_time, until
 from tests.runtime.nodes.test_requests import Caller, made, started, stored, ticks
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
-ballot, by, item, number, slot, to, voter = variables("ballot by item number slot to voter")
+ballot, by, item, name, number, slot, to, voter = variables(
+    "ballot by item name number slot to voter"
+)
 
 
 def after_a_crash(program: type[Program], folder: Path) -> dict[str, Any]:
@@ -262,6 +265,79 @@ async def test_what_a_node_has_learned_silently_is_on_disk_when_it_tells_it(tmp_
         arrive(node, pack([Kind.ROWS, "y-0", {f"Quiet.{name}": [["x-0", 1]]}]))
         await ticks()
     assert known == [[(1,)]]
+    await node.close()
+
+
+class Agent(Program):
+    """A peer has the answers to its clients' questions."""
+
+    want = input(request=str)
+    wanted = table(request=str)
+    news = channel(to=Address, request=str)
+    known = table(request=str, durable=True)
+    shown = output(request=str)
+
+    wanted(name) <= want(name)
+    known(name) <= news(_, name)
+    shown(name) <= known(name)
+
+
+def tell_news(node: Node, request: str) -> None:
+    arrive(node, pack([Kind.ROWS, "y-0", {"Agent.news": [["x-0", request]]}]))
+
+
+@pytest.mark.parametrize(
+    ("first", "request_"),
+    [
+        (True, ("watch", "shown")),
+        (True, ("ask", "want", ("",), False)),
+        (False, ("watch", "shown")),
+        (False, ("contents", "known")),
+        (False, ("ask", "want", ("",), True)),
+    ],
+)
+@in_virtual_time
+async def test_what_a_peer_has_told_is_on_disk_when_a_client_sees_it(
+    first: bool, request_: tuple[Any, ...], tmp_path: Path
+) -> None:
+    """The request comes first, or just after the peer's row."""
+    folder = tmp_path / "data"
+    node = started(Agent, folder)
+    caller = Caller(node)
+    caller.ask(1, "resume", "ann", 0)
+    known: list[object] = []
+
+    def send(body: bytes) -> None:
+        if b"ann.2" in body:
+            known.append(after_a_crash(Agent, folder).get("known"))
+
+    caller.send = send  # type: ignore[method-assign]
+    steps = [lambda: caller.ask(2, *request_), lambda: tell_news(node, "ann.2")]
+    for step in steps if first else reversed(steps):
+        step()
+        await ticks()
+    assert known == [[("ann.2",)]]
+    await node.close()
+
+
+@in_virtual_time
+async def test_changes_that_nobody_sees_share_a_commit_that_comes_soon(tmp_path: Path) -> None:
+    folder = tmp_path / "data"
+    node = started(Agent, folder)
+    for count in (2, 4):
+        await asyncio.sleep(1)
+        before = node.counters.commits
+        for number in (count - 1, count):
+            tell_news(node, f"{number}")
+            await asyncio.sleep(0.6 * COMMIT_DELAY)
+        assert node.counters.commits == before + 1
+        assert len(after_a_crash(Agent, folder)["known"]) == count
+    tell_news(node, "seen")
+    await ticks()
+    Caller(node).ask(1, "contents", "known")  # this commit comes between
+    tell_news(node, "unseen")
+    await asyncio.sleep(2.1 * COMMIT_DELAY)
+    assert len(after_a_crash(Agent, folder)["known"]) == 6
     await node.close()
 
 
