@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
-import time
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
@@ -16,30 +14,10 @@ Build = Callable[[Path], bool]
 """Builds a tree, and returns whether that was possible."""
 
 
-def succeeds(command: Sequence[str], tree: Path, seconds: float | None = None) -> bool:
-    """Run a command in a tree, and return whether it ends well and in time."""
-    try:
-        done = subprocess.run(
-            command, cwd=tree, env=environment(tree), capture_output=True, timeout=seconds
-        )
-    except subprocess.TimeoutExpired:
-        return False
+def succeeds(command: Sequence[str], tree: Path) -> bool:
+    """Run a command in a tree, and return whether it ends well."""
+    done = subprocess.run(command, cwd=tree, env=environment(tree), capture_output=True)
     return done.returncode == 0
-
-
-def in_new_processes(tree: Path, tests: Sequence[str]) -> Callable[[], bool]:
-    """Return a function that runs tests, and waits for them ten times as long as at first."""
-    pytest = [sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", *tests]
-    seconds: float | None = None
-
-    def succeed() -> bool:
-        nonlocal seconds
-        begun = time.monotonic()
-        good = succeeds(pytest, tree, seconds)
-        seconds = seconds or 10 * (time.monotonic() - begun)
-        return good
-
-    return succeed
 
 
 def judge(

@@ -19,6 +19,7 @@ from tests.mutation.copies import environment
 SECONDS = 20
 """Processor time that a test may take. Without a mutant, none takes a third of it."""
 MEMORY = 4 << 30
+READ_AGAIN = ("bloomish.programs", "bloomish.analysis.coordinat", "tests.programs")
 
 
 class Forks:
@@ -50,11 +51,20 @@ class Limits:
         resource.setrlimit(resource.RLIMIT_CPU, (seconds, resource.RLIM_INFINITY))
 
 
+def _forget_programs() -> None:
+    """Let each fork import the programs again, and all that has imported them."""
+    for name in [name for name in sys.modules if name.startswith(READ_AGAIN)]:
+        package, _, last = name.rpartition(".")
+        vars(sys.modules.get(package, sys)).pop(last, None)
+        del sys.modules[name]
+
+
 def main(tests: Sequence[str]) -> None:
     answers = os.fdopen(os.dup(1), "w")
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
     options = ["-x", "-q", "-p", "no:cacheprovider", *tests]
     pytest.main(["--collect-only", *options])
+    _forget_programs()
     for _ in sys.stdin:
         child = os.fork()
         if not child:

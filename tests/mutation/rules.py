@@ -1,19 +1,23 @@
 """Mutants of the rules in a program: without a rule, without a condition, not durable.
 
-A class body runs when its file is imported, so each mutant is a changed file and a new process.
+A class body runs when its file is imported, so each mutant is a changed file, which a fork imports.
 """
 
 from __future__ import annotations
 
 import ast
-import sys
+import runpy
 from collections.abc import Iterator, Sequence
-from functools import partial
+from pathlib import Path
 
+from bloomish.ir.errors import BloomishError
 from tests.mutation.copies import fresh_copy
-from tests.mutation.files import in_new_processes, judge, succeeds
+from tests.mutation.files import judge
+from tests.mutation.forks import Forks
 from tests.mutation.survivors import Mutant
 
+NOT_ASKED = "not planted and not on_processes"
+"""The tests of planted bugs look for the text of the rules.  Those on processes fail slowly."""
 TURNED: dict[type[ast.cmpop], type[ast.cmpop]] = {
     ast.Lt: ast.LtE,
     ast.LtE: ast.Lt,
@@ -73,8 +77,14 @@ def run(file: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], i
     """Try the mutants of a program.  Return the survivors, and how many were tried."""
     tree = fresh_copy()
     chosen = list(mutants(file, (tree / file).read_text()))[sample]
-    module = "bloomish." + file.removesuffix(".py").replace("/", ".")
-    # The tests of planted bugs look for the text of the rules.
-    judges = in_new_processes(tree, [*tests, "-k", "not planted"])
-    imports = partial(succeeds, [sys.executable, "-c", f"import {module}"])
-    return judge(tree, chosen, imports, judges)
+    judges = Forks(tree, [*tests, "-k", NOT_ASKED])
+    return judge(tree, chosen, lambda tree: _is_well_formed(tree / file), judges.succeed)
+
+
+def _is_well_formed(file: Path) -> bool:
+    """Return whether the language accepts a file.  If not, no test deserves the credit."""
+    try:
+        runpy.run_path(str(file))
+    except BloomishError:
+        return False
+    return True
