@@ -7,14 +7,32 @@ from typing import Any
 import pytest
 
 from bloomish import input, variables
-from bloomish.notation.program import compile
 from bloomish.programs.membership import PATIENCE, Epochs
-from bloomish.programs.multipaxos import Replica
-from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.programs.multipaxos import Client, Replica
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
-from tests.programs.test_multipaxos import REPLICAS, TARGET, append, at_rest, started
+from tests.programs.scripted import Scripted
+from tests.programs.test_multipaxos import REPLICAS, TARGET, append, started
+from tests.programs.test_multipaxos_scripts import (
+    CLIENT,
+    FIVE,
+    LOW,
+    MEMBERS,
+    NO_VOTE,
+    ROSTERS,
+    A,
+    B,
+    C,
+    E,
+    batch,
+    call,
+    change,
+    elected,
+    having,
+    proposed,
+    replica,
+    vote_for,
+)
 
 (what,) = variables("what")
 
@@ -24,32 +42,96 @@ def simulated() -> SimulatedCluster:
     return load_cluster(TARGET)
 
 
-def first_started(program: type = Replica, **inputs: str) -> Evaluator:
-    """Return a replica after its first ticks, in which the runtime inserts these values."""
-    made = compile(program)
-    rosters = {"replica": REPLICAS, "client": ("client-0",)}
-    replica = make_evaluator(made.program, made.externals, node="replica-0", rosters=rosters)
-    for name, value in inputs.items():
-        replica.insert(name, [(value,)])
-    while replica.tick().again:
-        pass
-    return replica
-
-
-def epochs(replica: Evaluator) -> list[tuple[int, str]]:
-    """Return the first slot and the version of each epoch."""
-    return [(row[0][0], row[0][2]) for row in replica.contents("roll")]
-
-
 def test_the_first_epoch_has_the_version_with_which_the_replicas_start() -> None:
-    replica = first_started(runs="one")
-    assert epochs(replica) == [(1, "one")]
-    at_rest(replica, "runs", ("two",))
-    assert epochs(replica) == [(1, "one")]
+    founder = replica(runs="one")
+    founder.restart(runs="two")
+    assert founder.rows("roll") == [((1, MEMBERS, "one"),)]
 
 
-def test_a_replica_with_a_new_disk_begins_no_epoch() -> None:
-    assert epochs(first_started(new_disk="new", runs="one")) == []
+def votes(node: Scripted, epoch: int) -> bool:
+    return bool(node.hears("accept", ((epoch, 1, C), C, epoch, batch("a")))["voted"])
+
+
+def take_image(node: Scripted, slot: int, members: Any) -> None:
+    """Let a replica learn that an epoch begins with this slot."""
+    reached = (1, slot, 1, (slot, members, ""))
+    node.hears("offer", (C, reached, 1))
+    node.hears("piece", (reached, 0, 0, ("",)))
+
+
+def test_a_replica_with_a_new_disk_votes_once_this_disk_is_added() -> None:
+    """It may have voted with its old disk in each earlier epoch. Crashes change nothing."""
+    node = replica(new_disk="new")
+    assert node.restart() == node.beat() == {}
+    assert not votes(node, 1) and node.keeps("roll") == []
+    take_image(node, 2, MEMBERS)
+    assert not votes(node, 2)
+    assert node.beat() == {} and node.repeats() == {}
+    take_image(node, 3, (MEMBERS[0], (B, "new")))
+    node.write()
+    node.restart(new_disk="not an empty one")
+    assert votes(node, 3)
+
+
+def test_a_replica_that_was_removed_has_no_vote_after_a_crash() -> None:
+    node = having(change(MEMBERS[2:]))
+    node.write()
+    node.restart()
+    assert not votes(node, 1) and not votes(node, 2)
+
+
+@pytest.mark.parametrize(("size", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)])
+def test_a_majority_is_more_than_half(size: int, needed: int) -> None:
+    leader = Scripted(Replica, A, {**ROSTERS, "replica": FIVE[:size]})
+    for other in FIVE[1:needed]:
+        assert leader.keeps("ready") == []
+        leader.hears("promise", (LOW, other, (NO_VOTE,)))
+    assert leader.keeps("ready") == ["ready"]
+
+
+def test_wishes_go_to_the_leader_one_at_a_time_until_they_are_true() -> None:
+    """A replica with another disk leaves before it joins. New replicas come first."""
+    node = replica().gets("remove", (C,))
+    join, leave = [(A, (True, E, "new"))], [(A, (False, C, ""))]
+    assert node.hears("add", (E, "new")) == {"wished": join}
+    steps = (MEMBERS[:4], (*MEMBERS[:4], (E, "new")), (*MEMBERS[:2], MEMBERS[3], (E, "new")))
+    for slot, (members, wished) in enumerate(zip(steps, (join, leave, []), strict=True), 1):
+        node.hears("entry", (slot, change(members)))
+        assert node.repeats()["wished"] == wished
+
+
+@pytest.mark.parametrize(
+    ("wishes", "slots"),
+    [
+        ([(True, E, "")], {}),
+        ([(False, "spare-0", "")], {}),
+        ([(True, E, "new")], {1: change(MEMBERS[:4])}),
+        ([(False, E, ""), (True, "spare-0", "x")], {1: change((*MEMBERS, ("spare-0", "x")))}),
+    ],
+)
+def test_a_leader_takes_one_step_towards_a_wish(wishes: list[Any], slots: dict[int, Any]) -> None:
+    assert proposed(elected().hears("wished", *[(wish,) for wish in wishes])) == slots
+
+
+def test_the_last_replica_stays() -> None:
+    alone = Scripted(Replica, A, {**ROSTERS, "replica": (A,)})
+    alone.hears("remove", (A,))
+    assert alone.rows("roll") == [((1, MEMBERS[:1], ""),)]
+
+
+def test_a_client_learns_who_the_replicas_are_and_which_of_them_has_failed() -> None:
+    leader, members = elected(), (*MEMBERS, ("a-spare", ""))
+    assert leader.repeats()["called"] == []
+    leader.hears("add", ("a-spare", ""))
+    assert vote_for(leader, 1)["called"] == [(CLIENT, (2, members, ""))]
+    client = Scripted(Client, CLIENT, ROSTERS)
+    client.hears("invoke", call("a")[1:])
+    for news, row, to in (
+        ("called", ((2, members, ""),), "a-spare"),
+        ("failed", ("a-spare", 1), A),
+        ("called", ((3, members[1:], ""),), B),
+    ):
+        assert [request[0] for request in client.hears(news, row)["request"]] == [to]
 
 
 @pytest.mark.parametrize("gone", ["dead", "removed"])
@@ -67,13 +149,6 @@ def test_somebody_leads_although_all_have_failed(simulated: SimulatedCluster, go
     assert len(run.outputs("client-0", "answer")) == 1
 
 
-def test_who_is_a_member_already_need_not_be_added(simulated: SimulatedCluster) -> None:
-    run = started(simulated)
-    run.insert("replica-1", "add", [("replica-2", "")])
-    run.run(SECOND)
-    assert [row[0][0] for row in run.rows("replica-0", "roll")] == [1]
-
-
 class Waiting(Epochs):
     """A leader that waits for what the test says."""
 
@@ -82,13 +157,12 @@ class Waiting(Epochs):
 
 
 def test_only_who_waits_for_long_without_a_break_has_failed() -> None:
-    replica = first_started(Waiting)
+    leader = Scripted(Waiting, A, ROSTERS)
 
     def failures(beats: int, what: list[Any]) -> int:
         for _ in range(beats):
-            replica.insert("wait", what)
-            at_rest(replica, "detector.beat", (1,))
-        return dict(replica.contents("failures"))["replica-0"]
+            leader.gets("wait", *what).beat()
+        return dict(leader.rows("failures"))[A]
 
     assert failures(PATIENCE - 1, [(7,)]) == 0
     assert failures(1, []) == 0

@@ -354,25 +354,6 @@ def at_rest(replica: Evaluator, collection: str, *rows: tuple[Any, ...]) -> None
         pass
 
 
-def test_an_acceptor_promises_nothing_to_whom_needs_what_it_has_deleted() -> None:
-    state = {"floor": [(7,)], "applied": [(20,)], "current": [(9, 18)]}
-    acceptor = one_replica("replica-1", state)
-    for first, promises in ((6, 0), (7, 1)):
-        ballot = (1, first, "replica-2")
-        acceptor.insert("prepare", [("replica-1", ballot, "replica-2", first)])
-        acceptor.tick()
-        sent = [row for _, wire, row in acceptor.sends() if wire.endswith("promise")]
-        assert len(sent) == promises
-
-
-def test_who_has_promised_another_confirms_no_reads() -> None:
-    acceptor = one_replica("replica-1", {"promised": [((1, 2, "replica-2"),)]})
-    acceptor.insert("confirm", [("replica-1", (1, 1, "replica-0"), 1, "replica-0")])
-    acceptor.tick()
-    ((to, wire, row),) = acceptor.sends()
-    assert to == "replica-0" and wire.endswith("overtaken") and row[1] == (1, 2, "replica-2")
-
-
 def test_entries_travel_a_hundred_at_once() -> None:
     log = [(slot, NO_OP) for slot in range(7, 300)]
     giver = one_replica("replica-0", {"floor": [(7,)], "log": log, "current": [(300, 1)]})
@@ -575,20 +556,6 @@ def test_a_new_version_begins_when_all_replicas_offer_it(simulated: SimulatedClu
         run.run(run.now + SECOND)
         assert [run.rows(replica, "running") for replica in REPLICAS] == [[(0, version)]] * 3
     assert messages_in_a_second(run) < 1.2 * usual  # nobody offers what all run
-
-
-def test_a_replica_can_run_what_it_has_offered_until_it_runs_something_newer() -> None:
-    replica = one_replica("replica-0", {})
-    for runs, offers, able in (
-        ("", "one", {"one"}),
-        ("", "two", {"one", "two"}),
-        ("two", "two", {"two"}),
-    ):
-        replica.insert("runs", [(runs,)])
-        replica.insert("offers", [(offers,)])
-        replica.tick()
-        replica.tick()
-        assert {row[0] for row in replica.contents("able")} == able
 
 
 def test_a_replica_applies_nothing_until_it_knows_its_version() -> None:
