@@ -8,6 +8,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 COPY = ROOT / "build" / "mutation"
+NAPS = "500"
+"""A test of nodes that waits for five seconds has failed: see `tests/runtime/nodes/support.py`."""
 NOT_COPIED = shutil.ignore_patterns(
     ".*", "build", "dist", "target", "node_modules", "__pycache__", "*.egg-info"
 )
@@ -22,4 +24,4 @@ def fresh_copy() -> Path:
 
 def environment(tree: Path) -> dict[str, str]:
     """Return the environment in which Python and its child processes import from this tree."""
-    return {**os.environ, "PYTHONPATH": str(tree)}
+    return {**os.environ, "PYTHONPATH": str(tree), "BLOOMISH_TEST_NAPS": NAPS}

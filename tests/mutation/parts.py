@@ -8,6 +8,8 @@ ANALYSIS, SIMULATION, RUNTIME, PROGRAMS = (
     "tests/runtime",
     "tests/programs",
 )
+QUICK = ("-mnot slow",)
+"""Leaves out the slow tests, which start many processes."""
 
 
 def _in(folder: str, *names: str) -> tuple[str, ...]:
@@ -36,15 +38,18 @@ TESTS: dict[str, tuple[str, ...]] = {
         "test_store.py", "test_upgrades.py", "test_full_disk.py",
         "test_slow_starts.py::test_a_node_says_how_far_it_is",
     ),
-    "runtime/node": _in(
-        f"{RUNTIME}/nodes", "test_parts.py", "test_requests.py", "test_disk_first.py",
-        "test_failures.py", "test_links.py", "test_peers.py", "test_promises.py", "test_stream.py",
-        "test_join.py",
-        "test_durable_channels.py", "test_lost_disks.py", "test_versions.py", "test_watching.py",
-        "test_weather.py::test_a_peer_that_is_killed_and_restarted",
+    "runtime/node": (
+        *_in(
+            f"{RUNTIME}/nodes", "test_parts.py", "test_timers.py", "test_requests.py",
+            "test_disk_first.py", "test_failures.py", "test_links.py", "test_peers.py",
+            "test_promises.py", "test_join.py", "test_durable_channels.py", "test_lost_disks.py",
+            "test_versions.py", "test_watching.py",
+        ),
+        *QUICK,
     ),
     "runtime/network": _in(
-        f"{RUNTIME}/nodes", "test_links.py", "test_peers.py", "test_inbound.py", "test_bounds.py",
+        f"{RUNTIME}/nodes", "test_patience.py", "test_links.py", "test_peers.py",
+        "test_inbound.py", "test_bounds.py",
         "test_stream.py", "test_certificates.py", "test_cluster_file.py",
         "test_join.py::test_a_node_that_changes_its_version_keeps_its_clients",
     ),
@@ -70,13 +75,21 @@ TESTS: dict[str, tuple[str, ...]] = {
         "test_agreement.py", "engine",
     ),
     "programs/images.py": _in(PROGRAMS, "test_images.py", "test_multipaxos.py"),
-    "programs/membership.py": _in(PROGRAMS, "test_membership.py", "test_multipaxos.py"),
-    "programs/multipaxos.py": _in(PROGRAMS, "test_multipaxos.py"),
+    "programs/membership.py": _in(
+        PROGRAMS, "test_membership.py", "test_versions.py", "test_multipaxos_scripts.py",
+        "test_multipaxos.py",
+    ),
+    "programs/multipaxos.py": _in(
+        PROGRAMS, "test_multipaxos_scripts.py", "test_images.py", "test_membership.py",
+        "test_versions.py", "test_multipaxos.py",
+    ),
     "programs/ordering.py": _in(PROGRAMS, "test_ordering.py"),
     "programs/paxos.py": _in(PROGRAMS, "test_paxos.py"),
     "programs/transactions.py": _in(PROGRAMS, "test_transactions.py"),
-    "programs/two_phase_commit.py": _in(PROGRAMS, "test_two_phase_commit.py"),
-    "programs/versions.py": _in(PROGRAMS, "test_multipaxos.py"),
+    "programs/two_phase_commit.py": _in(
+        PROGRAMS, "test_two_phase_commit_scripts.py", "test_two_phase_commit.py",
+    ),
+    "programs/versions.py": _in(PROGRAMS, "test_versions.py", "test_multipaxos.py"),
 }  # fmt: skip
 
 

@@ -13,15 +13,20 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Tick
+from bloomish.runtime.evaluator import Row, Tick
+from bloomish.runtime.store import journal
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import replace_store
 from tests.runtime.nodes.support import commit
 from tests.runtime.nodes.test_parts import STORED
 
-COMMITS = 3
+COMMITS = 5
+ROOM = 60
+"""Two commits fill such a journal.  So the fifth overwrites what only SQLite has by then."""
 
 
 def recorded(folder: Path, record: Path) -> dict[str, str]:
@@ -63,13 +68,31 @@ def opened(folder: Path) -> Store:
 
 def numbers(store: Store) -> list[int]:
     """Return what the store holds when it is opened."""
-    return sorted(a for a, _ in (store.tables() or {}).get("rows", ()))
+    rows = (store.tables() or {}).get("rows", ())
+    return sorted([*(a for a, _ in rows), *map(int, store.notes())])
 
 
-def in_a_process(syncs: int, folder: Path, report: Path, commits: int) -> bool:
-    """Open a store, and commit.  Return whether the process died at a sync.
+def row(number: int) -> Row:
+    return (number, (number, "x"))
 
-    It reports what others may know: what it has found, and each commit.
+
+def changes(store: Store) -> Iterator[int]:
+    """Change a new store in every way.  Yield how many numbers it holds after each change."""
+    for number in range(COMMITS):
+        commit(store, Tick(1, durable={"rows": ([], [row(number)])}))
+        yield number + 1
+    store.set_note(str(COMMITS), "")
+    yield COMMITS + 1
+    store.close()
+    rows = {"rows": [row(number) for number in range(COMMITS + 2)]}
+    replace_store(store.path, "a-0", STORED, Values(), (), rows, store.number, {})
+    yield COMMITS + 2
+
+
+def in_a_process(syncs: int, folder: Path, report: Path, writes: bool) -> bool:
+    """Open a store, and perhaps change it.  Return whether the process died at a sync.
+
+    It reports what others may know: what it has found, and each change.
     """
     child = os.fork()
     if child == 0:
@@ -77,9 +100,8 @@ def in_a_process(syncs: int, folder: Path, report: Path, commits: int) -> bool:
         store = opened(folder)
         told = numbers(store)
         report.write_text(" ".join(map(str, told)))
-        for number in range(len(told), len(told) + commits):
-            commit(store, Tick(1, durable={"rows": ([], [(number, (number, "x"))])}))
-            report.write_text(" ".join(map(str, range(number + 1))))
+        for count in changes(store) if writes else ():
+            report.write_text(" ".join(map(str, range(count))))
         os._exit(0)
     _, status = os.waitpid(child, 0)
     assert os.waitstatus_to_exitcode(status) in (0, 9)
@@ -88,12 +110,13 @@ def in_a_process(syncs: int, folder: Path, report: Path, commits: int) -> bool:
 
 def main(root: Path, record: Path) -> None:
     """Let a process die at each of its syncs.  A second one goes on, and then the power fails."""
+    journal.ROOM = ROOM
     died, syncs = True, 0
     while died:
         machine, report = root / str(syncs), root / f"told-{syncs}"
         machine.mkdir()
         report.touch()
-        died = in_a_process(syncs, machine, report, COMMITS)
+        died = in_a_process(syncs, machine, report, writes=True)
         for step in ("first", "second"):
             left = root.parent / f"{syncs}-{step}"
             rebuild(machine, record, left)
@@ -103,7 +126,7 @@ def main(root: Path, record: Path) -> None:
             assert found[: len(told)] == told, (syncs, step, told, found)
             store.close()
             if step == "first":
-                in_a_process(-1, machine, report, 0)
+                in_a_process(-1, machine, report, writes=False)
         syncs += 1
     assert syncs > COMMITS
     print(f"{syncs} syncs")

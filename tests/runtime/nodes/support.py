@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import os
 from collections.abc import Awaitable, Callable, Coroutine
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,8 @@ from bloomish.runtime.store.store import Store
 HERE = Path(__file__).parent
 WEATHER = str(HERE / "weather.py")
 PATIENCE = 60.0
+NAPS = int(os.environ.get("BLOOMISH_TEST_NAPS", "0"))
+"""If not 0, a test fails after so many naps of 10 ms.  On a busy machine, naps take longer."""
 
 
 def commit(store: Store, tick: Tick) -> None:
@@ -51,13 +54,23 @@ def async_test(
             failures: list[dict[str, Any]] = []
             loop = asyncio.get_running_loop()
             loop.set_exception_handler(lambda _loop, context: failures.append(context))
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(PATIENCE) as timeout:
+                if NAPS and runner is not run_in_virtual_time:
+                    _nap(NAPS, timeout)
                 await test(*args, **kwargs)
             assert not failures, failures
 
         runner(limited())
 
     return run
+
+
+def _nap(left: int, timeout: asyncio.Timeout) -> None:
+    """End a test after some naps, because many a mutant lets it wait for ever."""
+    if left:
+        asyncio.get_running_loop().call_later(0.01, _nap, left - 1, timeout)
+    else:
+        timeout.reschedule(0)
 
 
 def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:

@@ -1,14 +1,12 @@
-"""The parts of a node, one by one: sessions, rejected rows, store, timers, rows as text, traces."""
+"""The parts of a node, one by one: sessions, rejected rows, store, rows as text, traces."""
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import os
 import random
 import shutil
 import sqlite3
-import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -39,7 +37,6 @@ from bloomish.runtime.node.rejected_rows import (
     UnrecoverableTick,
     recover,
 )
-from bloomish.runtime.node.timers import Periodic, Resend
 from bloomish.runtime.store.changes import join_changes, pack_changes, unpack_changes
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
@@ -52,7 +49,7 @@ from bloomish.runtime.trace.trace import (
     read,
     to_line,
 )
-from tests.runtime.nodes.support import async_test, commit, spelt
+from tests.runtime.nodes.support import commit, spelt
 
 # ------------------------------------------------------------------- sessions of clients
 
@@ -493,114 +490,6 @@ def test_what_is_taken_lasts_once_it_is_settled(tmp_path: Path) -> None:
     store = opened(file)
     assert sorted((store.tables() or {})["rows"]) == [(n, (n, "x")) for n in range(3)]
     store.close()
-
-
-# ----------------------------------------------------------------------- timers
-
-
-class Rings:
-    """A resend timer with standing rows that the test sets.  It records when it sends."""
-
-    def __init__(self, first: float = 0.02) -> None:
-        self.standing: int | None = 1
-        self.stood: int | None = None
-        self.at: list[float] = []
-        self.timer = Resend(self._look, self._sent, first=lambda: first, last=0.16)
-        self.started = asyncio.get_running_loop().time()
-
-    def _look(self) -> int | None:
-        stood, self.stood = self.stood, self.standing
-        return 0 if stood != self.standing and self.standing is not None else self.standing
-
-    def _sent(self) -> None:
-        self.at.append(asyncio.get_running_loop().time() - self.started)
-
-    @property
-    def gaps(self) -> list[float]:
-        return [b - a for a, b in zip([0.0, *self.at], self.at, strict=False)]
-
-
-@async_test
-async def test_resends_back_off_while_the_same_stands() -> None:
-    rings = Rings()
-    rings.timer.sent_something()
-    while len(rings.at) < 5:
-        await asyncio.sleep(0.01)
-    for gap, least in zip(rings.gaps, (0.02, 0.04, 0.08, 0.16, 0.16), strict=False):
-        assert gap >= least - 0.005
-    rings.timer.stop()
-
-
-@async_test
-async def test_an_answer_that_changes_nothing_does_not_start_the_waits_anew() -> None:
-    rings = Rings()
-    rings.timer.sent_something()
-    for _ in range(60):
-        await asyncio.sleep(0.01)
-        rings.timer.sent_something()
-    # Three sends until the longest wait is reached, then one per wait, however slow the loop was.
-    assert len(rings.at) <= 4 + (asyncio.get_running_loop().time() - rings.started) / 0.16
-    before = len(rings.at)
-    rings.standing = 2
-    rings.timer.sent_something()
-    while len(rings.at) == before:
-        await asyncio.sleep(0.005)
-    rings.standing = None
-    while rings.timer._timer is not None:
-        await asyncio.sleep(0.005)
-
-
-@async_test
-async def test_a_peer_that_is_back_gets_at_once_what_it_got_before() -> None:
-    rings = Rings(first=0.05)
-    rings.timer._last = 1e6
-    rings.timer.sent_something()
-    while len(rings.at) < 4:
-        await asyncio.sleep(0.005)
-    rings.timer.at_once()  # the next repetition would come after 0.8 seconds
-    while len(rings.at) < 6:
-        await asyncio.sleep(0.005)
-    assert rings.at[5] - rings.at[3] < 0.7
-    rings.timer.stop()
-
-
-@async_test
-async def test_a_peer_that_is_back_gets_at_once_what_began_to_stand_a_moment_ago() -> None:
-    rings = Rings(first=1e6)
-    rings.timer.sent_something()
-    for times in (1, 2):  # the peer may soon be gone, and back again
-        rings.timer.at_once()
-        while len(rings.at) < times:
-            await asyncio.sleep(0.005)
-    rings.timer.stop()
-
-
-@async_test
-async def test_a_periodic_fires_once_for_all_that_it_has_missed() -> None:
-    fired: list[float] = []
-
-    def fire(number: int) -> None:
-        fired.append(time.monotonic())
-        if number == 1:
-            time.sleep(0.5)
-
-    periodic = Periodic(0.1, fire)
-    periodic.start()
-    while len(fired) < 3:
-        await asyncio.sleep(0.005)
-    periodic.stop()
-    assert fired[2] - fired[1] > 0.05
-
-
-@async_test
-async def test_a_periodic_counts_its_firings() -> None:
-    fired: list[int] = []
-    periodic = Periodic(0.01, fired.append)
-    periodic.start()
-    while len(fired) < 4:
-        await asyncio.sleep(0.005)
-    periodic.stop()
-    assert fired[:4] == [1, 2, 3, 4]
 
 
 # ----------------------------------------------------------------- rows as text

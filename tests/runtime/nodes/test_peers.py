@@ -209,7 +209,7 @@ async def test_a_peer_that_starts_again_hears_at_once_what_stands() -> None:
 @async_test
 async def test_a_peer_that_starts_again_is_told_although_there_is_nothing_new() -> None:
     directory = Directory("c")
-    limits = Limits(resend_first=1e6, resend_last=1e6, backoff_last=0.1)
+    limits = Limits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
     sender = node(Standing, "a-0", directory, limits)
     directory.nodes |= {"a-0": await listen(sender), "b-0": ("127.0.0.1", 1)}
     sender.begin()

@@ -226,6 +226,24 @@ def test_a_mark_that_is_behind_or_gone(
     )
 
 
+@pytest.mark.parametrize("field", [0, 1, 2, 3, 4])
+def test_a_state_that_was_changed_is_refused_even_without_a_mark(
+    tmp_path: Path, field: int
+) -> None:
+    """With another last commit, the commits in a journal would fit nowhere, and be lost."""
+    store = opened(tmp_path)
+    commit(store, next(ticks()))
+    store.close()
+    store.marker_path.unlink()
+    with closing(sqlite3.connect(tmp_path / NAME)) as db, db:
+        ((state,),) = db.execute("SELECT value FROM \"-bloomish\" WHERE name = 'state'")
+        fields = state.split()
+        fields[field] = fields[field][:-1] + ("3" if fields[field].endswith("2") else "2")
+        db.execute("UPDATE \"-bloomish\" SET value = ? WHERE name = 'state'", [" ".join(fields)])
+    with pytest.raises(StoreError, match="its state does not match its checksum"):
+        opened(tmp_path)
+
+
 def test_a_store_goes_on_after_it_was_killed(killed: Killed, tmp_path: Path) -> None:
     for name, data in killed.files.items():
         (tmp_path / name).write_bytes(data)
