@@ -54,6 +54,7 @@ def test_engine_and_reference_agree(batch: int) -> None:
         agree(case(seed))
 
 
+@pytest.mark.slow
 @needs_engine
 @pytest.mark.parametrize("without", ALONE)
 def test_engine_and_reference_agree_without(without: str) -> None:

@@ -332,6 +332,7 @@ class Hashed(Program):
     mail("node-1", x, {v}) <~ put(v, n) & put(x, n)
 
 
+@pytest.mark.slow
 def test_the_same_state_and_inputs_give_the_same_bits_on_every_hash_seed(make: Make) -> None:
     which = make(Hashed).name
     found = set()

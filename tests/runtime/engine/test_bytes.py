@@ -74,6 +74,7 @@ def _tuples(value: object) -> object:
     return tuple(map(_tuples, value)) if isinstance(value, (list, tuple)) else value
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(frame=FRAMES)
 def test_frames_with_odd_things_in_them(frame: bytes) -> None:

@@ -44,6 +44,7 @@ async def say(cluster_node: object, *numbers: int, text: str = "fine") -> None:
 # ------------------------------------------------------------------ clients
 
 
+@pytest.mark.slow
 @async_test
 async def test_every_reader_gets_all_and_a_late_reader_of_a_view_sees_it_whole() -> None:
     async with launch(WEATHER) as cluster:
@@ -71,6 +72,7 @@ async def test_every_reader_gets_all_and_a_late_reader_of_a_view_sees_it_whole()
             assert [row async for row in early] == []
 
 
+@pytest.mark.slow
 @async_test
 async def test_an_insert_larger_than_a_message_arrives_whole() -> None:
     async with launch(f"{HERE / 'failing.py'}:Failing") as cluster:
@@ -101,6 +103,7 @@ def test_a_program_needs_a_name_because_each_node_imports_it() -> None:
 # ------------------------------------------------------------- life and death
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_directory_file_tells_hosts_where_the_nodes_are(tmp_path: Path) -> None:
     file = tmp_path / "cluster.toml"
@@ -111,6 +114,7 @@ async def test_a_directory_file_tells_hosts_where_the_nodes_are(tmp_path: Path) 
     assert not file.exists()
 
 
+@pytest.mark.slow
 @async_test
 async def test_missing_coordination_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     async with launch(WEATHER):
@@ -118,6 +122,7 @@ async def test_missing_coordination_is_logged(caplog: pytest.LogCaptureFixture) 
         assert "running without the coordination that these need: receiver." in warning
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_node_that_dies_is_restarted_when_asked_to() -> None:
     told: list[str] = []
@@ -403,6 +408,7 @@ async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> No
             raise AssertionError("it must not start")
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_missing_certificate_is_named(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "receiver-0", "client"])

@@ -121,6 +121,7 @@ def test_a_node_imports_nothing_that_it_does_not_need(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.slow
 def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     cluster = str(cluster_file(tmp_path, ["127.0.0.1", "0.0.0.0", "192.0.2.1", "127.0.0.1"]))
     assert "has durable tables, and no folder" in refused("replica-0", "--cluster", cluster)

@@ -76,6 +76,7 @@ def test_a_role_takes_turns_and_a_star_means_every_node(puts: str) -> None:
     assert len(printed(done)) == 6
 
 
+@pytest.mark.slow
 def test_json_lines_in_and_out_and_standard_input() -> None:
     lines = '[1, "a", "x"]\n{"value": "y", "request": 2, "key": "b"}\n'
     done = bloomish(
@@ -200,6 +201,7 @@ def test_what_two_options_watch_is_printed_and_counted_once() -> None:
     assert told[-1]["violations"] == 1
 
 
+@pytest.mark.slow
 def test_a_console_that_knows_few_letters_ends_no_run(tmp_path: Path) -> None:
     program = tmp_path / "snow.py"
     program.write_text(
@@ -259,6 +261,7 @@ def test_the_trace_has_a_header_and_a_full_disk_does_not_end_the_run(
     assert "trace records lost" in done.stderr
 
 
+@pytest.mark.slow
 def test_a_node_that_dies_is_reported_and_counts(tmp_path: Path) -> None:
     program = f"{HERE / 'failing.py'}:Hopeless"
     done = bloomish("run", program, "--feed", "arm=-", "--for", "30", stdin="[0]\n")
@@ -303,6 +306,7 @@ def test_rows_that_a_tick_cannot_take_are_told() -> None:
     assert "the node rejected 1 row" in done.stderr
 
 
+@pytest.mark.slow
 @async_test
 async def test_ctrl_c_stops_every_node_in_order(tmp_path: Path) -> None:
     file = tmp_path / "nodes.json"
@@ -352,6 +356,7 @@ def test_ctrl_c_ends_a_run_of_which_a_node_does_not_answer(presses: int) -> None
     assert not any(node.is_running() for node in nodes), "no orphans"
 
 
+@pytest.mark.slow
 def test_counters_are_shown_on_a_terminal() -> None:
     run = pexpect.spawn(
         sys.executable,

@@ -226,6 +226,7 @@ async def _feed_connection(pieces: Sequence[bytes], greet: bool) -> None:
     await node.close(0.0)
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.binary(max_size=60)

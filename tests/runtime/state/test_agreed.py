@@ -29,6 +29,7 @@ def cluster() -> SimulatedCluster:
     return load_cluster(TargetSpec("bloomish.programs.state", coordinate=True))
 
 
+@pytest.mark.slow
 def test_verdicts() -> None:
     """One log serves all three.  The other structures do without."""
     made = coordinate("bloomish.programs.state")
@@ -65,6 +66,7 @@ def linearizable_map(cluster: SimulatedCluster, seed: int) -> bool:
     return record.verdict(REGISTER) == "yes"
 
 
+@pytest.mark.slow
 def test_maps_are_linearizable(cluster: SimulatedCluster) -> None:
     for seed in SEEDS:
         assert linearizable_map(cluster, seed), f"seed {seed}"
@@ -179,6 +181,7 @@ def test_each_job_is_done_by_one_worker_at_a_time(cluster: SimulatedCluster) -> 
         assert right and repeated < 5, f"seed {seed}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("structure", "right", "bug", "module"),
     [

@@ -67,6 +67,7 @@ def agreeing(structure: str, cluster: SimulatedCluster, seed: int) -> bool:
     return not world.violations and not compared.violations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("structure", ACTS)
 def test_replicas_agree_in_the_end(structure: str) -> None:
     cluster = load_cluster(f"bloomish.programs.state.{structure}")

@@ -71,6 +71,7 @@ async def test_every_object() -> None:
         assert await three.latest("status").items() == {"ada": "busy"}
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_lock_is_lost_with_the_majority_and_no_data_with_all_nodes(tmp_path: Path) -> None:
     async with (
@@ -116,6 +117,7 @@ async def test_without_a_majority_errors_and_the_log_name_who_is_missing(
         assert f"the lock nightly waits, because {missing}" in caplog.text
 
 
+@pytest.mark.slow
 @async_test
 async def test_what_cannot_be_shared_is_refused_and_does_no_harm() -> None:
     async with launch(STATE, coordinate=True) as cluster, AsyncExitStack() as stack:
@@ -150,6 +152,7 @@ async def test_what_cannot_be_shared_is_refused_and_does_no_harm() -> None:
         assert await flags.items() == {"key": "value"}
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_map_that_is_too_big_for_one_answer_can_still_be_used() -> None:
     async with launch(STATE, coordinate=True) as cluster, AsyncExitStack() as stack:

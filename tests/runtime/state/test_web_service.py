@@ -81,10 +81,12 @@ def save_page(folder: Path) -> None:
             (folder / block.options).write_text(text)
 
 
+@pytest.mark.slow
 def test_no_acknowledged_flag_is_lost_and_the_job_moves_on(tmp_path: Path) -> None:
     asyncio.run(_kill_one_after_the_other(tmp_path))
 
 
+@pytest.mark.slow
 def test_a_server_can_be_stopped_while_replicas_are_missing(tmp_path: Path) -> None:
     """uvicorn notes Ctrl-C while an application starts, and does nothing about it."""
     save_page(tmp_path)
