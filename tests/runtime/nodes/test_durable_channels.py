@@ -187,5 +187,7 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     assert stranger == ("nobody", for_nobody)
     ((receiver, kept),) = shop.due()
     assert (receiver, rows_in_frame(kept)) == ("stock", {"order": (("stock", 7),)})
-    with pytest.raises(Malformed):
-        shop.receive("stock", (Kind.KEPT, "stream", "1", 1, b""))
+    rows = pack({"order": [["shop", 7]]})
+    for wrong in (("1", 1, rows), (1, "1", rows), (1, 1, "rows")):
+        with pytest.raises(Malformed, match="not a message of a durable channel"):
+            shop.receive("stock", (Kind.KEPT, "stream", *wrong))

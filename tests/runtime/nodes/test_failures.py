@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish import Max, Program, connect, input, join, min_, notin, scratch, table, variables
+from bloomish import Max, Program, _, connect, input, join, min_, notin, scratch, table, variables
 from bloomish.runtime.client.client import NodeUnavailable, RequestFailed, RowsRejected
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.directory import host_port_text
@@ -205,7 +205,8 @@ class Undecided(Program):
     reserved(number + 1) <= send(number)
     outstanding(number) <= send(number)
     outstanding(number) < -accept(number)
-    base(number) <= reserved(number)
+    base(number - 1) <= reserved(number)
+    counted(1) <= reserved(_)
     oldest(min_(number // 10)) <= outstanding(number)
     lowest(min_(number)) <= (outstanding(number) & oldest(number // 10) & notin(accept(number)))
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
+import signal
 import socket
 import urllib.request
 from contextlib import AsyncExitStack
@@ -14,7 +16,11 @@ import uvloop
 
 from bloomish import BloomishError, NodeUnavailable, RemoteNode, connect, join
 from bloomish.runtime.network.certificates import add_certificates
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.join import JoinedNode
+from bloomish.runtime.node.start import NodeOptions, serve
+from bloomish.runtime.trace.trace import EventRecord, read
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE, async_test, until
 
@@ -213,3 +219,28 @@ async def test_a_node_listens_where_it_is_told_to(
     with pytest.raises(OSError):
         await asyncio.to_thread(urllib.request.urlopen, url)
     assert f"ready on 0.0.0.0:{place.rpartition(':')[2]}" in caplog.messages
+
+
+@pytest.mark.parametrize("end", ["SIGTERM", "SIGINT", "a failure"])
+@async_test
+async def test_a_node_with_a_process_of_its_own_runs_with_its_options_until_the_end(
+    end: str, tmp_path: Path
+) -> None:
+    path = cluster_file(tmp_path, f"{HERE}/failing.py:Hopeless", "hopeless-0")
+    path.write_text(path.read_text().replace("coordinate = true", ""))
+    file, trace = ClusterFile.read(path), tmp_path / "trace.jsonl"
+    listener = open_listener(*file.nodes["hopeless-0"])
+    options = NodeOptions(evaluator="reference", trace=str(trace))
+    serving = asyncio.ensure_future(serve(file, "hopeless-0", options, lambda: listener))
+    async with connect("hopeless-0", cluster=path) as client:
+        assert (await client.status())["evaluator"] == "reference" and gc.isenabled()
+        if end == "a failure":
+            await client.insert("arm", [(0,)])
+        else:
+            signal.raise_signal(getattr(signal, end))
+        assert await serving == (end == "a failure")
+    events = [one for one in read(trace.read_text().splitlines()) if isinstance(one, EventRecord)]
+    assert [(one.what, bool(one.text)) for one in events] == [
+        ("start", False),
+        ("stop", end == "a failure"),
+    ]

@@ -9,6 +9,7 @@ import shutil
 import sqlite3
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -27,7 +28,7 @@ from bloomish.runtime.input.row_text import BadRow, Format, RowReader, guess_for
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.durable_delivery import SENT, TABLES
-from bloomish.runtime.node.logs import LAGS, log_states, why_not_ready
+from bloomish.runtime.node.logs import LAGS, LogState, log_states, why_not_ready
 from bloomish.runtime.node.membership import demanded_version
 from bloomish.runtime.node.rejected_rows import (
     ALL,
@@ -128,6 +129,30 @@ def test_a_replica_is_ready_if_its_log_goes_on_and_it_keeps_up() -> None:
         held = {**alive, **change}
         evaluator = SimpleNamespace(contents=lambda name, held=held: held.get(name, []))
         assert why_not_ready(log_states(program, evaluator)) == why  # type: ignore[arg-type]
+
+
+def test_what_operators_see_of_a_log() -> None:
+    held: dict[str, list[tuple[object, ...]]] = {}
+    evaluator: Any = SimpleNamespace(contents=lambda name: held.get(name, []))
+    program = compile(Replica).program
+    new = LogState("", 0, 0, "", False, (), False, (), "", "", "")
+    assert list(log_states(program, evaluator)) == [new]
+    held |= {
+        "current": [(9, 20)],
+        "heard": [("a", 7), ("b", 12)],
+        "members": [("c",), ("a",), ("b",)],
+        "detector.suspect": [("c",), ("gone",)],
+        "detector.leader": [("a",)],
+        "leading": [("ballot",)],
+        "established": [("ballot",)],
+        "running": [(0, "v1")],
+        "newest": [(0, "v3")],
+        "demanded": [("v2",)],
+    }
+    led = LogState("", 9, 3, "a", True, ("a", "b", "c"), True, ("c",), "v1", "v3", "v2")
+    assert list(log_states(program, evaluator)) == [led]
+    held |= {"heard": [("a", 7)], "established": [("older",)]}
+    assert list(log_states(program, evaluator)) == [replace(led, behind=0, leads=False)]
 
 
 # ------------------------------------------------------------------- rejected rows

@@ -24,8 +24,6 @@ from bloomish.runtime.network.inbound import LONG, LONG_FRAMES, Inbound, Inbound
 from bloomish.runtime.network.outbound import Outbound
 from tests.runtime.nodes.support import in_virtual_time, now
 
-pytestmark = pytest.mark.usefixtures("quiet_log")
-
 
 class Wire(asyncio.Transport):
     """The other end of a connection, which the test plays."""
@@ -121,23 +119,27 @@ class Far:
     async def _called(self, made: Callable[[], FramedConnection], *_: Any, **__: Any) -> None:
         self.called.append(now())
         if self.state == "down":
-            raise ConnectionRefusedError
+            raise ConnectionRefusedError("nobody is there")
         self.wires.append(Wire(made()))
         if self.state == "up":
-            self.wires[-1].say(Kind.WELCOME, {"node": "b-0", "position": self.position})
+            self.wire.say(Kind.WELCOME, {"node": "b-0", "position": self.position})
 
-    async def gets(self, *numbers: int) -> Wire | None:
+    @property
+    def wire(self) -> Wire:
+        """The last connection."""
+        return self.wires[-1]
+
+    async def gets(self, *numbers: int) -> None:
         """Let the sender send a frame of about a hundred bytes for each number."""
         for number in numbers:
             self.sender.send(pack([Kind.ROWS, "a-0", {"c": [[number, "x" * 85]]}]))
         await asyncio.sleep(0)
-        return self.wires[-1] if self.wires else None
 
     def numbers(self) -> list[int]:
         """Return where the last connection has started, and the numbers of its frames."""
         return [
             message[1] if message[0] == Kind.START else message[2]["c"][0][0]
-            for _, message in self.wires[-1].got
+            for _, message in self.wire.got
             if message[0] in (Kind.START, Kind.ROWS)
         ]
 
@@ -145,7 +147,7 @@ class Far:
 @pytest.mark.parametrize(("state", "each"), [("down", 0), ("hung", 3)])
 @in_virtual_time
 async def test_a_peer_that_cannot_be_reached_is_called_less_and_less_often(
-    state: str, each: float
+    state: str, each: float, caplog: pytest.LogCaptureFixture
 ) -> None:
     far = Far(state, backoff_first=1, backoff_last=4, handshake=3)
     await far.gets(1)
@@ -158,7 +160,46 @@ async def test_a_peer_that_cannot_be_reached_is_called_less_and_less_often(
     await sleep_until(49)
     assert far.numbers() == [1, 1] and not far.sender.unreachable
     assert far.context.node.times_of("repeat_to") == far.called[-1:]
+    why = "it does not answer" if state == "hung" else "nobody is there"
+    assert caplog.messages == [f"cannot reach b-0, retrying: {why}", "reconnected to b-0"]
     await far.sender.close(0)
+
+
+@pytest.mark.parametrize(
+    ("state", "message", "logged"),
+    [
+        ("up", (Kind.PING,), "b-0: invalid message: unexpected message of kind 5"),
+        ("up", (Kind.WELCOME, {}), "b-0: invalid message: unexpected message of kind 2"),
+        ("up", (Kind.REFUSED, "no"), "b-0: it refuses the connection: no"),
+        ("hung", (Kind.ACK, 1), "retrying: invalid message: unexpected message of kind 6"),
+        ("hung", (Kind.WELCOME, {"node": "c-0"}), "retrying: invalid message: this is 'c-0'"),
+        ("hung", (Kind.REFUSED, "no"), "retrying: it refuses the connection: no"),
+    ],
+)
+@in_virtual_time
+async def test_the_log_says_why_a_sender_has_hung_up(
+    state: str, message: tuple[Any, ...], logged: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    far = Far(state)
+    await far.gets(1)
+    for second in (1, 2):
+        far.wire.say(*message)
+        await sleep_until(second)
+    assert [wire.closed_at for wire in far.wires] == [0, 1, None]
+    assert caplog.messages[0].endswith(logged) and far.sender.outstanding == 1
+    assert far.context.counters.frames_refused == 2 * (message[0] != Kind.REFUSED)
+
+
+@in_virtual_time
+async def test_a_sender_that_has_nothing_to_send_leaves_a_lost_peer_alone() -> None:
+    far = Far()
+    await far.gets(1)
+    wire = far.wire
+    wire.say(Kind.ACK, 1)
+    wire.abort()
+    await sleep_until(50)
+    assert (far.called, far.context.node.times_of("repeat_to")) == ([0], [0])
+    assert far.context.counters.peers_disconnected == 0
 
 
 @in_virtual_time
@@ -168,7 +209,7 @@ async def test_only_after_a_connection_that_has_lasted_a_sender_calls_again_at_o
     await far.gets(1)
     for breaks in (15, 18, 30, 31):
         await sleep_until(breaks)
-        far.wires[-1].abort()
+        far.wire.abort()
     await sleep_until(35)
     assert [round(time) for time in far.called] == [10, 15, 19, 30, 32]
     counters = far.context.counters
@@ -180,9 +221,10 @@ async def test_only_after_a_connection_that_has_lasted_a_sender_calls_again_at_o
 async def test_a_sender_goes_on_behind_what_the_peer_has(position: int, again: list[int]) -> None:
     """A peer that has restarted says 0.  It does not get what it has acknowledged before."""
     far = Far()
-    wire = await far.gets(1, 2, 3)
+    await far.gets(1, 2, 3)
     await far.gets(4)
-    assert wire is not None and far.numbers() == [1, 1, 2, 3, 4]
+    wire = far.wire
+    assert far.numbers() == [1, 1, 2, 3, 4]
     for acknowledged in (2, 1):
         wire.say(Kind.ACK, acknowledged)
     far.position = position
@@ -191,15 +233,15 @@ async def test_a_sender_goes_on_behind_what_the_peer_has(position: int, again: l
     await sleep_until(1)
     assert far.numbers() == [again[0], *again]
     assert (far.sender.outstanding, far.sender.queued_bytes) == (5, 0)
-    far.wires[-1].say(Kind.ACK, 5)
+    far.wire.say(Kind.ACK, 5)
     assert far.sender.outstanding == 0
 
 
 @in_virtual_time
 async def test_a_sender_hangs_up_after_two_pings_without_an_answer() -> None:
     far = Far(keepalive=5)
-    wire = await far.gets(1)
-    assert wire is not None
+    await far.gets(1)
+    wire = far.wire
     for answered, round_trip in ((1, 1), (12, 2)):
         await sleep_until(answered)
         wire.say(Kind.ACK, 1)
@@ -215,8 +257,8 @@ async def test_inserts_wait_for_a_full_queue_only_while_the_peer_shows_signs_of_
     sign: str,
 ) -> None:
     far = Far(queue_limit=250, stall=2, keepalive=100)
-    wire = await far.gets(1)
-    assert wire is not None
+    await far.gets(1)
+    wire = far.wire
     wire.unread, far.state = 1000, "hung"
     wire.connection.pause_writing()
     await far.gets(2, 3)
@@ -241,8 +283,8 @@ async def test_inserts_wait_for_a_full_queue_only_while_the_peer_shows_signs_of_
 @in_virtual_time
 async def test_a_sender_that_closes_waits_a_while_for_its_queue(takes: float) -> None:
     far = Far()
-    wire = await far.gets(1)
-    assert wire is not None
+    await far.gets(1)
+    wire = far.wire
     wire.connection.pause_writing()
     await far.gets(2)
     asyncio.get_running_loop().call_later(takes, wire.connection.resume_writing)
@@ -310,7 +352,8 @@ async def test_a_client_may_read_slowly_but_not_stop() -> None:
     await sleep_until(50)
     assert inbound.context.node.times_of("client_request") == [2]
     assert (recovered.reading, recovered.closed_at, slow.reading) == (True, None, False)
-    assert inbound.context.node.times_of("client_disconnected") and inbound.clients == 1
+    assert (slow.closed_at, inbound.context.counters.clients_disconnected) == (6, 1)
+    assert inbound.context.node.times_of("client_disconnected") == [6] and inbound.clients == 1
 
 
 @in_virtual_time

@@ -11,6 +11,7 @@ import pytest
 
 from bloomish import (
     Program,
+    _,
     input,
     output,
     protocol,
@@ -22,9 +23,9 @@ from bloomish.notation.program import compile
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import Kind, unpack
+from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node import clients
+from bloomish.runtime.node import client_session, clients, questions
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.store import Store
@@ -246,6 +247,97 @@ async def test_a_rejected_row_is_named_and_can_be_tried_again() -> None:
     for number, collection in ((7, "give"), (8, "promise")):  # equal rows, in one tick
         caller.ask(number, "insert", collection, ((3, 0),))
     assert [result[0] for _, _, result in await caller.answers()] == [1, 0]
+    await node.close()
+
+
+@async_test
+async def test_rejected_rows_come_in_pages_and_are_replayed_by_number(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(clients, "UPDATE_MAXIMUM", 4)
+    node = started(Failing)
+    caller = Caller(node)
+    caller.ask(1, "insert", "give", ((1, 0), (2, 0), (3, 0)))
+    await caller.answers()
+    caller.ask(2, "replay", (2,))
+    assert await caller.answers() == [(2, None, 1)]
+    pages = []
+    for after in (0, 1, 3, 4):
+        caller.ask(3, "rejected_rows", after)
+        ((_number, _error, page),) = await caller.answers()
+        pages.append([(number, row) for number, _name, row, _tick, _why in page])
+    assert pages == [[(1, (1, 0))], [(3, (3, 0))], [(4, (2, 0))], []]
+    await node.close()
+
+
+class Slow(Program):
+    """Answers a question when it is told to."""
+
+    ask = input(request=str)
+    answer = output(request=str, text=str)
+    other = output(text=str)
+    tell = input(name=str, text=str)
+
+    answer(to, item) <= tell(to, item)
+    other(to) <= tell(to, _)
+
+
+@async_test
+async def test_a_question_waits_until_it_is_answered_or_given_up(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(questions, "FRAME_MAXIMUM", 100)
+    node = started(Slow)
+    ann, bob = Caller(node), Caller(node)
+    for caller, name in ((ann, "ann"), (bob, "bob")):
+        caller.ask(1, "resume", name, 0)
+        caller.ask(2, "why_not_ready")
+        assert await caller.answers() == [(1, None, None), (2, None, "")]
+        for number in (3, 4):
+            caller.ask(number, "ask", "ask", ("",), False)
+    ann.ask(5, "give_up", 3)
+    assert await ann.answers() == [(3, "the client has given up", None), (5, None, None)]
+    told = (("ann.3", "late"), ("ann.4", "yes"), ("bob.3", "x" * 100))
+    ann.ask(6, "insert", "tell", told)
+    assert await ann.answers() == [(6, None, (0, ())), (4, None, ("answer", ("ann.4", "yes")))]
+    ((number, error, result),) = await bob.answers()
+    assert (number, result) == (3, None) and "100 are accepted" in error
+    await node.close()
+
+
+@async_test
+async def test_a_client_must_confirm_its_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """There is room for two of them."""
+    monkeypatch.setattr(client_session, "UNCONFIRMED", 2 * len(pack([8, 1, None, [0, []]])))
+    node = started(Failing)
+    caller, errors = Caller(node), list[str]()
+    caller.protocol_error = errors.append  # type: ignore[assignment]
+    caller.ask(1, "resume", "ann", 0)
+    for number in range(1, 10):
+        assert errors == []
+        caller.ask(number, "insert", "give", ())
+        await ticks()
+        if number % 2 == 0 and number < 8:
+            caller.ask(0, "confirm", number)
+    assert errors == ["it confirms no answers"]
+    await node.close()
+
+
+@async_test
+async def test_contents_wait_while_clients_have_much_to_read(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(clients, "CHUNK", 1)
+    node = started(Failing)
+    reader, other = Caller(node), Caller(node)
+    reader.ask(1, "insert", "note", ((1, "x" * 100), (2, "x" * 100)))
+    await ticks()
+    monkeypatch.setattr(clients, "UNREAD_CONTENTS", 200)
+    reader.ask(2, "contents", "notes")
+    other.ask(1, "watch", "shown")
+    assert await other.answers() == [] and node.status()["pending"]
+    reader.cut()
+    assert await other.answers() == [(1, None, True)] and not node.status()["pending"]
     await node.close()
 
 

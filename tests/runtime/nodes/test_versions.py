@@ -168,6 +168,16 @@ def test_comments_make_no_new_version(store: Path) -> None:
         assert installed(store.parent, PRICED.replace(before, after)).name != old.name
 
 
+def test_a_version_has_all_code_of_its_own_package_and_no_other(store: Path) -> None:
+    """Its functions may call each other in a circle."""
+    text = PRICED.replace("price * FACTOR", "other(rounded(price)) * FACTOR * zeal()")
+    text = text.replace("def higher", "def zeal():\n    return 1\n\ndef higher")
+    imports = ("from shlex import quote as other", "from html import escape as other")
+    (name,) = {installed(store.parent, f"{line}\n{text}").name for line in imports}
+    changed = text.replace("return 1", "return 2")
+    assert installed(store.parent, f"{imports[0]}\n{changed}").name != name
+
+
 def test_a_replica_keeps_what_it_has_offered(store: Path) -> None:
     """It begins with the old version, and can run both new ones when its log demands them."""
     names = [installed(store.parent, PRICED).name]
