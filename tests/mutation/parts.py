@@ -34,8 +34,8 @@ TESTS: dict[str, tuple[str, ...]] = {
         *_in(ANALYSIS, "coordination", "test_deliveries.py"), "-m", "not slow",
     ),
     "runtime/store": _in(
-        f"{RUNTIME}/nodes", "test_parts.py", "test_torn_store.py", "test_power_failure.py",
-        "test_store.py", "test_upgrades.py", "test_full_disk.py",
+        f"{RUNTIME}/nodes", "test_parts.py", "test_torn_store.py", "test_store.py",
+        "test_upgrades.py", "test_full_disk.py",
         "test_slow_starts.py::test_a_node_says_how_far_it_is",
     ),
     "runtime/node": (

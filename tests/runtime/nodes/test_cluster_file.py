@@ -61,6 +61,19 @@ def test_a_node_that_moves_is_found_at_its_new_address(tmp_path: Path) -> None:
     assert directory.find("replica-2") == ("::1", 7000)
 
 
+def test_what_a_file_leaves_out(tmp_path: Path) -> None:
+    """Clusters of different programs refuse each other, even without names."""
+    path = tmp_path / "cluster.toml"
+    path.write_text("program = 'shop'\n[nodes]\n'a b' = ':1'\nc = 'x:65535'")
+    file = ClusterFile.read(path)
+    nodes = {"a b": ("127.0.0.1", 1), "c": ("x", 65535)}
+    assert file == ClusterFile(TargetSpec("shop"), nodes, "shop")
+    assert file.directory.cluster == "shop"
+    assert file.text() == (
+        'name = "shop"\nprogram = "shop"\n\n[nodes]\n"a b" = "127.0.0.1:1"\nc = "x:65535"\n'
+    )
+
+
 def test_without_a_program_it_keeps_the_state_of_a_service(tmp_path: Path) -> None:
     path = tmp_path / "cluster.toml"
     path.write_text("[nodes]\nreplica-0 = 'x:1'")

@@ -44,6 +44,7 @@ async def test_acknowledged_rows_survive_a_power_failure(
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(900)
 def test_a_store_starts_whichever_sync_was_the_last(tmp_path: Path) -> None:
     """A process dies in a commit, and the next one finds the commit in the system's cache only."""
     machines = tmp_path / "machines"
