@@ -9,7 +9,8 @@ ANALYSIS, SIMULATION, RUNTIME, PROGRAMS = (
     "tests/programs",
 )
 QUICK = ("-mnot slow",)
-"""Leaves out the slow tests, which start many processes."""
+"""Leaves out the slow tests.  Each survivor would have to pass them all."""
+LOG = ("test_multipaxos_scripts.py", "test_images.py", "test_versions.py", "test_multipaxos.py")
 
 
 def _in(folder: str, *names: str) -> tuple[str, ...]:
@@ -75,22 +76,16 @@ TESTS: dict[str, tuple[str, ...]] = {
         RUNTIME, "test_agreement_cases.py", "test_decisions.py", "test_series.py",
         "test_agreement.py", "engine",
     ),
-    "programs/images.py": _in(PROGRAMS, "test_images.py", "test_multipaxos.py"),
-    "programs/membership.py": _in(
-        PROGRAMS, "test_membership.py", "test_versions.py", "test_multipaxos_scripts.py",
-        "test_multipaxos.py",
-    ),
-    "programs/multipaxos.py": _in(
-        PROGRAMS, "test_multipaxos_scripts.py", "test_images.py", "test_membership.py",
-        "test_versions.py", "test_multipaxos.py",
-    ),
+    "programs/images.py": (*_in(PROGRAMS, "test_images.py", "test_multipaxos.py"), *QUICK),
+    "programs/membership.py": (*_in(PROGRAMS, "test_membership.py", *LOG), *QUICK),
+    "programs/multipaxos.py": (*_in(PROGRAMS, *LOG, "test_membership.py"), *QUICK),
     "programs/ordering.py": _in(PROGRAMS, "test_ordering.py"),
     "programs/paxos.py": _in(PROGRAMS, "test_paxos.py"),
     "programs/transactions.py": _in(PROGRAMS, "test_transactions.py"),
     "programs/two_phase_commit.py": _in(
         PROGRAMS, "test_two_phase_commit_scripts.py", "test_two_phase_commit.py",
     ),
-    "programs/versions.py": _in(PROGRAMS, "test_versions.py", "test_multipaxos.py"),
+    "programs/versions.py": (*_in(PROGRAMS, "test_versions.py", "test_multipaxos.py"), *QUICK),
 }  # fmt: skip
 
 

@@ -185,6 +185,13 @@ def test_a_slot_is_decided_by_a_majority_of_votes_for_it_in_one_ballot() -> None
     assert leader.keeps("proposal", "tally") == []
 
 
+def test_a_leader_counts_its_own_vote_only_if_it_has_cast_it() -> None:
+    """It has promised a higher ballot in the tick after its proposal."""
+    leader = elected().gets("request", (*call("a"), CLIENT)).tick()
+    assert 1 not in promised(said := vote_for(leader.gets("prepare", (HIGH, C, 1)), 1))
+    assert (said["decide"], value(leader)) == ([], "")
+
+
 def test_commands_wait_for_a_slot_and_share_it() -> None:
     leader = elected()
     for slot, word in enumerate("abc"[:WINDOW], 1):
@@ -334,6 +341,10 @@ def test_a_replica_goes_on_where_it_was_after_a_crash() -> None:
     assert node.hears("entry", (3, batch("a", "c"))) == {}
     assert value(node) == "abcd"
     assert request(node, "a")["reply"] == [(CLIENT, CLIENT, ord("a"), 1, True, "a")]
+
+
+def test_empty_slots_hold_nothing_up() -> None:
+    assert value(having(NO_OP, NO_OP, batch("a"))) == "a"
 
 
 def test_what_each_operation_does_and_answers() -> None:

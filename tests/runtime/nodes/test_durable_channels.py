@@ -13,7 +13,14 @@ from typing import Any
 import pytest
 
 from bloomish import launch
-from bloomish.runtime.network.framing import Kind, Malformed, pack, rows_in_frame, unpack
+from bloomish.runtime.network.framing import (
+    Kind,
+    Malformed,
+    count_rows,
+    pack,
+    rows_in_frame,
+    unpack,
+)
 from bloomish.runtime.node.durable_delivery import BACKLOG, WINDOW, StoredRow
 from tests.runtime.nodes.kills import going_on, insert_rows, killed
 from tests.runtime.nodes.support import HERE, async_test
@@ -187,6 +194,7 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     assert stranger == ("nobody", for_nobody)
     ((receiver, kept),) = shop.due()
     assert (receiver, rows_in_frame(kept)) == ("stock", {"order": (("stock", 7),)})
+    assert (count_rows(plain[1]), count_rows(kept)) == (1, 0)  # lost with the frame
     rows = pack({"order": [["shop", 7]]})
     for wrong in (("1", 1, rows), (1, "1", rows), (1, 1, "rows")):
         with pytest.raises(Malformed, match="not a message of a durable channel"):
