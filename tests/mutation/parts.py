@@ -34,10 +34,14 @@ TESTS: dict[str, tuple[str, ...]] = {
     "analysis/coordination": (
         *_in(ANALYSIS, "coordination", "test_deliveries.py"), "-m", "not slow",
     ),
-    "runtime/store": _in(
-        f"{RUNTIME}/nodes", "test_parts.py", "test_torn_store.py", "test_store.py",
-        "test_upgrades.py", "test_full_disk.py",
-        "test_slow_starts.py::test_a_node_says_how_far_it_is",
+    "runtime/store": (
+        *_in(
+            f"{RUNTIME}/nodes", "test_parts.py", "test_torn_store.py", "test_store.py",
+            "test_upgrades.py", "test_full_disk.py",
+            "test_slow_starts.py::test_a_node_says_how_far_it_is",
+            "test_slow_starts.py::test_the_engine_computes_the_same_digests",
+        ),
+        "-knot a_node_whose_disk_is_full",  # it runs the store in another process
     ),
     "runtime/node": (
         *_in(

@@ -125,6 +125,8 @@ async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again
             await written.take(1)
         assert first._node is not None and first._node._store is not None
         assert first._node._store.uncommitted
+        (log,) = (await first.status())["logs"]
+        assert log["version"] == log["newest"] != ""  # the runtime has told the log
 
 
 @pytest.mark.slow

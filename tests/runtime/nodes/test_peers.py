@@ -306,6 +306,7 @@ async def test_the_trace_tells_what_each_tick_took_sent_and_changed(tmp_path: Pa
     records = list(read(file.open()))
     ticks = [one for one in records if isinstance(one, TickRecord)]
     (said,) = (one for one in ticks if one.inserts)
+    assert said.tick == 2 and [one.resend for one in said.sends] == [False, False]
     assert said.inserts == {"say": [["receiver-0", -1, "x"], *map(list, rows[1:])]}
     to_self = {"Post.note": [["sender-0", "sender-0", 3, "z"]]}
     to_other = {"Post.note": [["receiver-0", "sender-0", n, t] for _, n, t in rows[:2]]}

@@ -74,15 +74,15 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
     slow.queue, slow.queued_bytes, slow.outstanding, slow.unreachable = [b"."], 5, 9, True
     await insert(node, "know", ("a-0", 1), ("b-0", 2), ("x-0", 3), ("z-0", 4), ("z-0", 5))
     arrived = [frame("Standing.tell", (6,), (7,)), frame("Standing.tell", ("no",), ("nor",))]
-    arrive(node, *arrived, b"\x93\x01")
+    arrive(node, *arrived, b"\x93\x01", b"\x93\x01")
     await asyncio.sleep(0.35)
     assert slow.sent == [(0, 2)]
     assert last.sent == [(time, number) for time in (0, 0.1, 0.3) for number in (4, 5)]
     assert node.evaluator.contents("heard") == [(3,), (6,), (7,)]
     counted = Counters(
         ticks=node.tick_number, rows_in=10, rows_out=5, rows_resent=10, rows_lost=1,
-        frames_in=3, frames_out=4, bytes_in=sum(map(len, arrived)) + 2,
-        bytes_out=slow.bytes + last.bytes, rows_refused=2, frames_refused=1, resends_held_back=2,
+        frames_in=4, frames_out=4, bytes_in=sum(map(len, arrived)) + 4,
+        bytes_out=slow.bytes + last.bytes, rows_refused=2, frames_refused=2, resends_held_back=2,
     )  # fmt: skip
     status = node.status()
     assert status.pop("memory_bytes") > 0 and status.pop("idle_seconds") >= 0
@@ -128,6 +128,19 @@ async def test_rows_are_repeated_after_some_round_trips_and_then_less_often(
 
 
 @in_virtual_time
+async def test_an_acknowledgement_starts_the_waits_anew() -> None:
+    node = started(Kept)
+    peer = Queue(node, "y-0")
+    for sent in (1, 2):
+        await insert(node, "know", ("y-0", sent))
+    await asyncio.sleep(1)
+    arrive(node, pack([Kind.COMMITTED, node._delivery._stream, 1, ()]))
+    await asyncio.sleep(1.3)
+    assert [one for one in peer.sent if one[0] > 1] == [(1.55, 2), (1.75, 2), (2.15, 2)]
+    await node.close()
+
+
+@in_virtual_time
 async def test_a_durable_row_to_oneself_counts_once(tmp_path: Path) -> None:
     node = started(Kept, tmp_path)
     for _time in range(2):
@@ -145,6 +158,7 @@ class Busy(Program):
     """Each number has another effect."""
 
     do = channel(to=Address, number=int)
+    nothing = input(number=int)
     shown = output(number=int)
     stored = table(number=int, durable=True)
     said = channel(to=Address, number=int)
@@ -187,6 +201,8 @@ async def test_a_node_is_idle_while_nothing_comes_of_its_ticks(
         await ticks()
         idle.append(node.status()["idle_seconds"])
     assert idle == [1, 0, 0, 0, 0, 1]
+    await insert(node, "nothing", (1,))
+    assert node.status()["idle_seconds"] == 0
     assert len(peer.sent) == 1 or peer.sent[:2] == [(0.3, 1), (0.6, 2)]
     await node.close()
 

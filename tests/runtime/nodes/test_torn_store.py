@@ -17,13 +17,14 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row, Tick
-from bloomish.runtime.store import journal
+from bloomish.runtime.store import commit_marker, journal
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,
@@ -317,7 +318,7 @@ def test_a_marker_that_cannot_be_synced_names_a_commit_that_is_there(
         raise OSError("Input/output error")
 
     store = opened(tmp_path)
-    with monkeypatch.context() as patch, pytest.raises(StoreError, match="Input/output error"):
+    with monkeypatch.context() as patch, pytest.raises(StoreError, match="x.sqlite: Input/output"):
         patch.setattr(CommitMarker, "write", fail)
         commit(store, Tick(1, durable={"rows": ([], [(1, (1, "x"))])}))
     store.close()
@@ -338,6 +339,29 @@ def test_a_torn_write_of_the_marker_costs_one_commit(tmp_path: Path) -> None:
         assert found is not None and found.number == number - 1
         path.write_bytes(whole)
     marker.close()
+
+
+def test_the_marker_is_synced_once_a_second_and_at_the_end(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    time, synced = 5.0, list[float]()
+    monkeypatch.setattr(commit_marker, "time", SimpleNamespace(monotonic=lambda: time))
+    monkeypatch.setattr(os, "fdatasync", lambda _file: synced.append(time))
+    marker = CommitMarker(tmp_path / "x.mark", CommitId(1, bytes(CHECKSUM_BYTES)))
+    for number in range(2, 7):
+        time += 0.5
+        marker.write(CommitId(number, bytes(CHECKSUM_BYTES)))
+    marker.close()
+    assert synced == [6, 7, 7.5]
+
+
+def test_damage_outside_of_all_rows_is_refused(tmp_path: Path) -> None:
+    """The file says that it has free pages, so later rows could overwrite others."""
+    opened(tmp_path).close()
+    data = (tmp_path / NAME).read_bytes()
+    (tmp_path / NAME).write_bytes(flipped(data, 39))
+    with pytest.raises(StoreError, match=r"(?i)freelist.*damaged"):
+        opened(tmp_path)
 
 
 def test_only_their_owner_can_read_the_files(tmp_path: Path) -> None:
