@@ -123,7 +123,7 @@ def test_an_image_replaces_the_state_and_the_votes_below_it() -> None:
     giver.beat(FIVE)
     *early, last = (row[1:] for row in giver.hears("more", (B, reached, 0))["piece"])
     assert taker.hears("piece", *early) == {} and value(taker) == "a"
-    taker.hears("piece", last)
+    taker.gets("piece", last).tick().beat(FIVE)  # in the tick that installs it
     assert taker.keeps("taking", "place", "taken", "idle") == []
     taker.write()
     taker.restart()

@@ -456,8 +456,7 @@ def test_commands_and_images_wait_while_the_replica_is_busy_and_no_longer() -> N
     replica.insert("pause", [(True,)])
     replica.insert("fetch", [("replica-0", "replica-1", 0)])
     replica.tick()
-    assert replica.contents("applied") == [(1,)]
-    assert replica.contents("imaged") == []
+    assert replica.contents("apply") == replica.contents("imaged") == []
     while replica.tick().again:  # without another heartbeat
         pass
     assert replica.contents("store") == [("k", "a")]

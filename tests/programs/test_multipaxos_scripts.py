@@ -234,7 +234,7 @@ def test_who_no_longer_leads_proposes_nothing_and_passes_requests_on() -> None:
     assert vote_for(leader, 1).keys() == {"decide"}
     assert request(leader, "d") == {"request": [(B, *call("d"), A)]}
     assert leader.hears("request", (*call("d"), C)) == {}  # else it could go round in a circle
-    assert read(leader, "r").keys() == {"request"} and leader.keeps("asked") == []
+    assert read(leader, "r").keys() == {"request"}
     assert leader.hears("wished", ((False, E, ""),)) == {}
     leader.beat(FIVE, PATIENCE + 1)
     again = leader.hears("failed", *[(other, 1) for other in FIVE[1:]])
@@ -313,6 +313,11 @@ def test_a_read_waits_for_all_that_may_have_been_decided_before_it() -> None:
     assert answers(confirm(leader, 1)) == answers(vote_for(leader, 1)) == []
     assert answers(vote_for(leader, 2)) == [("r", "ab")]
     assert leader.keeps("cleared") == []
+
+
+def test_a_follower_keeps_no_reads() -> None:
+    follower = replica()
+    assert read(follower, "r").keys() == {"request"} and follower.keeps("asked") == []
 
 
 def test_reads_are_lost_with_the_ballot() -> None:
