@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import check, launch
+from bloomish.programs.paxos_commit import ABORTED, Manager
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World
@@ -15,6 +16,7 @@ from tests.programs.campaigns import Campaign, world
 from tests.programs.loads import commitments
 from tests.programs.planted import Bug, found, planted, telling_seeds
 from tests.programs.planted.paxos_commit import BUGS
+from tests.programs.scripted import Scripted
 
 TARGET = "bloomish.programs.paxos_commit"
 PARTICIPANTS = ("participant-0", "participant-1", "participant-2")
@@ -48,6 +50,14 @@ def test_unanimous_and_vetoed(simulated: SimulatedCluster) -> None:
         assert outcomes(run) == [[("t", outcome)]] * 3
         for node in ("node-0", "node-1"):  # the leader, and the node where the transaction began
             assert run.rows(node, "result") == [("t", outcome)]
+
+
+def test_a_node_remembers_what_has_begun_and_what_has_ended() -> None:
+    rosters = {"node": ("node-0", "node-1", "node-2"), "participant": PARTICIPANTS}
+    aborted = {"decided": [("ended/participant-0", ABORTED)]}
+    node = Scripted(Manager, "node-1", rosters, aborted)
+    node.hears("begin", ("open",), ("ended",))
+    assert node.restart()["start"] == [("node-0", "open")]
 
 
 def test_a_dead_participant_aborts(simulated: SimulatedCluster) -> None:
