@@ -70,6 +70,7 @@ def mutants(file: str, text: str) -> Iterator[tuple[Mutant, str]]:
                 changed = ast.unparse(ast.fix_missing_locations(module))
                 Swap(new, old).visit(module)
                 line = getattr(old, "lineno", statement.lineno)
+                was, becomes = was.replace("'", '"'), becomes.replace("'", '"')  # as in the file
                 yield Mutant(file, line, was, becomes, ast.unparse(statement)), changed
 
 
