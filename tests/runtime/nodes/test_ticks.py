@@ -241,22 +241,50 @@ class Chain(Program):
     stored(10 // number) < +second(number)
 
 
-@pytest.mark.parametrize(("order", "ticks_before_it_leaves"), [(1, 1), (3, 2)])
+@pytest.mark.parametrize(("order", "commits_before_it_leaves"), [(1, 0), (3, 1)])
 @in_virtual_time
-async def test_rows_leave_after_their_tick_unless_they_wait_for_the_disk_anyway(
-    order: int, ticks_before_it_leaves: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+async def test_rows_leave_before_a_commit_that_only_later_ticks_need(
+    order: int, commits_before_it_leaves: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(nodes, "works_in_steps", lambda program: False)
     monkeypatch.setattr(nodes, "SERIES_SECONDS", 1e6)
     node = started(Chain, tmp_path)
     await asyncio.sleep(1)
-    before, left = node.tick_number, []
-    Queue(node, "y-0").send = lambda body: left.append(node.tick_number - before)  # type: ignore[method-assign]
+    before, left = node.counters.commits, []
+    Queue(node, "y-0").send = lambda body: left.append(node.counters.commits - before)  # type: ignore[method-assign]
     arrive(node, frame("Chain.order", (order,)))
     await asyncio.sleep(1)
-    assert (left, node.counters.commits) == ([ticks_before_it_leaves], 2)
+    assert (left, node.counters.commits) == ([commits_before_it_leaves], 2)
     await node.close()
     assert (10 // order,) in on_disk(Chain, tmp_path)["stored"]
+
+
+class Echoed(Program):
+    say = input(number=int)
+    echo = output(number=int)
+
+    echo(number) <= say(number)
+
+
+@in_virtual_time
+async def test_an_output_has_rows_only_while_somebody_watches_it() -> None:
+    node = started(Echoed)
+    series, shown = node.evaluator.series, []
+
+    def noted(*arguments: Any) -> Any:
+        done = series(*arguments)
+        shown.extend(tick.events["echo"] for tick in done.shown)
+        return done
+
+    node.evaluator.series = noted  # type: ignore[method-assign, assignment]
+    await insert(node, "say", (1,))
+    watcher = Caller(node)
+    watcher.ask(1, "watch", "echo")
+    await insert(node, "say", (2,))
+    watcher.cut()
+    await insert(node, "say", (3,))
+    assert shown == [[], [(2,)], []]
+    await node.close()
 
 
 @in_virtual_time
