@@ -33,6 +33,7 @@ from bloomish import (
     table,
     variables,
 )
+from bloomish import Any as AnyValue
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluator import TickFailed
 from bloomish.runtime.evaluators import make_evaluator
@@ -414,3 +415,29 @@ def test_many_wide_rows_with_a_key() -> None:
         wide(k, x, x, x, x) <= put(k, x)
 
     assert differs(Wide, {"put": [(number, number % 7) for number in range(40)]}) == ""
+
+
+def test_a_sum_of_floats_goes_on_with_ints() -> None:
+    class Mixed(Program):
+        put = input(x=AnyValue)
+        kept = table(x=AnyValue)
+        total = scratch(x=AnyValue)
+        kept <= put
+        total(sum_(x)) <= kept(x)
+
+    assert differs(Mixed, {"put": [(0.5,)]}, {"put": [(2,)]}) == ""
+
+
+@pytest.mark.parametrize("which", ["engine", "reference"])
+def test_a_conflict_names_the_rule_whose_row_has_just_entered_the_table(which: str) -> None:
+    class Both(Program):
+        put = input(k=int)
+        kept = table(k=Key(int), v=int)
+        kept(k, 1) <= put(k)
+        kept(k, 2) <+ put(k)
+
+    node = make_evaluator(compile(Both).program, which=which)
+    node.insert("put", [(7,)])
+    with pytest.raises(TickFailed) as failed:
+        node.tick()
+    assert failed.value.rule == "kept_1, kept_2"
