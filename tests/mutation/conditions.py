@@ -1,4 +1,4 @@
-"""Mutants that leave out one condition of a function.  People make this mistake, mutmut does not."""
+"""Mutants that leave out one condition of a function.  mutmut makes none of this kind."""
 
 from __future__ import annotations
 
