@@ -75,6 +75,7 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
     clients = ClientRequests(
         PROGRAM.program,
         Mock(evaluator=SimpleNamespace(name="engine", contents=contents), congested=False),
+        frozenset(),
     )
     client = Mock()
     clients.connected(client)

@@ -102,8 +102,10 @@ def test_in_a_minority_nobody_is_answered_and_in_a_majority_all_are(tmp_path: Pa
 def test_reads_that_followers_answer_are_found(tmp_path: Path) -> None:
     target = str(CLUSTERS / "local_reads.py")
     what = settings(target, STORE_OPERATIONS, tmp_path, client=2)
+    # Without a fault, a follower is behind only for a fraction of a millisecond.
+    cut = parse_schedule("partition replica-2|replica-0,replica-1 0.7-1.7", what.declared.nodes)
     for seed in range(1, 7):
-        outcome = run(replace(what, seconds=3.0, schedule=()), seed)
+        outcome = run(replace(what, seconds=2.0, schedule=cut), seed)
         assert outcome.judgements["lock"].verdict == "yes"  # which nobody only reads
         history = read_history(outcome.histories["register"])
         assert history.header.model == "register"

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -43,11 +44,16 @@ def recorded(folder: Path, record: Path) -> dict[str, str]:
     }
 
 
+def _identity(path: Path) -> str:
+    """Return the name of a file in the record.  A deleted file may have had the same number."""
+    about = subprocess.check_output(["stat", "--format=%i %.9W", path], text=True)
+    return "-".join(str(int(part)) for part in re.findall(r"\d+", about))
+
+
 def rebuild(folder: Path, record: Path, to: Path) -> None:
     """Write what is left of a folder after a power failure.  The folder itself was synced."""
-    about = os.stat(folder)
     to.mkdir()
-    lists = [(path, to) for path in record.glob(f"{about.st_ino}-*")]
+    lists = [(path, to) for path in record.glob(_identity(folder))]
     while lists:
         entries, place = lists.pop()
         for entry in entries.read_text().splitlines():
