@@ -150,7 +150,7 @@ def node(
         log_rows=log_rows,
         http=http,
     )
-    # uvloop takes half as long as the loop of asyncio to pass on a message.
+    # The loop of asyncio is written in Python, and would delay every message.
     return uvloop.run(
         serve(file, name, options, lambda: node_listener(file, name, listen, insecure))
     )
