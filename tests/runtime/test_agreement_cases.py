@@ -429,15 +429,29 @@ def test_a_sum_of_floats_goes_on_with_ints() -> None:
 
 
 @pytest.mark.parametrize("which", ["engine", "reference"])
-def test_a_conflict_names_the_rule_whose_row_has_just_entered_the_table(which: str) -> None:
-    class Both(Program):
-        put = input(k=int)
+@pytest.mark.parametrize(
+    ("arrivals", "named"),
+    [
+        ([("one", (7,)), ("later", (7,))], "kept_1, kept_3"),
+        ([("one", (7,)), ("two", (7,))], "kept_1, kept_2"),
+        ([("later", (0,))], "kept_3"),
+        ([("two", (0,))], "kept_2"),
+    ],
+)
+def test_a_conflict_names_only_rules_of_this_tick(which: str, arrivals: Any, named: str) -> None:
+    class Rivals(Program):
+        one = input(k=int)
+        two = input(k=int)
+        later = input(k=int)
         kept = table(k=Key(int), v=int)
-        kept(k, 1) <= put(k)
-        kept(k, 2) <+ put(k)
+        kept(k, 1) <= one(k)
+        kept(k, 2) <= two(k)
+        kept(k, 3) <+ later(k)
 
-    node = make_evaluator(compile(Both).program, which=which)
-    node.insert("put", [(7,)])
+    node = make_evaluator(compile(Rivals).program, which=which)
+    node.insert("one", [(0,)])
+    node.tick()
+    node.set_arrivals(arrivals)
     with pytest.raises(TickFailed) as failed:
         node.tick()
-    assert failed.value.rule == "kept_1, kept_2"
+    assert failed.value.rule == named
