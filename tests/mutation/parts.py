@@ -24,7 +24,7 @@ EVERY = {
     "runtime/simulation/ldfi": 35,
     "runtime/simulation/world": 20,
 }
-"""Large folders, of which a sample has fewer than every tenth mutant, unless it asks for more."""
+"""The default of `--every` for large folders, whose samples would take too long."""
 
 TESTS: dict[str, tuple[str, ...]] = {
     "analysis/rules": _in(

@@ -18,7 +18,7 @@ Row = tuple[Any, ...]
 Said = dict[str, list[Row]]
 """The rows of channels and outputs, by the last part of their names."""
 RESTLESS = 1_000
-"""No script needs so many ticks in a row."""
+"""The most ticks in a row that a script may take."""
 
 
 @cache

@@ -22,7 +22,7 @@ LOW, HIGH = (1, 1, A), (1, 2, C)
 """The first ballot of the first leader, and one of its rival."""
 NO_VOTE = (0, (NEVER, NO_OP))
 SILENCE = FIRST_PATIENCE + 1
-"""After so many beats, a silent node is suspected."""
+"""The number of beats after which a silent node is suspected."""
 
 
 def replica(name: str = B, **inputs: str) -> Scripted:

@@ -631,7 +631,7 @@ def test_a_model_accepts_only_what_its_object_answers(kind: str) -> None:
 
 
 def doubtful(kind: str, keys: Sequence[str]) -> Iterator[History]:
-    """Yield short histories, of which many are right only just, or wrong only just."""
+    """Yield short histories.  Many of them are barely right or barely wrong."""
     chance = random.Random(kind)
     for number in range(300 if kind == "register" else 60):
         events = simulated(kind, chance, chance.randint(3, 6), chance.randint(2, 3), keys, 0.25)

@@ -128,7 +128,7 @@ impl Interner {
         });
         let entry = &mut self.entries[handle as usize];
         entry.hash = hash;
-        // A free entry owns nothing. To drop it would keep the new value from going straight there.
+        // A free entry owns nothing, so skip its drop. That saves a copy of the new value.
         std::mem::forget(std::mem::replace(&mut entry.obj, make()));
         self.fresh += entry.obj.weight();
         self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);

@@ -161,7 +161,7 @@ def test_a_function_gets_a_large_map_with_only_the_changed_entries_converted() -
     node, expected = engine(Looks), {f"a long name {n}": 0 for n in range(100)}
     node.insert("put", list(expected.items()))
     node.tick()
-    for number in range(1, 6000):  # so many that new entries get the places of freed ones
+    for number in range(1, 6000):  # enough changes to reuse the places of freed entries
         name = f"a long name {number % 100}"
         expected[name] = number
         node.insert("put", [(name, number)])

@@ -21,7 +21,7 @@ HERE = Path(__file__).parent
 WEATHER = str(HERE / "weather.py")
 PATIENCE = 60.0
 NAPS = int(os.environ.get("BLOOMISH_TEST_NAPS", "0"))
-"""If not 0, a test fails after so many naps of 10 ms.  On a busy machine, naps take longer."""
+"""The most naps of 10 ms that a test may take; 0 means no limit.  Load makes naps longer."""
 
 
 def commit(store: Store, tick: Tick) -> None:

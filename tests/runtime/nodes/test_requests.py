@@ -271,7 +271,7 @@ async def test_rejected_rows_come_in_pages_and_are_replayed_by_number(
 
 
 class Slow(Program):
-    """Answers a question when it is told to."""
+    """Answers a question on request."""
 
     ask = input(request=str)
     answer = output(request=str, text=str)
