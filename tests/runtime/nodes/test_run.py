@@ -472,6 +472,7 @@ def test_the_repl_on_a_terminal(tmp_path: Path) -> None:
     repl.expect("> ")
     repl.sendline("tick")
     repl.expect(r"total\(1\)")
+    repl.expect("> ")  # a terminal loses an end of input that is typed before the prompt
     repl.sendeof()
     repl.expect(pexpect.EOF)
     repl.close()
