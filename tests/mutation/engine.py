@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.mutation.copies import COPY, fresh_copy
 from tests.mutation.files import judge, succeeds
 from tests.mutation.forks import Forks
-from tests.mutation.survivors import Mutant
+from tests.mutation.survivors import Mutant, Wanted
 
 CRATE = "runtime/engine"
 MODULE = "bloomish/_engine.abi3.so"
@@ -26,7 +26,9 @@ WITHOUT_ENGINE = "not [reference and not permuting and not quiet and not generat
 """Leaves out tests that only concern the reference evaluator."""
 
 
-def run(place: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], int]:
+def run(
+    place: str, tests: Sequence[str], sample: slice, wanted: Wanted
+) -> tuple[list[Mutant], int]:
     """Try the mutants of a file, or of `CORE`.  Return the survivors, and how many were tried."""
     tree = fresh_copy()
     _name_results(tree / CRATE / "src")
@@ -35,7 +37,8 @@ def run(place: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], 
     judges = Forks(tree, [*tests, "-k", WITHOUT_ENGINE])
     if judges.succeed():
         raise SystemExit("the tests pass with a broken engine\nhelp: name tests that use it")
-    return judge(tree, _mutants(tree, place, sample), _build, judges.succeed)
+    chosen = [(one, text) for one, text in _mutants(tree, place, sample) if wanted(one)]
+    return judge(tree, chosen, _build, judges.succeed)
 
 
 def _name_results(source: Path) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from tests.mutation.copies import environment
-from tests.mutation.survivors import Mutant, equivalent
+from tests.mutation.survivors import Mutant
 
 Build = Callable[[Path], bool]
 """Builds a tree, and returns whether that was possible."""
@@ -26,18 +26,12 @@ def judge(
     build: Build,
     tests_succeed: Callable[[], bool],
 ) -> tuple[list[Mutant], int]:
-    """Return the mutants that survive, and how many could be built and tried.
-
-    Leave out those that no test can notice, because a survivor takes the longest.
-    """
+    """Return the mutants that survive, and how many could be built and tried."""
     if not build(tree) or not tests_succeed():
         raise SystemExit("the tests fail without a mutant\nhelp: repair that first")
-    known = equivalent()
     survivors: list[Mutant] = []
     tried = 0
     for number, (mutant, text) in enumerate(mutants):
-        if any(one.covers(mutant) for one in known):
-            continue
         file = tree / mutant.file
         right = file.read_text()
         file.write_text(text)

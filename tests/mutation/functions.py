@@ -18,9 +18,10 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
-from tests.mutation.conditions import dropped
+from tests.mutation.conditions import conditions_of, plant_conditions
 from tests.mutation.copies import environment, fresh_copy
-from tests.mutation.survivors import Mutant, equivalent
+from tests.mutation.survivors import Mutant, Wanted
+from tests.mutation.switch import write_with_switches
 
 SETTINGS = """
 [tool.mutmut]
@@ -29,23 +30,25 @@ source_paths = ["."]
 disable_mutation_types = ["string"]
 do_not_mutate_patterns = ["^ *(why|moment) = "]
 """
-IMPORT = "from tests.mutation.switch import is_on as _is_on"
 
 Change = tuple[Path, Callable[[], str]]
 """A file, and a function that returns its changed text."""
 
 
 def run(
-    place: str, tests: Sequence[str], sample: slice, conditions: bool = False
+    place: str, tests: Sequence[str], sample: slice, wanted: Wanted, conditions: bool = False
 ) -> tuple[list[Mutant], int]:
     """Try the mutants of a file or folder.  Return the survivors, and how many were tried."""
-    changes = dropped if conditions else _changes
     tree = fresh_copy()
     with (tree / "pyproject.toml").open("a") as settings:
         settings.write(SETTINGS)
     with contextlib.chdir(tree):  # mutmut looks for its settings here
         files = sorted(Path(place).rglob("*.py")) or [Path(place)]
-        mutants = plant([change for file in files for change in changes(file)][sample])
+        if conditions:
+            found = [one for file in files for one in conditions_of(file)][sample]
+            mutants = plant_conditions([one for one in found if wanted(one.mutant)])
+        else:
+            mutants = plant([one for file in files for one in _changes(file)][sample], wanted)
     verdicts = tree / "survivors.json"
     trials = [sys.executable, "-m", "tests.mutation.trials", str(len(mutants)), verdicts, *tests]
     if subprocess.run(trials, cwd=tree, env=environment(tree)).returncode:
@@ -68,32 +71,20 @@ def _changes(file: Path) -> Iterator[Change]:
             yield file, partial(text, one)
 
 
-def plant(changes: Iterable[Change]) -> list[Mutant]:
-    """Write the changes into their files, and return them in the order of their switches.
-
-    Leave out those that no test can notice, because a survivor takes the longest.
-    """
-    known = equivalent()
+def plant(changes: Iterable[Change], wanted: Wanted) -> list[Mutant]:
+    """Write the changes into their files, and return them in the order of their switches."""
     mutants: list[Mutant] = []
     switches: dict[Path, Switches] = {}
     for file, changed in changes:
         right, wrong = file.read_text(), changed()
-        old, new = _differing(ast.parse(right), ast.parse(wrong))
         mutant = _described(file, right.splitlines(), wrong.splitlines())
-        if not any(one.covers(mutant) for one in known):
+        if wanted(mutant):
+            old, new = _differing(ast.parse(right), ast.parse(wrong))
             switches.setdefault(file, Switches()).add(old, new, len(mutants))
             mutants.append(mutant)
     for file, switch in switches.items():
-        module = switch.visit(ast.parse(file.read_text()))
-        # Only the docstring and the import from `__future__` must come earlier.
-        first = next(n for n, one in enumerate(module.body) if not _is_preamble(one))
-        module.body[first:first] = ast.parse(IMPORT).body
-        file.write_text(ast.unparse(module))
+        write_with_switches(file, switch.visit(ast.parse(file.read_text())))
     return mutants
-
-
-def _is_preamble(statement: ast.stmt) -> bool:
-    return isinstance(statement, ast.Expr) or getattr(statement, "module", "") == "__future__"
 
 
 def _described(file: Path, right: Sequence[str], wrong: Sequence[str]) -> Mutant:
@@ -117,7 +108,7 @@ def _differing(old: ast.AST, new: ast.AST) -> tuple[ast.stmt, ast.stmt]:
 
 
 class Switches(ast.NodeTransformer):
-    """Puts `if _is_on(7): <the wrong statement> else:` in front of statements."""
+    """Puts `if is_on(7): <the wrong statement> else:` in front of statements."""
 
     def __init__(self) -> None:
         self._wrong: dict[tuple[int, int], list[tuple[int, ast.stmt]]] = {}
@@ -132,5 +123,6 @@ class Switches(ast.NodeTransformer):
         node = self.generic_visit(node)
         if isinstance(node, ast.stmt):
             for number, wrong in self._wrong.get((node.lineno, node.col_offset), ()):
-                node = ast.If(ast.parse(f"_is_on({number})", mode="eval").body, [wrong], [node])
+                is_on = ast.parse(f"_switch.is_on({number})", mode="eval").body
+                node = ast.If(is_on, [wrong], [node])
         return node

@@ -14,7 +14,7 @@ from bloomish.ir.errors import BloomishError
 from tests.mutation.copies import fresh_copy
 from tests.mutation.files import judge
 from tests.mutation.forks import Forks
-from tests.mutation.survivors import Mutant
+from tests.mutation.survivors import Mutant, Wanted
 
 NOT_ASKED = "not planted and not on_processes"
 """The tests of planted bugs look for the text of the rules.  Those on processes fail slowly."""
@@ -74,10 +74,11 @@ def mutants(file: str, text: str) -> Iterator[tuple[Mutant, str]]:
                 yield Mutant(file, line, was, becomes, ast.unparse(statement)), changed
 
 
-def run(file: str, tests: Sequence[str], sample: slice) -> tuple[list[Mutant], int]:
+def run(file: str, tests: Sequence[str], sample: slice, wanted: Wanted) -> tuple[list[Mutant], int]:
     """Try the mutants of a program.  Return the survivors, and how many were tried."""
     tree = fresh_copy()
-    chosen = list(mutants(file, (tree / file).read_text()))[sample]
+    found = list(mutants(file, (tree / file).read_text()))[sample]
+    chosen = [(one, text) for one, text in found if wanted(one)]
     judges = Forks(tree, [*tests, "-k", NOT_ASKED])
     return judge(tree, chosen, lambda tree: _is_well_formed(tree / file), judges.succeed)
 

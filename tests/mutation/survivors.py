@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-EQUIVALENT = Path(__file__).with_name("equivalent.toml")
+EQUIVALENT = Path(__file__).with_name("equivalent")
 
 
 @dataclass(frozen=True)
@@ -20,7 +20,7 @@ class Mutant:
     was: str
     becomes: str
     rule: str = ""
-    """The rule that it changes, if it is in one."""
+    """The rule that it changes, or the function whose condition it leaves out."""
 
     @staticmethod
     def of_diff(file: str, line: int, diff: str) -> Mutant:
@@ -33,10 +33,15 @@ class Mutant:
         return Mutant(file, line, was, becomes)
 
     def __str__(self) -> str:
-        shown = [f"{self.file}:{self.line}"]
+        function = f" in {self.rule}" if self.rule.isidentifier() else ""
+        shown = [f"{self.file}:{self.line}{function}"]
         shown += [f"  - {text}" for text in self.was.splitlines()]
         shown += [f"  + {text}" for text in self.becomes.splitlines()]
         return "\n".join(shown)
+
+
+Wanted = Callable[[Mutant], bool]
+"""Says whether a mutant of the sample shall be tried."""
 
 
 @dataclass(frozen=True)
@@ -49,7 +54,7 @@ class Equivalent:
     becomes: str | None = None
     """Without it, no change of these lines can be noticed."""
     rule: str = ""
-    """How the rule begins. Without it, all rules with this text are meant."""
+    """How the rule or the function's name begins. Without it, all with this text are meant."""
 
     def covers(self, one: Mutant) -> bool:
         """Return whether this mutant is meant."""
@@ -59,8 +64,9 @@ class Equivalent:
 
 
 def equivalent() -> list[Equivalent]:
-    """Return the mutants in `equivalent.toml`."""
-    return [Equivalent(**one) for one in tomllib.loads(EQUIVALENT.read_text()).get("mutant", [])]
+    """Return the mutants that the folder `equivalent` lists."""
+    files = [tomllib.loads(file.read_text()) for file in sorted(EQUIVALENT.glob("*.toml"))]
+    return [Equivalent(**one) for file in files for one in file["mutant"]]
 
 
 def _without_prose(text: re.Match[str]) -> str:
@@ -84,12 +90,7 @@ def _essence(text: str) -> str:
 
 def report(survivors: Sequence[Mutant], tried: int) -> int:
     """Print the survivors that need a test, and the share that was noticed."""
-    known = equivalent()
-    equal = [
-        one
-        for one in survivors
-        if any(other.covers(one) for other in known) or _essence(one.was) == _essence(one.becomes)
-    ]
+    equal = [one for one in survivors if _essence(one.was) == _essence(one.becomes)]
     missed = sorted(set(survivors) - set(equal), key=lambda one: (one.file, one.line))
     for one in missed:
         print(f"\n{one}")
