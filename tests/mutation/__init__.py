@@ -3,7 +3,7 @@
     make mutation IN=analysis/rules
 
 A mistake that no test notices is a *survivor*. Either a test is missing, or the mistake changes
-nothing that anybody could observe. Such an equivalent mutant belongs in `equivalent.toml`, with the
+nothing that anybody could observe. Such an equivalent mutant belongs in `equivalent/`, with the
 reason.
 
 | what | tool |
