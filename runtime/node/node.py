@@ -231,7 +231,7 @@ class Node:
         for client, message in requests:
             if client.open:
                 self.client_request(client, message)
-        if self._delivery.unacknowledged():
+        if self.stopped is None and self._delivery.unacknowledged():
             self._send(self._delivery.due())
             self._repeat.sent_something()
 
@@ -284,6 +284,8 @@ class Node:
         """Keep rows of durable channels for a tick, or handle the answer to such rows."""
         if not self._begun:
             return  # the tables are not loaded yet, and the sender repeats its message
+        if self.stopped:
+            return  # the outbox of a node that has failed may hold messages that the disk lacks
         self._delivery.receive(sender, unpack(body))
         if self._delivery.waiting:
             self._has_new_rows = True

@@ -1,0 +1,71 @@
+"""What a node may still send, take and write after it has stopped.  The clock jumps."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from bloomish import Address, Program, channel, table, variables
+from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.store.errors import StoreError
+from tests.runtime.nodes.support import in_virtual_time
+from tests.runtime.nodes.test_disk_first import arrive
+from tests.runtime.nodes.test_requests import made, started
+from tests.runtime.nodes.test_ticks import Kept, Queue, insert
+
+pytestmark = pytest.mark.usefixtures("quiet_log")
+number = variables("number")
+
+
+def fill_disk(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let all further commits of a node fail."""
+
+    def commit() -> None:
+        raise StoreError("the disk is full")
+
+    monkeypatch.setattr(node._store, "commit", commit)
+
+
+@in_virtual_time
+async def test_a_durable_row_whose_commit_has_failed_never_leaves(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After a restart, another row gets its number.  The peer would take that for a repetition."""
+    node = started(Kept, tmp_path)
+    peer = Queue(node, "y-0")
+    await insert(node, "know", ("y-0", 1))
+    fill_disk(node, monkeypatch)
+    await insert(node, "know", ("y-0", 2))
+    assert node.stopped
+    arrive(node, pack([Kind.COMMITTED, node._delivery._stream, 1, ()]))
+    node.repeat_to("y-0")
+    await asyncio.sleep(10)
+    await node.close()
+    assert peer.sent == [(0, 1)]
+
+
+class Greeting(Program):
+    """Sends on a durable channel in its first tick."""
+
+    greet = channel(to=Address, number=int, durable=True)
+    known = table(number=int)
+
+    known <= [(1,)]
+    greet("y-0", number) < ~known(number)
+
+
+@in_virtual_time
+async def test_a_node_that_cannot_commit_its_first_tick_sends_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = made(Greeting, tmp_path)
+    peer = Queue(node, "y-0")
+    fill_disk(node, monkeypatch)
+    node.begin()
+    assert node.stopped
+    await asyncio.sleep(10)
+    await node.close()
+    assert peer.sent == []
