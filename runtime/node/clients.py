@@ -229,6 +229,8 @@ class ClientRequests:
         to: ClientConnection | ClientSession = client
         if verb in EFFECTS:
             to = self._clients[client]
+            if to.client is not client:
+                return  # the client has a newer connection, and repeats the request there
             to.taken = request
         try:
             if answer is None:
@@ -422,17 +424,30 @@ class ClientRequests:
         return declared
 
     def congestion_changed(self) -> None:
+        """Look at the postponed requests at the end of the event loop's turn.
+
+        The node may be in a tick now.  Its end would answer an insert whose rows it has not taken.
+        """
+        if self._postponed:
+            asyncio.get_running_loop().call_soon(self._take_postponed)
+
+    def _take_postponed(self) -> None:
         """Handle the postponed requests, except for those that still have to wait."""
         postponed, self._postponed = self._postponed, deque()
         for client, message in postponed:
             if self._must_wait(message[2]):
                 self._postponed.append((client, message))
-            elif client.open:
+            else:
                 client.release("postponed")
-                try:
-                    self._node.client_request(client, message)
-                except Malformed as fault:
-                    client.protocol_error(str(fault))
+                self.take_up(client, message)
+
+    def take_up(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+        """Handle a request that has waited, unless its connection is closed by now."""
+        if client.open:
+            try:
+                self._node.client_request(client, message)
+            except Malformed as fault:
+                client.protocol_error(str(fault))
 
     # -- after a tick
 
@@ -446,7 +461,7 @@ class ClientRequests:
                 outcome = self._outcome(insert, rejected)
                 if not insert.question:
                     self._reply(insert.session, insert.request, outcome)
-                elif outcome[0]:
+                elif outcome[0] and insert.question in self._questions:
                     self._questions.fail(insert.question, f"the node rejected it: {outcome[1]}")
         if self._questions:
             self._questions.find_answers(ticks)

@@ -229,8 +229,7 @@ class Node:
             self.founding.begun = True
         requests, self._early_requests = self._early_requests, []
         for client, message in requests:
-            if client.open:
-                self.client_request(client, message)
+            self.clients.take_up(client, message)
         if self.stopped is None and self._delivery.unacknowledged():
             self._send(self._delivery.due())
             self._repeat.sent_something()

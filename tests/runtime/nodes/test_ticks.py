@@ -51,6 +51,9 @@ class Queue:
         self.bytes += len(body)
         self.sent += [(now(), row[-1]) for rows in rows_in_frame(body).values() for row in rows]
 
+    def worth_waiting_for(self) -> bool:
+        return not self.unreachable
+
     async def close(self, patience: float) -> None:
         pass
 
