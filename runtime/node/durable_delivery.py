@@ -200,7 +200,7 @@ class DurableDelivery:
                 rest.append((receiver, frame))
                 continue
             plain, durable = self._split(frame)
-            if not durable or receiver not in self._nodes or len(frame) > LARGEST:
+            if receiver not in self._nodes or len(frame) > LARGEST:
                 rest.append((receiver, frame))
                 continue
             if plain:

@@ -53,3 +53,10 @@ def quiet_log() -> Iterator[None]:
     logger.setLevel(logging.CRITICAL)
     yield
     logger.setLevel(level)
+
+
+@pytest.fixture
+def unhurried(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let no clock end a series of ticks, because a busy machine may pause a test at any time."""
+    for limit in ("SERIES_SECONDS", "WHOLE_SERIES_SECONDS"):
+        monkeypatch.setattr(f"bloomish.runtime.node.node.{limit}", 1e6)

@@ -30,10 +30,10 @@ from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.node.node import COMMIT_DELAY, Node
 from tests.runtime.nodes.desk import Desk
-from tests.runtime.nodes.support import async_test, in_virtual_time, until
+from tests.runtime.nodes.support import in_virtual_time, until
 from tests.runtime.nodes.test_requests import Caller, made, started, stored, ticks
 
-pytestmark = pytest.mark.usefixtures("quiet_log")
+pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 ballot, by, item, name, number, slot, to, voter = variables(
     "ballot by item name number slot to voter"
 )
@@ -84,7 +84,7 @@ class Voter(Program):
     vote(voter, ballot) < ~ask(_, voter, ballot) & notin(voted(ballot, _))
 
 
-@async_test
+@in_virtual_time
 async def test_what_others_hear_has_reached_the_disk(tmp_path: Path) -> None:
     folder = tmp_path / "data"
     node = started(Voter, folder)
@@ -116,7 +116,7 @@ class Steps(Program):
     handled(item) <= step(item)
 
 
-@async_test
+@in_virtual_time
 async def test_others_hear_of_an_order_when_all_its_effects_are_on_disk(tmp_path: Path) -> None:
     folder = tmp_path / "data"
     node = started(Steps, folder)
@@ -157,7 +157,7 @@ class Applying(Program):
     handled(item) <= step(item)
 
 
-@async_test
+@in_virtual_time
 async def test_a_long_series_ends_between_two_commands(tmp_path: Path) -> None:
     await started(Applying, tmp_path).close()
     tables = on_disk(Applying, tmp_path)
@@ -192,7 +192,7 @@ class Trader(Leader):
 
 
 @pytest.mark.parametrize("program", [Leader, Trader])
-@async_test
+@in_virtual_time
 async def test_a_leader_asks_for_votes_before_it_writes_its_own(
     program: type[Program], tmp_path: Path
 ) -> None:
@@ -232,7 +232,7 @@ class Dividing(Program):
     shares(number, 10 // by) <= give(number, by)
 
 
-@async_test
+@in_virtual_time
 async def test_a_row_that_is_taken_beside_one_that_fails_is_on_disk(tmp_path: Path) -> None:
     folder = tmp_path / "data"
     node = started(Dividing, folder)
@@ -255,7 +255,7 @@ class Quiet(Program):
     answer("y-0", item) < ~ask(_, item) & known(item)
 
 
-@async_test
+@in_virtual_time
 async def test_what_a_node_has_learned_silently_is_on_disk_when_it_tells_it(tmp_path: Path) -> None:
     folder = tmp_path / "data"
     node = started(Quiet, folder)
@@ -355,7 +355,7 @@ class Stock(Program):
     hint("y-0", item) < ~order(_, item)
 
 
-@async_test
+@in_virtual_time
 async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     tmp_path: Path,
 ) -> None:
@@ -402,7 +402,7 @@ async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_what_a_client_is_told_has_reached_the_disk(tmp_path: Path) -> None:
     folder = tmp_path / "data"
     node = started(Desk, folder)

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from bloomish import launch
+from bloomish import ir, launch
 from bloomish.runtime.network.framing import (
     Kind,
     Malformed,
@@ -21,7 +21,8 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
     unpack,
 )
-from bloomish.runtime.node.durable_delivery import BACKLOG, WINDOW, StoredRow
+from bloomish.runtime.node import durable_delivery
+from bloomish.runtime.node.durable_delivery import BACKLOG, WINDOW, DurableDelivery, StoredRow
 from tests.runtime.nodes.kills import going_on, insert_rows, killed
 from tests.runtime.nodes.support import HERE, async_test
 from tests.runtime.nodes.test_lost_disks import started
@@ -199,3 +200,29 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     for wrong in (("1", 1, rows), (1, "1", rows), (1, 1, "rows")):
         with pytest.raises(Malformed, match="not a message of a durable channel"):
             shop.receive("stock", (Kind.KEPT, "stream", *wrong))
+
+
+def test_a_frame_that_leaves_no_room_for_its_number_is_not_kept(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """It could never be delivered, and would hold up all later messages."""
+    order = pack([1, "shop", {"order": [["stock", 7]]}])
+    for largest, kept in ((len(order), True), (len(order) - 1, False)):
+        monkeypatch.setattr(durable_delivery, "LARGEST", largest)
+        shop = started("shop", "first")
+        assert shop.keep([("stock", order)]) == ([] if kept else [("stock", order)])
+        assert len(shop.due()) == kept
+
+
+def test_messages_with_the_same_key_go_into_different_ticks() -> None:
+    """In one tick they would conflict, and one of them would be rejected."""
+    keys = [
+        ir.Column(name, ir.Plain("Any"), key=name != "price") for name in ("to", "item", "price")
+    ]
+    program = ir.Program(
+        "Shop", (ir.Collection("offer", "channel", tuple(keys), durable=True),), ()
+    )
+    stock = DurableDelivery(program, "stock", ("shop", "stock"), "")
+    for number, offer in enumerate((("nut", 1), ("bolt", 1), ("nut", 2)), start=1):
+        stock.receive("shop", (Kind.KEPT, "first", 1, number, pack({"offer": [("stock", *offer)]})))
+    assert [len(stock.take()) for _tick in range(2)] == [2, 1]

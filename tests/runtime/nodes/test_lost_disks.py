@@ -16,13 +16,12 @@ from bloomish.runtime.client import client
 from bloomish.runtime.evaluator import Tick
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import pack, rows_in_frame, unpack
-from bloomish.runtime.node import founding
-from bloomish.runtime.node.durable_delivery import STREAMS, DurableDelivery
+from bloomish.runtime.network.framing import Kind, pack, rows_in_frame, unpack
+from bloomish.runtime.node.durable_delivery import STREAMS, DurableDelivery, StoredRows
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.desk import Desk
-from tests.runtime.nodes.support import async_test, commit, until
+from tests.runtime.nodes.support import commit, in_virtual_time, until
 from tests.runtime.nodes.test_requests import Caller, made
 
 ORDERS = ir.Collection(
@@ -85,6 +84,36 @@ def test_an_acknowledgement_for_the_lost_disk_says_nothing_about_the_new_one() -
     assert taken(stock, message) == [2]
 
 
+def test_a_sender_without_its_disk_ignores_an_acknowledgement_before_it_has_sent() -> None:
+    shop, stock = started("shop", "b"), started("stock")
+    assert taken(stock, sent(started("shop", "a"), 1)) == [1]
+    acknowledged(shop, stock)
+    assert (shop.unacknowledged(), shop.changes()) == ({}, {})
+
+
+def test_a_receiver_without_its_disk_forgets_single_numbers_that_a_range_covers() -> None:
+    """A late copy of such a message changes nothing on its disk."""
+    stock = started("stock")
+
+    def message(first: int, number: int) -> bytes:
+        return pack([Kind.KEPT, "a", first, number, pack({"order": [["stock", number]]})])
+
+    assert taken(stock, [message(1, 2)]) == [2]
+    for first, number in ((4, 4), (1, 3)):
+        stock.receive("shop", unpack(message(first, number)))
+    stock.take()
+    assert stock.changes() == {"-taken": ([], [("shop", (("a", (4, ())),))])}
+    assert taken(stock, [message(1, 3)]) == []
+    assert stock.changes() == {}
+
+
+def test_a_row_that_is_set_to_what_it_was_is_neither_removed_nor_added() -> None:
+    rows = StoredRows()
+    rows.update({"shop": ("shop", 1)})
+    rows["shop"] = ("shop", 1)
+    assert rows.changes() == ([], [])
+
+
 def test_a_sender_without_its_disk_starts_a_new_stream() -> None:
     stock = started("stock")
     old = sent(started("shop", "0"), 0)
@@ -124,7 +153,7 @@ def test_a_replica_without_its_disk_is_no_founder_and_one_with_its_disk_is(tmp_p
     assert again.introduced("c", "") == (first.disk, False, "v1")
 
 
-@async_test
+@in_virtual_time
 async def test_who_loses_its_disk_after_the_others_have_begun_is_no_founder() -> None:
     node = made(Desk)
     node.founding = Founding(node.transport.context, ("x-0", "y-0"), None, "v1")
@@ -132,6 +161,7 @@ async def test_who_loses_its_disk_after_the_others_have_begun_is_no_founder() ->
     for number, (disk, fits) in enumerate((("old", True), ("new", False), ("old", True))):
         caller.ask(number, "introduce", "y-0", disk)
         assert await caller.answers() == [(number, None, (node.founding.disk, fits, "v1"))]
+        assert bool(node.why_not_ready()) == (not number)
         if not number:
             node.begin()
     await node.close()
@@ -155,7 +185,7 @@ def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Foun
     return founders
 
 
-@async_test
+@in_virtual_time
 async def test_who_asks_last_is_a_founder_too(monkeypatch: pytest.MonkeyPatch) -> None:
     """The others have begun by then.  They know its disk from its own answer."""
     for one in together(monkeypatch, a="v1", b="v1").values():
@@ -163,11 +193,22 @@ async def test_who_asks_last_is_a_founder_too(monkeypatch: pytest.MonkeyPatch) -
         one.begun = True
 
 
-@async_test
+@pytest.mark.parametrize("version", ["v1", "v2"])
+@in_virtual_time
+async def test_who_is_a_stranger_to_a_replica_that_has_begun_is_no_founder(
+    version: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Another version is no reason to wait then: the log has been founded without it."""
+    replicas = together(monkeypatch, a="v1", b=version, c="v1")
+    assert replicas["a"].waits_for().endswith("missing: b, c")
+    replicas["b"].begun = True
+    assert not await replicas["a"].is_founder()
+
+
+@in_virtual_time
 async def test_founders_wait_until_all_run_the_same_version(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(founding, "RETRY", 0.0)
     replicas = together(monkeypatch, a="v1", b="v2")
     one = replicas["a"]
     asking = asyncio.ensure_future(one.is_founder())

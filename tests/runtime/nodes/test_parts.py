@@ -37,6 +37,7 @@ from bloomish.runtime.node.rejected_rows import (
     RejectedRows,
     UnrecoverableTick,
     recover,
+    skip_inputs,
 )
 from bloomish.runtime.store.changes import join_changes, pack_changes, unpack_changes
 from bloomish.runtime.store.errors import StoreError
@@ -84,6 +85,18 @@ def test_a_client_that_comes_back_gets_the_answers_that_it_lacks() -> None:
         [b"10", b"11"],
         [b"11"],
     )
+
+
+def test_a_session_keeps_no_answer_that_nobody_can_ask_for_again() -> None:
+    """One session has no name.  The other's client confirms more than it has got."""
+    for name in ("", "me"):
+        line = Line()
+        session = ClientSession(cast(ClientConnection, line))
+        session.begin(name, 0)
+        session.send(b"1")
+        session.confirm(5 if name else 0)
+        session.send_again()
+        assert line.sent == [b"1"]
 
 
 # ------------------------------------------------------------------- replicas of logs
@@ -266,6 +279,32 @@ def test_above_the_limit_the_whole_batch_goes() -> None:
 def test_a_tick_that_fails_without_arrivals_is_stuck() -> None:
     with pytest.raises(UnrecoverableTick):
         recovered(Picky([1, 2], lambda numbers: True))
+
+
+def test_a_tick_that_no_skipping_helps_is_stuck_and_no_row_is_blamed() -> None:
+    picky, rejected_rows = Delivering([1, 2], lambda numbers: True), RejectedRows()
+    with pytest.raises(UnrecoverableTick):
+        recover(picky, rejected_rows, TickFailed("rule_1"), 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
+    assert rejected_rows.rows == []
+
+
+def test_a_tick_that_still_fails_when_all_rows_are_rejected_is_stuck() -> None:
+    """A function of the user may succeed in one attempt and fail in the next."""
+    outcomes = iter([True, False, True])
+    with pytest.raises(UnrecoverableTick):
+        recovered(Picky([1], lambda numbers: next(outcomes)))
+
+
+def test_only_the_input_of_an_ordered_log_skips_commands() -> None:
+    inputs = [ir.Collection(name, "input", ()) for name in ("a.skip", "a.other", "b.skip", "skip")]
+    guards = [ir.Guard(scope, ("a test",), ordered=("log",)) for scope in ("a", "c")]
+    program = ir.Program(
+        "Logs",
+        (*inputs, ir.Collection("c.skip", "table", ())),
+        (),
+        guards=(*guards, ir.Guard("b", ("a test",))),
+    )
+    assert skip_inputs(program) == ("a.skip",)
 
 
 def test_the_shelf_keeps_the_newest_and_gives_back_what_is_asked_for() -> None:

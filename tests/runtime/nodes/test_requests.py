@@ -29,15 +29,16 @@ from bloomish.runtime.node import client_session, clients, questions
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.trace.trace import TraceFile
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.failing import Failing
-from tests.runtime.nodes.support import async_test, until
+from tests.runtime.nodes.support import in_virtual_time, until
 
-pytestmark = pytest.mark.usefixtures("quiet_log")
+pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 ballot, item, slot, to, version, voter = variables("ballot item slot to version voter")
 
 
-def made(program: type[Program], folder: Path | None = None) -> Node:
+def made(program: type[Program], folder: Path | None = None, trace: Path | None = None) -> Node:
     """Make a node without connections.  It keeps its durable tables in a folder, if it has one."""
     compiled = compile(program)
     return Node(
@@ -46,6 +47,7 @@ def made(program: type[Program], folder: Path | None = None) -> Node:
         Transport(Context("x-0", Directory("c", {"x-0": ("", 1), "y-0": ("", 1)}))),
         values=Values(),
         store=stored(program, folder) if folder is not None else None,
+        trace=TraceFile(str(trace), pytest.fail) if trace is not None else None,
     )
 
 
@@ -109,7 +111,7 @@ async def ticks() -> None:
         await asyncio.sleep(0)
 
 
-@async_test
+@in_virtual_time
 async def test_a_client_that_comes_back_gets_exactly_the_answers_that_it_lacks() -> None:
     node = started(Desk)
     first = Caller(node)
@@ -136,7 +138,7 @@ async def test_a_client_that_comes_back_gets_exactly_the_answers_that_it_lacks()
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_a_node_that_begins_answers_those_who_still_wait() -> None:
     node = made(Desk)
     gone, waiting = Caller(node), Caller(node)
@@ -150,7 +152,7 @@ async def test_a_node_that_begins_answers_those_who_still_wait() -> None:
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_a_client_that_stays_away_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clients, "REMEMBERED", 0.01)
     node = started(Desk)
@@ -173,7 +175,7 @@ async def test_a_client_that_stays_away_is_forgotten(monkeypatch: pytest.MonkeyP
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_a_client_that_came_back_in_time_is_not_forgotten(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -194,7 +196,7 @@ async def test_a_client_that_came_back_in_time_is_not_forgotten(
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_a_question_that_comes_again_after_a_restart_finds_its_answer(tmp_path: Path) -> None:
     for again in (False, True):
         node = started(Desk, tmp_path / "data")
@@ -207,7 +209,7 @@ async def test_a_question_that_comes_again_after_a_restart_finds_its_answer(tmp_
         await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_who_watches_a_view_gets_what_is_there_and_then_each_change() -> None:
     node = started(Desk)
     one, other = Caller(node), Caller(node)
@@ -225,7 +227,7 @@ async def test_who_watches_a_view_gets_what_is_there_and_then_each_change() -> N
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_a_rejected_row_is_named_and_can_be_tried_again() -> None:
     node = started(Failing)
     caller = Caller(node)
@@ -250,7 +252,7 @@ async def test_a_rejected_row_is_named_and_can_be_tried_again() -> None:
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_rejected_rows_come_in_pages_and_are_replayed_by_number(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -282,7 +284,7 @@ class Slow(Program):
     other(to) <= tell(to, _)
 
 
-@async_test
+@in_virtual_time
 async def test_a_question_waits_until_it_is_answered_or_given_up(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -305,7 +307,7 @@ async def test_a_question_waits_until_it_is_answered_or_given_up(
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_a_client_must_confirm_its_answers(monkeypatch: pytest.MonkeyPatch) -> None:
     """There is room for two of them."""
     monkeypatch.setattr(client_session, "UNCONFIRMED", 2 * len(pack([8, 1, None, [0, []]])))
@@ -323,7 +325,7 @@ async def test_a_client_must_confirm_its_answers(monkeypatch: pytest.MonkeyPatch
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_contents_wait_while_clients_have_much_to_read(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -341,7 +343,7 @@ async def test_contents_wait_while_clients_have_much_to_read(
     await node.close()
 
 
-@async_test
+@in_virtual_time
 async def test_inserts_that_had_to_wait_are_taken_once() -> None:
     node = started(Failing)
     busy = SimpleNamespace(congested=True, round_trip=0.0)
@@ -376,7 +378,7 @@ class Versions(Program):
     switch(version) <= told(version)
 
 
-@async_test
+@in_virtual_time
 async def test_a_replica_stops_for_a_version_that_it_has() -> None:
     node = started(Versions)
     caller = Caller(node)

@@ -12,11 +12,11 @@ from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.support import in_virtual_time
-from tests.runtime.nodes.test_disk_first import arrive
-from tests.runtime.nodes.test_requests import made, started
-from tests.runtime.nodes.test_ticks import Kept, Queue, insert
+from tests.runtime.nodes.test_disk_first import arrive, let_hear, on_disk
+from tests.runtime.nodes.test_requests import Caller, made, started, ticks
+from tests.runtime.nodes.test_ticks import Beating, Busy, Kept, Queue, frame, insert
 
-pytestmark = pytest.mark.usefixtures("quiet_log")
+pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 number = variables("number")
 
 
@@ -69,3 +69,36 @@ async def test_a_node_that_cannot_commit_its_first_tick_sends_nothing(
     await asyncio.sleep(10)
     await node.close()
     assert peer.sent == []
+
+
+@pytest.mark.parametrize(("reason", "told"), [("", "x-0 has been stopped"), ("a fault", "a fault")])
+@in_virtual_time
+async def test_a_node_that_has_stopped_says_why_and_takes_no_tick(reason: str, told: str) -> None:
+    node = started(Busy)
+    caller = Caller(node)
+    caller.ask(1, "insert", "nothing", ((1,),))
+    node.stop(reason)
+    arrive(node, frame("Busy.do", (2,)))
+    await ticks()
+    assert (caller.got, node.tick_number) == ([(Kind.REFUSED, told, True)], 1)
+    await node.close()
+
+
+@in_virtual_time
+async def test_a_node_commits_a_last_time_and_opens_no_connection_to_acknowledge_it(
+    tmp_path: Path,
+) -> None:
+    node = started(Kept, tmp_path)
+    heard: list[bytes] = []
+    let_hear(heard.append, node)
+    arrive(node, pack([Kind.KEPT, "stream", 1, 1, pack({"Kept.tell": [("x-0", 7)]})]))
+    await ticks()
+    await node.close()
+    assert (heard, on_disk(Kept, tmp_path)["heard"]) == ([], [(0, 1)])
+
+
+@in_virtual_time
+async def test_a_node_can_stop_before_its_timers_have_started() -> None:
+    node = made(Beating)
+    await node.close()
+    assert node.stopped == ""

@@ -32,6 +32,7 @@ from tests.runtime.nodes.test_disk_first import arrive, on_disk
 from tests.runtime.nodes.test_peers import Standing
 from tests.runtime.nodes.test_requests import Caller, started, ticks
 
+pytestmark = pytest.mark.usefixtures("unhurried")
 number, to, total = variables("number to total")
 
 
@@ -210,6 +211,63 @@ async def test_a_node_is_idle_while_nothing_comes_of_its_ticks(
     await node.close()
 
 
+class Tireless(Program):
+    """Counts for ever, and tells nobody."""
+
+    counted = table(one=Key(int), total=int)
+
+    counted <= [(0, 0)]
+    counted(0, total + 1) < +-counted(0, total)
+
+
+class Chatty(Program):
+    said = channel(to=Address, number=int)
+    beat = periodic(0.02)
+
+    said("y-0", number) < ~beat(number)
+
+
+class KeptAndBeating(Kept, FailureDetector):
+    pass
+
+
+@in_virtual_time
+async def test_a_node_that_counts_or_sends_is_not_idle(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SimpleNamespace(monotonic=now, time=now)
+    monkeypatch.setattr(nodes, "time", clock)
+    node = started(Chatty)
+    Queue(node, "y-0")
+    await asyncio.sleep(0.05)
+    assert node.status()["idle_seconds"] == pytest.approx(0.01)
+    await node.close()
+    node = started(KeptAndBeating)
+    Queue(node, "y-0")
+    await asyncio.sleep(0.2)
+    node.evaluator.insert("know", [("y-0", 1)])
+    node.wake()
+    await ticks()
+    assert (node.stopped, node.status()["idle_seconds"]) == (None, 0)
+    await node.close()
+    node = started(Tireless)
+    clock.monotonic = lambda: 100
+    await ticks()
+    assert node.status()["idle_seconds"] == 0
+    await node.close()
+
+
+@in_virtual_time
+async def test_a_row_that_is_too_big_is_not_sent_on_an_open_connection(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The peer would close the connection, and get the same frame again on the next one."""
+    monkeypatch.setattr(nodes, "FRAME_MAXIMUM", 10)
+    node = started(Standing)
+    peer = Queue(node, "y-0")
+    await insert(node, "know", ("y-0", 1))
+    assert (peer.sent, node.counters.rows_lost) == ([], 1)
+    await node.close()
+
+
 @in_virtual_time
 async def test_a_flood_of_one_warning_hides_no_other(caplog: pytest.LogCaptureFixture) -> None:
     """Anybody can make up channels, so all unknown ones count as one kind."""
@@ -228,6 +286,21 @@ async def test_a_flood_of_one_warning_hides_no_other(caplog: pytest.LogCaptureFi
     assert rejected.startswith("rejected row no. 1, do('x-0', 4): ") and "division" in rejected
     assert violated == f"invariant violated at tick {node.tick_number}: wrong(101,)"
     await node.close()
+
+
+@in_virtual_time
+async def test_the_log_explains_a_broken_frame_and_blames_no_output(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    """The reason shows no value, so there is nothing to hide."""
+    node = started(Busy)
+    Caller(node).ask(1, "watch", "shown")
+    arrive(node, b"\x93\x01", frame("Busy.do", (1,)))
+    await ticks()
+    await node.close()
+    (refused,) = caplog.messages
+    assert "from y-0: " in refused and "--log-rows" not in refused
+    assert node.counters.violations == 0
 
 
 class Chain(Program):
@@ -250,7 +323,6 @@ async def test_rows_leave_before_a_commit_that_only_later_ticks_need(
     order: int, commits_before_it_leaves: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(nodes, "works_in_steps", lambda program: False)
-    monkeypatch.setattr(nodes, "SERIES_SECONDS", 1e6)
     node = started(Chain, tmp_path)
     await asyncio.sleep(1)
     before, left = node.counters.commits, []

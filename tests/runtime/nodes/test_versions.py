@@ -6,6 +6,7 @@ import asyncio
 import builtins
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 from types import ModuleType
 
@@ -20,6 +21,7 @@ from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.versions import Version, adopt, open_version, version_of
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
+from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.replicas import (
     NODE,
     REPLICAS,
@@ -191,6 +193,29 @@ def test_a_replica_keeps_what_it_has_offered(store: Path) -> None:
         version, data = open_version(store, "replica-0", newest, name)
         data.close()
         assert version.name == name
+
+
+def test_a_replica_that_is_rolled_back_can_still_run_what_it_has_offered(store: Path) -> None:
+    """Its log may demand that version at any time."""
+    offered = installed(store.parent, PRICED.replace("nut", "bolt"))
+    open_version(store, "replica-0", offered)[1].close()
+    old = installed(store.parent, PRICED)
+    version, data = open_version(store, "replica-0", old)
+    data.close()
+    assert version is old
+    version, data = open_version(store, "replica-0", old, offered.name)
+    data.close()
+    assert version.name == offered.name
+
+
+def test_a_node_without_a_log_runs_the_newest_version_at_once(tmp_path: Path) -> None:
+    made = compile(Desk)
+    for program in (made.program, replace(made.program, rules=made.program.rules[1:])):
+        newest = version_of(program, made.externals)
+        version, data = open_version(tmp_path / "desk-0.sqlite", "desk-0", newest)
+        commit(data, Tick(1))
+        data.close()
+        assert version.program == program and version.program.doc
 
 
 def test_imported_data_are_for_the_new_version(store: Path) -> None:

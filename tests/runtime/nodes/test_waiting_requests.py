@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
+from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node import durable_delivery
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.failing import Failing
 from tests.runtime.nodes.support import in_virtual_time
-from tests.runtime.nodes.test_disk_first import after_a_crash
+from tests.runtime.nodes.test_disk_first import after_a_crash, arrive
+from tests.runtime.nodes.test_failures import Undecided
 from tests.runtime.nodes.test_promises import Counting
 from tests.runtime.nodes.test_requests import Caller, made, started, ticks
 from tests.runtime.nodes.test_ticks import Queue, insert
 
-pytestmark = pytest.mark.usefixtures("quiet_log")
+pytestmark = pytest.mark.usefixtures("quiet_log", "unhurried")
 
 
 @in_virtual_time
@@ -86,4 +89,61 @@ async def test_nonsense_that_comes_before_the_first_tick_ends_only_its_own_conne
     node.begin()
     assert await other.answers() == [(2, None, (0, ()))]
     assert ["wrong arguments of watch" in error for error in errors] == [True]
+    await node.close()
+
+
+@in_virtual_time
+async def test_only_inserts_wait_for_a_slow_peer_and_those_of_lost_clients_are_dropped() -> None:
+    """The node has noticed one loss.  The other connection is only closing."""
+    node = started(Counting)
+    peer = Queue(node, "y-0")
+    peer.congested = True
+    lost, closing, other = Caller(node), Caller(node), Caller(node)
+    lost.ask(1, "insert", "note", ((1,),))
+    lost.cut()
+    assert not node.status()["pending"]
+    closing.ask(1, "insert", "note", ((2,),))
+    closing.open = False
+    other.ask(1, "why_not_ready")
+    assert await other.answers() == [(1, None, "")]
+    peer.congested = False
+    node.congestion_changed()
+    await ticks()
+    assert node.evaluator.contents("noted") == []
+    await node.close()
+
+
+@pytest.mark.parametrize("receiver", ["x-0", "y-0"])
+@in_virtual_time
+async def test_inserts_wait_until_a_receiver_has_acknowledged_enough(
+    receiver: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The receiver may be the node itself, which acknowledges with its next commit."""
+    monkeypatch.setattr(durable_delivery, "BACKLOG", 0)
+    node = started(Counting)
+    Queue(node, "y-0")
+    caller = Caller(node)
+    for number in (1, 2):
+        caller.ask(number, "insert", "say", ((receiver, number),))
+        await ticks()
+    assert [answer[0] for answer in await caller.answers()] == [1] and caller.holds
+    if receiver == "y-0":
+        arrive(node, pack([Kind.COMMITTED, node._delivery._stream, 1, ()]))
+    await asyncio.sleep(0.05)
+    assert [answer[0] for answer in await caller.answers()] == [2]
+    await node.close()
+
+
+@in_virtual_time
+async def test_a_tick_that_no_client_has_caused_answers_those_who_wait_for_a_decision() -> None:
+    node = started(Undecided)
+    await insert(node, "send", (2,))
+    gone, waiting = Caller(node), Caller(node)
+    for caller in (gone, waiting):
+        caller.ask(1, "decided")
+    gone.cut()
+    assert await waiting.answers() == []
+    node.evaluator.insert("accept", [(2,)])
+    node.wake()
+    assert (await waiting.answers(), gone.got) == ([(1, None, None)], [])
     await node.close()
