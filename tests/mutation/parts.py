@@ -46,7 +46,8 @@ TESTS: dict[str, tuple[str, ...]] = {
     "runtime/node": (
         *_in(
             f"{RUNTIME}/nodes", "test_parts.py", "test_timers.py", "test_ticks.py",
-            "test_requests.py", "test_disk_first.py",
+            "test_pace.py", "test_stopping.py", "test_starting.py", "test_answers.py",
+            "test_requests.py", "test_waiting_requests.py", "test_disk_first.py",
             "test_failures.py", "test_links.py", "test_peers.py",
             "test_promises.py", "test_join.py", "test_durable_channels.py", "test_lost_disks.py",
             "test_versions.py", "test_watching.py",

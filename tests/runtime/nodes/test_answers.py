@@ -10,7 +10,7 @@ from bloomish import Lattice, Program, SetUnion, input, invariant, output, table
 from bloomish.runtime.node import clients
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.support import in_virtual_time
-from tests.runtime.nodes.test_requests import Caller, made, started
+from tests.runtime.nodes.test_requests import Caller, Versions, made, started
 from tests.runtime.nodes.test_ticks import Echoed, insert
 
 name = variables("name")
@@ -54,7 +54,6 @@ class Doubting(Program):
     told(name) <= tell(name)
 
 
-@pytest.mark.usefixtures("quiet_log")
 @in_virtual_time
 async def test_no_table_no_invariant_and_no_earlier_event_answers_a_question() -> None:
     node = started(Doubting)
@@ -131,3 +130,22 @@ def test_a_new_client_learns_the_types_and_gets_a_lattice_of_the_user_as_its_car
         ["some", ["SetUnion", "int"]],
         ["most", "int"],
     ]
+
+
+class Showing(Versions):
+    say = input(text=str)
+    echo = output(text=str)
+
+    echo(name) <= say(name)
+
+
+@in_virtual_time
+async def test_a_replica_warns_only_of_a_version_that_it_lacks(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    node = started(Showing)
+    await insert(node, "say", ("hello",))
+    assert caplog.messages == []
+    await insert(node, "told", ("newer",))
+    assert "run another version of the program (newer)" in caplog.text
+    await node.close()

@@ -190,6 +190,8 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     shop = started("shop", "first")
     mixed = pack([1, "shop", {"order": [["stock", 7]], "hint": [["stock", 8]]}])
     for_nobody = pack([1, "shop", {"order": [["nobody", 7]]}])
+    hint = ("stock", pack([1, "shop", {"hint": [["stock", 8]]}]))
+    assert (shop.keep([hint]), shop.due()) == ([hint], [])
     plain, stranger = shop.keep([("stock", mixed), ("nobody", for_nobody)])
     assert (plain[0], rows_in_frame(plain[1])) == ("stock", {"hint": (("stock", 8),)})
     assert stranger == ("nobody", for_nobody)

@@ -178,6 +178,7 @@ async def test_a_long_series_gives_others_their_turn_and_goes_on_until_nothing_c
     await asyncio.sleep(1)
     before = node.tick_number
     Caller(node).ask(1, "insert", "goal", ((12,),))
+    node.wake()  # a second reason to tick adds no second series to this turn
     await asyncio.sleep(0)
     assert node.tick_number - before == first_series
     await asyncio.sleep(1)

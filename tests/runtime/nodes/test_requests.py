@@ -128,7 +128,7 @@ async def test_a_client_that_comes_back_gets_exactly_the_answers_that_it_lacks()
     assert await second.answers() == [(6, None, 4), drawn[2]]
     second.ask(7, "ask", "draw", ("",), False)
     second.cut()  # the answer comes while nobody is there
-    await ticks()
+    assert await second.answers() == []
     third = Caller(node)
     third.ask(8, "resume", "ann", 3)
     assert await third.answers() == [(8, None, 7), (7, None, ("drawn", ("ann.7", 4)))]

@@ -102,3 +102,12 @@ async def test_a_node_can_stop_before_its_timers_have_started() -> None:
     node = made(Beating)
     await node.close()
     assert node.stopped == ""
+
+
+@in_virtual_time
+async def test_a_node_that_stops_before_its_first_tick_leaves_a_new_disk(tmp_path: Path) -> None:
+    """After a commit, its next start would insert no facts, and it would count as a founder."""
+    node = made(Kept, tmp_path)
+    Caller(node).ask(1, "why_not_ready")
+    await node.close()
+    assert on_disk(Kept, tmp_path) == {}
