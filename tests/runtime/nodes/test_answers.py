@@ -66,6 +66,24 @@ async def test_no_table_no_invariant_and_no_earlier_event_answers_a_question() -
     await node.close()
 
 
+class Stocked(Program):
+    put = input(name=str)
+    stock = table(name=str)
+    forbidden = invariant(name=str)
+
+    stock(name) <= put(name)
+    forbidden(name) <= stock(name)
+
+
+@in_virtual_time
+async def test_a_violation_that_lasts_is_counted_once() -> None:
+    node = started(Stocked)
+    for _time in range(2):
+        await insert(node, "put", ("poison",))
+    assert node.counters.violations == 1
+    await node.close()
+
+
 @in_virtual_time
 async def test_a_question_that_does_not_fit_gets_one_answer() -> None:
     node = started(Desk)

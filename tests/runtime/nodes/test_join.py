@@ -170,10 +170,12 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     async with join(cluster, name="desk-0", data=tmp_path) as node:
         assert (await node.ask("draw")).number == 1
         with pytest.raises(
-            BloomishError, match="in use.*\n  help: only one process can run a node"
+            BloomishError, match="on 127.0.0.1:.*in use.*\n  help: only one process can run a node"
         ):
             await join(cluster, name="desk-0", data=tmp_path)
-        with pytest.raises(BloomishError, match="not known\n  help: `--listen HOST:PORT`"):
+        with pytest.raises(
+            BloomishError, match="invalid:7400: .*not known\n  help: `--listen HOST:PORT`"
+        ):
             await join(cluster, name="desk-0", data=tmp_path, listen="nowhere.invalid:7400")
         with pytest.raises(
             BloomishError, match=r"0\.0\.0\.0 can be reached .*\n  help: create some"

@@ -145,6 +145,29 @@ async def test_an_acknowledgement_starts_the_waits_anew() -> None:
 
 
 @in_virtual_time
+async def test_a_further_standing_row_starts_the_waits_anew() -> None:
+    node = started(Standing)
+    peer = Queue(node, "y-0")
+    for sent in (1, 2):
+        await insert(node, "know", ("y-0", sent))
+        await asyncio.sleep(20)
+    times = [time for time, sent in peer.sent if sent == 2]
+    assert times[0] == 20 and times[2] - times[1] == pytest.approx(0.2)
+    await node.close()
+
+
+@in_virtual_time
+async def test_a_durable_row_is_not_repeated_while_frames_wait_for_its_peer() -> None:
+    node = started(Kept)
+    peer = Queue(node, "y-0")
+    peer.queue = [b"."]
+    await insert(node, "know", ("y-0", 7))
+    await asyncio.sleep(1)
+    assert peer.sent == [(0, 7)]
+    await node.close()
+
+
+@in_virtual_time
 async def test_a_durable_row_to_oneself_counts_once(tmp_path: Path) -> None:
     node = started(Kept, tmp_path)
     for _time in range(2):
@@ -330,6 +353,7 @@ async def test_rows_leave_before_a_commit_that_only_later_ticks_need(
     arrive(node, frame("Chain.order", (order,)))
     await asyncio.sleep(1)
     assert (left, node.counters.commits) == ([commits_before_it_leaves], 2)
+    assert node.counters.rows_out == 1
     await node.close()
     assert (10 // order,) in on_disk(Chain, tmp_path)["stored"]
 
