@@ -104,6 +104,12 @@ def replace_store(
     for name, text in notes.items():
         new.set_note(name, text)
     new.close()
+    if set(path.parent.glob(f"{path.stem}.new.*")) != {fresh, new.marker_path}:
+        # Some rows are still in a journal or in the log of SQLite, and these keep their names.
+        raise StoreError(
+            f"{fresh}: not all rows could be written to it, so {path.name} stays as it was\n"
+            "  help: if the disk is full, free some space.  Then try again"
+        )
     # The old marker names an earlier commit than the new file has, so it fits both files.
     os.replace(fresh, path)
     os.replace(new.marker_path, path.with_suffix(".mark"))

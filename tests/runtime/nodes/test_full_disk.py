@@ -6,6 +6,7 @@ import asyncio
 import errno
 import itertools
 import os
+import shutil
 import sqlite3
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
@@ -28,6 +29,7 @@ from bloomish.runtime.node.node import Node
 from bloomish.runtime.store import disk
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import replace_store
 from tests.runtime.nodes.support import async_test, commit
 from tests.runtime.nodes.test_parts import STORED
 
@@ -115,6 +117,33 @@ def test_a_store_on_a_disk_that_takes_nothing_is_not_called_damaged(
     store = opened(folder)
     assert (store.tables() or {})["rows"] == [(1, (1, "x"))]
     store.close()
+
+
+def test_a_store_is_replaced_only_by_a_file_that_has_all_rows(
+    small_disk: Callable[[str], Path],
+) -> None:
+    """The disk may become full while the rows are in the journal, or in the log of SQLite."""
+    folder = small_disk("size=4m")
+    store = opened(folder)
+    rows = [(number, (number, "x" * 500)) for number in range(200)]
+    commit(store, Tick(1, durable={"rows": ([], rows)}))
+    store.close()
+    used = shutil.disk_usage(folder).used
+    replaced = set()
+    for free in range(200_000, 700_000, 60_000):
+        small_disk(f"remount,size={used + free}")
+        try:
+            replace_store(store.path, "a-0", STORED, Values(), (), {"rows": rows}, store.number, {})
+            replaced.add(True)
+        except StoreError:
+            replaced.add(False)
+        small_disk("remount,size=4m")
+        for leftover in folder.glob("x.new.*"):
+            leftover.unlink()
+        store = opened(folder)
+        assert (store.tables() or {})["rows"] == rows
+        store.close()
+    assert replaced == {False, True}
 
 
 def cannot_open() -> sqlite3.Error:
