@@ -140,9 +140,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> St
     """Return the SQL table of a durable collection."""
     columns = tuple(_column(column.type, values) for column in collection.columns)
     names = [quoted(name) for name in sql_names([c.name for c in collection.columns]).values()]
-    keys = [place for place, column in enumerate(collection.columns) if column.key]
-    if not keys and not any(isinstance(c.type, ir.Lattice) for c in collection.columns):
-        keys = list(range(len(names)))
+    keys = _keys(collection)
     parts = [
         f"{name} {column.sql_type}".rstrip() for name, column in zip(names, columns, strict=True)
     ]
@@ -162,13 +160,23 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> St
         f"REPLACE INTO {table} VALUES ({', '.join('?' * len(names))})",
         f"DELETE FROM {table} WHERE {matches}",
         itemgetter(*keys) if keys else None,
-        _row_key(collection, keys),
+        row_key(collection),
         columns,
         ascii(collection.name).encode() + b"\0",
     )
 
 
-def _row_key(collection: ir.Collection, keys: Sequence[int]) -> Callable[[Row], object]:
+def _keys(collection: ir.Collection) -> list[int]:
+    """Return the places of the columns that tell the rows of a collection apart."""
+    keys = [place for place, column in enumerate(collection.columns) if column.key]
+    if not keys and not any(isinstance(c.type, ir.Lattice) for c in collection.columns):
+        return list(range(len(collection.columns)))
+    return keys
+
+
+def row_key(collection: ir.Collection) -> Callable[[Row], object]:
+    """Return the function that returns the key of a row."""
+    keys = _keys(collection)
     if not keys:
         return lambda row: ()  # lattices alone are one row
     of_row = itemgetter(*keys)

@@ -12,6 +12,7 @@ import os
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
+from itertools import chain
 from pathlib import Path
 
 from bloomish import ir
@@ -25,7 +26,7 @@ from bloomish.runtime.store.database import META, PROGRAM
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import quoted
+from bloomish.runtime.store.tables import quoted, row_key
 
 OFFERED = "offered"
 """The note with the versions of the program that a replica has offered to its log."""
@@ -77,9 +78,9 @@ def open_store(
     saved = saved_program(path)
     if saved is not None and _layout(saved) != _layout(program):
         old = Store(path, address, saved, values, own)
-        number, notes, tables = old.number, old.notes(), old.tables() or {}
+        number, notes, tables = old.number, old.notes(), old.tables()
         old.close()
-        rows = upgraded(saved, program, tables, values, path)
+        rows = None if tables is None else upgraded(saved, program, tables, values, path)
         replace_store(path, address, program, values, own, rows, number, notes)
     return Store(path, address, program, values, own)
 
@@ -90,17 +91,21 @@ def replace_store(
     program: ir.Program,
     values: Values,
     own: Sequence[ir.Collection],
-    rows: Mapping[str, Sequence[Row]],
+    rows: Mapping[str, Sequence[Row]] | None,
     number: int,
     notes: Mapping[str, str],
 ) -> None:
-    """Replace a store by one with these rows; a crash leaves the old one or the new one."""
+    """Replace a store by one with these rows; a crash leaves the old one or the new one.
+
+    If `rows` is None, the store stays new, so the first tick of its node inserts the facts.
+    """
     fresh = path.with_name(f"{path.stem}.new.sqlite")
     for leftover in path.parent.glob(f"{path.stem}.new.*"):
         leftover.unlink()
     new = Store(fresh, address, program, values, own, number)
-    new.apply(pack_changes({name: ([], added) for name, added in rows.items()}))
-    new.commit()
+    if rows is not None:
+        new.apply(pack_changes({name: ([], added) for name, added in rows.items()}))
+        new.commit()
     for name, text in notes.items():
         new.set_note(name, text)
     new.close()
@@ -141,15 +146,29 @@ def upgraded(
             has = f"has {counted(len(tables[name]), 'row')}"
             problems.append(_gone(name, has, "let the old program delete the rows first"))
     _refuse(problems, path)
-    facts = {fact.collection: fact.rows for fact in new.facts}
     result = {name: rows for name, rows in tables.items() if name not in before}
     for name, source in sources.items():
         result[name] = (
             _converted(before[source], after[name], tables.get(source, ()), values)
             if source in before
-            else facts.get(name, ())
+            else _facts(new, after[name], values)
         )
     return result
+
+
+def _facts(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
+    """Return the rows that a table has at a first start.  Facts with the same key merge."""
+    key = row_key(table)
+    merges = [
+        values.operations(column.type).merge if isinstance(column.type, ir.Lattice) else None
+        for column in table.columns
+    ]
+    given = [f.rows for f in program.facts if f.collection == table.name and f.at is None]
+    rows: dict[object, Row] = {}
+    for row in chain.from_iterable(given):
+        cells = zip(merges, rows.get(key(row), row), row, strict=True)
+        rows[key(row)] = tuple(merge(old, new) if merge else new for merge, old, new in cells)
+    return list(rows.values())
 
 
 def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
@@ -193,19 +212,32 @@ def _old_name(table: ir.Collection, before: Collection[str]) -> str:
     return f"{path}{dot}{table.was}" if table.was and table.name not in before else table.name
 
 
+def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
+    """Return the old column from which each new one gets its values, or None."""
+    columns = {column.name: column for column in old.columns}
+    # Later versions may still declare a new name, but the column must not be renamed again.
+    done = {(column.name, column.was) for column in old.columns}
+    renamed = {
+        column.name: columns.pop(column.was)
+        for column in new.columns
+        if column.was in columns and (column.name, column.was) not in done
+    }
+    return [(columns | renamed).get(column.name) for column in new.columns]
+
+
 def _keeps_key(old: ir.Collection, new: ir.Collection) -> bool:
     """Return whether rows with different keys still have different keys."""
-    keys = {column.was or column.name for column in new.columns if column.key}
-    return not keys or keys >= {column.name for column in old.columns if column.key} != set()
+    pairs = zip(new.columns, _sources(old, new), strict=True)
+    keys = {source for column, source in pairs if column.key}
+    return not keys or keys >= {column for column in old.columns if column.key} != set()
 
 
 def _misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
     """Yield why the rows of a table do not fit its new columns."""
     if old is None:
         return
-    columns = {column.name: column for column in old.columns}
-    for column in new.columns:
-        source = columns.pop(column.was, None) or columns.pop(column.name, None)
+    sources = _sources(old, new)
+    for column, source in zip(new.columns, sources, strict=True):
         type_ = type_text(column.type)
         if source is None and not column.default:
             yield (
@@ -218,7 +250,7 @@ def _misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
                 f"the column `{column.name}` of {new.name} was {type_text(source.type)}, and is "
                 f"{type_}\n  help: declare a new column with another name and a default"
             )
-    for name in columns:
+    for name in (column.name for column in old.columns if column not in sources):
         yield (
             f"the column `{name}` of {new.name} is gone\n"
             "  help: keep it, or export the data and import it without the column"
@@ -234,8 +266,7 @@ def _converted(
     old: ir.Collection, new: ir.Collection, rows: Sequence[Row], values: Values
 ) -> list[Row]:
     """Return rows of an old table with the columns of the new one."""
-    places = {column.name: place for place, column in enumerate(old.columns)}
-    sources = [places.get(column.was, places.get(column.name)) for column in new.columns]
+    sources = [None if one is None else old.columns.index(one) for one in _sources(old, new)]
     forms = [values.conform(column.type) for column in new.columns]
     converted = [
         tuple(
