@@ -21,6 +21,7 @@ from bloomish.ir.json import decode_value, encode_value
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.tables import row_key
 from bloomish.runtime.store.upgrade import OFFERED, replace_store, saved_program
 from bloomish.targets.externals import find_externals
 
@@ -85,12 +86,18 @@ def _tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Co
 def _parse(
     tables: Mapping[str, ir.Collection], values: Values, lines: Iterable[str]
 ) -> dict[str, list[Row]]:
-    result: dict[str, list[Row]] = {}
+    keys = {name: row_key(table) for name, table in tables.items()}
+    found: dict[str, dict[object, Row]] = {name: {} for name in tables}
     for number, line in enumerate(lines, 1):
         try:
             read = json.loads(line)
             table = tables[read["table"]]
-            result.setdefault(table.name, []).append(_row(table, values, dict(read["row"])))
+            row = _row(table, values, dict(read["row"]))
+            if found[table.name].setdefault(keys[table.name](row), row) != row:
+                raise ValueError(
+                    f"an earlier row of {table.name} has the same key\n"
+                    "  help: leave out one of the two, or change its key"
+                )
         except KeyError as fault:
             known = ", ".join(sorted(tables))
             raise BadRows(
@@ -99,7 +106,7 @@ def _parse(
             ) from fault
         except (ValueError, TypeError) as fault:
             raise BadRows(f"line {number}: {fault}") from fault
-    return result
+    return {name: list(rows.values()) for name, rows in found.items()}
 
 
 def _row(table: ir.Collection, values: Values, cells: dict[str, Any]) -> Row:

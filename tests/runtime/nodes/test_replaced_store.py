@@ -1,0 +1,84 @@
+"""An import or an upgrade replaces the files of a store.  Whatever happens, no row is lost."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from bloomish.ir.errors import BloomishError
+from bloomish.lattices.values import Values
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.transfer import BadRows, export_rows, import_rows
+from tests.runtime.nodes.test_upgraded_tables import KEYED, ROWS, Sending, data_of, version, write
+from tests.runtime.nodes.test_upgrades import opened
+
+
+def line(name: str, **row: object) -> str:
+    return json.dumps({"table": name, "row": row})
+
+
+@pytest.mark.parametrize("lines", [[line("t", a=3, b=4)], []])
+@pytest.mark.parametrize("renames", range(3))
+def test_a_crash_at_any_rename_leaves_the_old_rows_or_the_new_ones(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lines: list[str], renames: int
+) -> None:
+    program = version(t=KEYED)
+    write(tmp_path, program, t=ROWS)
+    replace, left = os.replace, iter(range(renames))
+
+    def crashes(source: Path, target: Path) -> None:
+        if source.name in ("x.new.sqlite", "x.new.mark") and next(left, None) is None:
+            raise SystemExit
+        replace(source, target)
+
+    with monkeypatch.context() as patch, suppress(SystemExit):
+        patch.setattr(os, "replace", crashes)
+        import_rows(tmp_path / "x.sqlite", data_of(program), (), lines)
+    assert opened(tmp_path, program)["t"] == ([(3, 4)] * len(lines) if renames else ROWS)
+
+
+def test_what_a_crash_has_left_of_an_import_is_no_part_of_the_next_one(tmp_path: Path) -> None:
+    program = version(t=KEYED)
+    write(tmp_path, program, t=ROWS)
+    for end in ("sqlite", "mark"):
+        (tmp_path / f"x.{end}").rename(tmp_path / f"x.new.{end}")
+    assert import_rows(tmp_path / "x.sqlite", data_of(program), (), [line("t", a=3, b=4)]) == 1
+    assert opened(tmp_path, program) == {"t": [(3, 4)]}
+
+
+@pytest.mark.parametrize(
+    ("second", "why"),
+    [
+        (line("t", a=3, b=5), "line 2: an earlier row of t has the same key"),
+        (line("order", to="x", item=1), "line 2: the program has no durable table 'order'"),
+    ],
+)
+def test_a_row_that_the_store_would_not_keep_is_not_imported(
+    tmp_path: Path, second: str, why: str
+) -> None:
+    write(tmp_path, Sending, t=ROWS)
+    with pytest.raises(BadRows, match=why):
+        import_rows(tmp_path / "x.sqlite", data_of(Sending), (), [line("t", a=3, b=4), second])
+    assert opened(tmp_path, Sending) == {"t": ROWS}
+
+
+def test_the_store_of_a_node_that_runs_is_not_replaced(tmp_path: Path) -> None:
+    write(tmp_path, Sending, t=ROWS)
+    running = Store(tmp_path / "x.sqlite", "x", data_of(Sending), Values())
+    with pytest.raises(StoreError, match="another process uses it"):
+        import_rows(running.path, data_of(Sending), (), [])
+    running.close()
+    assert opened(tmp_path, Sending) == {"t": ROWS}
+
+
+def test_only_a_store_is_exported_and_a_new_one_has_no_rows(tmp_path: Path) -> None:
+    path = tmp_path / "x.sqlite"
+    with pytest.raises(BloomishError, match="this is no store of a node"):
+        list(export_rows(path, ()))
+    Store(path, "x", data_of(Sending), Values()).close()
+    assert list(export_rows(path, ())) == []
