@@ -78,13 +78,14 @@ class Store:
         content = self._database.read()
         if content is not None:
             self._last = content.last
-        journals = self._read_journals(self._last)
+        before = self._last
+        journals = self._read_journals(before)
         if journals:
             self._last = journals[-1][0]
         self._check_marker(content)
         self._files = ExitStack()
         try:
-            self._open(content, journals)
+            self._open(content, before, journals)
         except (sqlite3.Error, OSError, StoreError) as fault:
             # The message first, because closing may free the last space.
             error = fault if isinstance(fault, StoreError) else store_error(self.path, fault)
@@ -98,22 +99,26 @@ class Store:
             found += read_journal(path, found[-1][0] if found else last)
         return found
 
-    def _open(self, content: Content | None, journals: Sequence[tuple[CommitId, bytes]]) -> None:
-        """Take the files for this process alone, and write what is in the journals to SQLite."""
-        before = self._last if content is None else content.last
+    def _open(
+        self, content: Content | None, before: CommitId, journals: Sequence[tuple[CommitId, bytes]]
+    ) -> None:
+        """Take the files for this process alone, and write what is in the journals to SQLite.
+
+        `before` is the last commit before those in the journals.
+        """
         make_private(self.path)
         self._database.connect()
         self._files.callback(self._database.close)
         self._database.take(content, before)
+        if self._read_journals(before) != journals:
+            raise StoreError(f"{self.path}: another process has just written to its journal")
         if journals:
-            if self._read_journals(before) != journals:
-                raise StoreError(f"{self.path}: another process has just written to its journal")
             net = NetChanges(self._database.keys)
             for _, changes in journals:
                 net.add(changes)
             for _ in self._database.write(net, self._last):
                 pass
-        self._is_new = not self._last.number or content is None
+        self._is_new = not self._last.number or (content is None and not journals)
         self._journal, self._other = map(Journal, self._journal_paths)
         for journal in (self._journal, self._other):
             self._files.callback(journal.close)

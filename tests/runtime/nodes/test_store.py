@@ -90,3 +90,38 @@ def test_a_file_that_changes_while_a_node_starts_is_not_used(
     with pytest.raises(StoreError, match="another process has just written to it"):
         opened(tmp_path)
     assert rows(tmp_path) == [1, 2]
+
+
+def test_without_its_marker_a_store_goes_on_with_a_journal_that_has_all_commits(
+    tmp_path: Path,
+) -> None:
+    store = opened(tmp_path / "store")
+    commit(store, added(1))
+    (tmp_path / "left").mkdir()
+    shutil.copy(tmp_path / "store" / "x.1.journal", tmp_path / "left")
+    store.close()
+    for _start in range(2):
+        assert rows(tmp_path / "left") == [1]
+
+
+@pytest.mark.parametrize("earlier", [0, 1])
+def test_a_journal_that_grows_while_a_node_starts_is_not_overwritten(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, earlier: int
+) -> None:
+    other = opened(tmp_path / "other")
+    for number in range(earlier):
+        commit(other, added(number))
+    shutil.copytree(tmp_path / "other", tmp_path / "store")
+    commit(other, added(earlier))
+    connect = Database.connect
+
+    def late(self: Database) -> None:
+        monkeypatch.undo()
+        shutil.copy(tmp_path / "other" / "x.1.journal", tmp_path / "store")
+        connect(self)
+
+    monkeypatch.setattr(Database, "connect", late)
+    with pytest.raises(StoreError, match="another process has just written to its journal"):
+        opened(tmp_path / "store")
+    other.close()
+    assert rows(tmp_path / "store") == [*range(earlier + 1)]
