@@ -37,7 +37,8 @@ TESTS: dict[str, tuple[str, ...]] = {
     "runtime/store": (
         *_in(
             f"{RUNTIME}/nodes", "test_parts.py", "test_torn_store.py", "test_store.py",
-            "test_upgrades.py", "test_full_disk.py",
+            "test_upgrades.py", "test_full_disk.py", "test_store_files.py",
+            "test_upgraded_tables.py", "test_replaced_store.py",
             "test_slow_starts.py::test_a_node_says_how_far_it_is",
             "test_slow_starts.py::test_the_engine_computes_the_same_digests",
         ),
@@ -56,7 +57,8 @@ TESTS: dict[str, tuple[str, ...]] = {
     ),
     "runtime/network": _in(
         f"{RUNTIME}/nodes", "test_patience.py", "test_links.py", "test_peers.py",
-        "test_inbound.py", "test_bounds.py",
+        "test_inbound.py", "test_bounds.py", "test_framing.py", "test_callers.py",
+        "test_send_queue.py",
         "test_stream.py", "test_certificates.py", "test_cluster_file.py",
         "test_join.py::test_a_node_that_changes_its_version_keeps_its_clients",
     ),

@@ -7,10 +7,13 @@ import ssl
 from pathlib import Path
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from bloomish.cli.main import run
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.certificates import add_certificates
-from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.network.tls import Credentials, CredentialsMissing, wrong_name
 
 
 def test_running_it_again_adds_a_node_and_changes_nothing_else(
@@ -70,3 +73,28 @@ def test_what_has_been_lost_is_named(tmp_path: Path, capsys: pytest.CaptureFixtu
     told = capsys.readouterr().err
     for there, gone in (("a.key", "a.pem"), ("c.pem", "c.key")):
         assert f"{tmp_path}/{there} exists, and {tmp_path}/{gone} does not" in told
+
+
+def test_certificates_never_get_a_second_authority(tmp_path: Path) -> None:
+    """Nodes with certificates of different authorities would refuse each other."""
+    add_certificates(tmp_path, ["a"])
+    for kind in ("pem", "key"):
+        (tmp_path / f"ca.{kind}").unlink()
+    with pytest.raises(BloomishError, match="ca.key is missing"):
+        add_certificates(tmp_path, ["a", "b"])
+    with pytest.raises(CredentialsMissing, match="ca.pem is missing"):
+        Credentials.of(tmp_path, "a")
+
+
+def test_the_authority_of_another_tool_signs_nothing(tmp_path: Path) -> None:
+    add_certificates(tmp_path, ["a"])
+    key = Ed25519PrivateKey.generate()
+    text = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    (tmp_path / "ca.key").write_bytes(text)
+    with pytest.raises(BloomishError, match="an authority that another tool has made"):
+        add_certificates(tmp_path, ["b"])
+
+
+@pytest.mark.parametrize("certificate", [None, {}, {"subjectAltName": [("email", "a-0")]}])
+def test_only_a_dns_name_proves_an_address(certificate: dict[str, object] | None) -> None:
+    assert wrong_name(certificate, "a-0") == "its certificate is for nobody, not for a-0"

@@ -61,6 +61,20 @@ def test_a_node_that_moves_is_found_at_its_new_address(tmp_path: Path) -> None:
     assert directory.find("replica-2") == ("::1", 7000)
 
 
+def test_a_file_is_read_again_only_if_it_has_changed_and_may_know_more(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    path = tmp_path / "cluster.toml"
+    path.write_text(WHOLE)
+    file = ClusterFile.read(path)
+    directory = file.directory
+    path.write_text("half a")
+    assert directory.knows("replica-0") and not caplog.messages
+    assert not directory.knows("replica-2") and not directory.knows("replica-3")
+    assert len(caplog.messages) == 1
+    assert ClusterFile(file.spec, file.nodes).directory.find("replica-0") == ("10.0.0.1", 7000)
+
+
 def test_what_a_file_leaves_out(tmp_path: Path) -> None:
     """Clusters of different programs refuse each other, even without names."""
     path = tmp_path / "cluster.toml"

@@ -11,6 +11,7 @@ import sqlite3
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -27,7 +28,7 @@ from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store import disk
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
 from tests.runtime.nodes.support import async_test, commit
@@ -120,7 +121,7 @@ def test_a_store_on_a_disk_that_takes_nothing_is_not_called_damaged(
 
 
 def test_a_store_is_replaced_only_by_a_file_that_has_all_rows(
-    small_disk: Callable[[str], Path],
+    small_disk: Callable[[str], Path], caplog: pytest.LogCaptureFixture
 ) -> None:
     """The disk may become full while the rows are in the journal, or in the log of SQLite."""
     folder = small_disk("size=4m")
@@ -144,6 +145,7 @@ def test_a_store_is_replaced_only_by_a_file_that_has_all_rows(
         assert (store.tables() or {})["rows"] == rows
         store.close()
     assert replaced == {False, True}
+    assert "the disk is full" in caplog.text and "damaged" not in caplog.text
 
 
 def cannot_open() -> sqlite3.Error:
@@ -170,6 +172,52 @@ def test_what_the_system_says_about_a_disk_is_passed_on(
     monkeypatch.setattr(disk.tempfile, "TemporaryFile", refuse)
     text = disk.disk_problem(cannot_open(), tmp_path / "x.sqlite")
     assert wanted in text and "help: " in text and "damaged" not in text
+
+
+@pytest.mark.parametrize(
+    ("code", "wanted"),
+    [
+        (sqlite3.SQLITE_FULL, "the disk is full"),
+        (sqlite3.SQLITE_IOERR_WRITE, "it went wrong\n  help: the disk may be failing"),
+        (sqlite3.SQLITE_IOERR_SHORT_READ, "it went wrong; the file is damaged"),
+        (None, "it went wrong; the file is damaged"),
+    ],
+)
+def test_a_fault_is_explained_although_the_disk_takes_data_again(
+    code: int | None, wanted: str, tmp_path: Path
+) -> None:
+    fault: Exception = ValueError("it went wrong")
+    if code is not None:
+        fault = sqlite3.OperationalError("it went wrong")
+        fault.sqlite_errorcode = code
+    assert f"x.sqlite: {wanted}" in str(store_error(tmp_path / "x.sqlite", fault))
+
+
+@pytest.mark.parametrize(
+    ("number", "inodes", "wanted"),
+    [
+        (errno.ENOSPC, 9, "the disk has no inodes left"),
+        (errno.ENOSPC, 0, "the disk is full"),  # some file systems do not count inodes
+        (errno.EACCES, 9, "no permission to read and write data\n"),
+    ],
+)
+def test_inodes_are_blamed_only_if_they_are_used_up_and_space_is_missing(
+    number: int, inodes: int, wanted: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_files=inodes, f_favail=0))
+    assert disk.disk_problem(OSError(number, ""), Path("data/x.sqlite")).startswith(wanted)
+
+
+def test_a_disk_that_is_full_only_at_a_sync_is_called_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """File systems on a network take all writes at first."""
+
+    def refuse(file: int) -> None:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    monkeypatch.setattr(os, "fsync", refuse)
+    assert disk.disk_problem(cannot_open(), tmp_path / "x.sqlite").startswith("the disk is full")
 
 
 def test_a_file_of_another_user_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from bloomish import Key, Program, function, input, table, variables
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
 from bloomish.runtime.store.errors import StoreError
@@ -82,3 +83,22 @@ def test_only_a_store_is_exported_and_a_new_one_has_no_rows(tmp_path: Path) -> N
         list(export_rows(path, ()))
     Store(path, "x", data_of(Sending), Values()).close()
     assert list(export_rows(path, ())) == []
+
+
+def test_rows_are_exported_although_the_functions_of_their_program_are_gone(tmp_path: Path) -> None:
+    """After an upgrade, the code of the old version may no longer exist."""
+
+    @function
+    def double(number: int) -> int:
+        return 2 * number
+
+    (a,) = variables("a")
+
+    class Doubling(Program):
+        put = input(a=int)
+        t = table(a=Key(int), b=int, durable=True)
+
+        t(a, double(a)) <= put(a)
+
+    write(tmp_path, Doubling, t=[(1, 2)])
+    assert list(export_rows(tmp_path / "x.sqlite", ())) == [line("t", a=1, b=2)]
