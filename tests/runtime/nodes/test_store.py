@@ -125,3 +125,38 @@ def test_a_journal_that_grows_while_a_node_starts_is_not_overwritten(
         opened(tmp_path / "store")
     other.close()
     assert rows(tmp_path / "store") == [*range(earlier + 1)]
+
+
+def test_a_store_starts_whichever_write_of_a_commit_was_the_last(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The marker must not name a commit before the journal has it."""
+    store = opened(tmp_path / "store")
+    commit(store, added(1))
+    write, copies = os.pwrite, list[Path]()
+
+    def copying(file: int, data: bytes, at: int) -> int:
+        copies.append(shutil.copytree(tmp_path / "store", tmp_path / f"{len(copies)}"))
+        return write(file, data, at)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "pwrite", copying)
+        commit(store, added(2))
+    store.close()
+    assert [rows(copy) for copy in copies] == [[1], [1, 2]]
+
+
+def test_the_folder_is_synced_when_all_files_have_their_names(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise, a power failure takes a journal or the marker away."""
+    synced: list[str] = []
+
+    def sync(file: int) -> None:
+        if os.path.samestat(os.fstat(file), tmp_path.stat()):
+            synced[:] = os.listdir(tmp_path)
+
+    monkeypatch.setattr(os, "fsync", sync)
+    store = opened(tmp_path)
+    assert sorted(synced) == sorted(FILES)
+    store.close()
