@@ -36,7 +36,7 @@ demo: .venv/for-demo
 
 test: .venv/for-test
 	@status=0; \
-	$(BIN)/python -m pytest -n $(AT_ONCE) $(ALONE:%=--ignore=%) || status=1; \
+	$(BIN)/python -m pytest -n $(AT_ONCE) --dist worksteal $(ALONE:%=--ignore=%) || status=1; \
 	$(BIN)/python -m pytest $(ALONE) || status=1; \
 	exit $$status
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import io
+import os
 import re
 import tokenize
 from collections.abc import Iterator
@@ -28,9 +29,9 @@ def files(*endings: str) -> Iterator[Path]:
     """Yield the files of the repository with these endings, generated ones excepted."""
     yield from (path for path in ROOT.glob("*") if path.suffix in endings)
     for folder in FOLDERS:
-        for path in sorted((ROOT / folder).rglob("*")):
-            if path.suffix in endings and "target" not in path.parts:
-                yield path
+        for parent, children, names in os.walk(ROOT / folder):
+            children[:] = sorted(set(children) - {"target"})
+            yield from (Path(parent, name) for name in sorted(names) if name.endswith(endings))
 
 
 def paragraphs(path: Path) -> Iterator[str]:

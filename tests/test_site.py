@@ -19,6 +19,8 @@ import pytest
 
 from tests.pages import ROOT
 
+pytestmark = pytest.mark.timeout(400)  # any test may be the one that builds the site
+
 REQUESTS = "return performance.getEntriesByType('resource').map(one => one.name)"
 
 
@@ -127,7 +129,6 @@ def drag(browser: Any, message: Any, right: int, down: int) -> None:
     steps.release().perform()
 
 
-@pytest.mark.timeout(400)
 def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     browser: Any, site: str
 ) -> None:
@@ -154,7 +155,6 @@ def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     assert not errors(browser)
 
 
-@pytest.mark.timeout(400)
 def test_replicas_that_differ_turn_red_and_so_does_the_rule_to_blame(
     browser: Any, site: str
 ) -> None:
@@ -166,7 +166,6 @@ def test_replicas_that_differ_turn_red_and_so_does_the_rule_to_blame(
     assert not errors(browser)
 
 
-@pytest.mark.timeout(400)
 def test_a_program_that_never_ends_is_stopped(browser: Any, site: str) -> None:
     """The page waits a minute; here, it waits a second."""
     hasty = """
@@ -186,7 +185,6 @@ def test_a_program_that_never_ends_is_stopped(browser: Any, site: str) -> None:
     assert not errors(browser)
 
 
-@pytest.mark.timeout(400)
 def test_visitors_drag_messages_to_another_time_or_off_the_picture(browser: Any, site: str) -> None:
     browser.get(f"{site}/playground.html#two_phase_set")
     messages = "section:nth-child(2) ol li"
@@ -204,7 +202,6 @@ def test_visitors_drag_messages_to_another_time_or_off_the_picture(browser: Any,
     assert not errors(browser)
 
 
-@pytest.mark.timeout(400)
 def test_visitors_solve_an_exercise(browser: Any, site: str) -> None:
     browser.get(f"{site}/playground.html#exercise_overdrawn")
     until(browser, ".conclusion.odd", "overdrawn")
@@ -219,7 +216,6 @@ def test_visitors_solve_an_exercise(browser: Any, site: str) -> None:
     assert not errors(browser)
 
 
-@pytest.mark.timeout(400)
 def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str) -> None:
     """The first picture is there at once; then the simulator runs in the browser."""
     browser.get(f"{site}/index.html")
@@ -242,7 +238,6 @@ def processor_times(browser: Any) -> dict[int, float]:
     return {one.pid: sum(one.cpu_times()[:2]) for one in processes}
 
 
-@pytest.mark.timeout(400)
 def test_the_playground_is_ready_soon_on_a_warm_load(browser: Any, site: str) -> None:
     """On an idle machine, this takes less than 5 seconds.
 

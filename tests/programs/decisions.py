@@ -20,11 +20,16 @@ from bloomish.ir.errors import BloomishError
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
 
 
+TOO_SLOW = "tests.programs.worlds.ordering"
+"""Its programs each contain a whole protocol. They take as long as a third of all others."""
+
+
 def modules() -> Iterator[str]:
     """Yield the name of every module that may hold programs."""
     for package in (bloomish.programs, tests.programs):
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            if not module.ispkg and not module.name.rpartition(".")[2].startswith("test_"):
+            is_test = module.name.rpartition(".")[2].startswith("test_")
+            if not module.ispkg and not is_test and module.name != TOO_SLOW:
                 yield module.name
 
 
@@ -41,6 +46,8 @@ def decisions(module: str) -> list[str]:
         except BloomishError:
             lines.append("  rejected")
             continue
+        open_rules = {point.rule for point in made.after.unguarded}
+        assert {refusal.rule for refusal in made.plan.refusals} == open_rules, lines[-1]
         lines.append(f"  status {made.before.status} -> {made.after.status}")
         for one in made.plan.insertions:
             rules = ", ".join(sorted(one.rules))

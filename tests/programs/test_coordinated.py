@@ -203,9 +203,12 @@ def test_exploration(application: Application) -> None:
 
 
 @pytest.mark.slow
-@every
-def test_replicas_agree_on_processes(application: Application) -> None:
-    async def run() -> tuple[dict[str, list[object]], set[str]]:
+@pytest.mark.parametrize("name", ["bank", "concatenation", "garbage", "promotion", "word_count"])
+def test_replicas_agree_on_processes(name: str) -> None:
+    """The demo and the tests of `bloomish torture` run the other applications on processes."""
+    application = named(name)
+
+    async def run() -> None:
         async with (
             launch(application.target, coordinate=True) as cluster,
             AsyncExitStack() as all,
@@ -221,17 +224,15 @@ def test_replicas_agree_on_processes(application: Application) -> None:
             ]
             for node, collection, row in (*application.acts, *application.ends):
                 await clients[node].insert(collection, [row])
-            await asyncio.sleep(1.5)
-            held = {
-                node: [await client.contents(name) for name in application.agree]
-                for node, client in clients.items()
-                if node.rpartition("-")[0] == application.role
-            }
-            return held, {name for name, watch in watches if watch.ready()}
+            while {name for name, watch in watches if watch.ready()} != set(application.answers):
+                await asyncio.sleep(0.02)
+            role = f"{application.role}-"
+            replicas = [client for node, client in clients.items() if node.startswith(role)]
+            for table in application.agree:
+                while len({repr(await one.contents(table)) for one in replicas}) > 1:
+                    await asyncio.sleep(0.02)
 
-    held, answered = asyncio.run(asyncio.wait_for(run(), 60))
-    assert len({repr(one) for one in held.values()}) <= 1, held
-    assert answered == set(application.answers)
+    asyncio.run(asyncio.wait_for(run(), 60))
 
 
 def ldfi(target: str, *options: str) -> subprocess.CompletedProcess[str]:

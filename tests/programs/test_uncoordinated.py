@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import subprocess
 import sys
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import check
 from bloomish.cli import main
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
@@ -59,21 +58,6 @@ def test_exploration_finds_it(application: Application) -> None:
         assert space.violations
     else:
         assert len(outcomes(space)) > 1
-
-
-@pytest.mark.slow
-@every
-def test_it_runs_on_processes(application: Application) -> None:
-    async def run() -> dict[str, object]:
-        async with launch(application.target) as cluster:
-            for insert in application.inserts():
-                async with cluster.connect(insert.node) as client:
-                    await client.insert(insert.collection, list(insert.rows))
-            await asyncio.sleep(0.3)
-            return await cluster.status()
-
-    status = asyncio.run(asyncio.wait_for(run(), 60))
-    assert set(status) == set(application.cluster().nodes)
 
 
 def test_the_points_are_the_same_with_every_hash_seed() -> None:

@@ -47,10 +47,10 @@ TARGETS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [1, 3])
-@pytest.mark.parametrize("name", TARGETS)
-def test_it_is_settled_or_the_plan_says_why_not(name: str, nodes: int) -> None:
-    made = coordinate(TARGETS[name], nodes=nodes)  # type: ignore[arg-type]
+@pytest.mark.parametrize("name", [name for name, one in TARGETS.items() if isinstance(one, type)])
+def test_it_is_settled_or_the_plan_says_why_not(name: str) -> None:
+    """`test_decisions.py` asks the same of clusters, and of programs on one node."""
+    made = coordinate(TARGETS[name], nodes=3)  # type: ignore[arg-type]
     open_rules = {point.rule for point in made.after.unguarded}
     assert {refusal.rule for refusal in made.plan.refusals} == open_rules
     assert made.after.status == (name in GIVEN_UP)

@@ -346,10 +346,15 @@ class Hostel(Travel):
     asked(x) <+ Travel.stay(_, _, x)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("hotel", [Inn, Pension, Lodge, Hostel])
+@pytest.mark.parametrize("hotel", [Inn, Pension, Lodge])
 def test_a_row_that_need_not_stay_is_a_condition(hotel: type[Program]) -> None:
     made = coordinate(Cluster(airline=Plane, hotel=hotel, agency=Agency), log="contract")
+    assert mechanisms(made) == [("atomic commit", "airline")]
+
+
+@pytest.mark.slow
+def test_the_guest_who_gets_the_room_also_gets_the_seat() -> None:
+    made = coordinate(Cluster(airline=Plane, hotel=Hostel, agency=Agency), log="contract")
     assert mechanisms(made) == [("atomic commit", "airline")]
     inserts = [
         Insert(0, "agency-0", "book", ((1, 7, 7),)),
