@@ -296,6 +296,26 @@ def test_the_status_says_what_came_out(tmp_path: Path) -> None:
     assert judged(tmp_path, ["nonsense\n"])[0] == 2
 
 
+@pytest.mark.parametrize(
+    ("gaps", "seen", "status"), [("   ", None, 1), ("   ", 1, 0), ("\n \n", None, 1)]
+)
+def test_events_that_share_a_line_keep_their_order(
+    gaps: str, seen: int | None, status: int, tmp_path: Path
+) -> None:
+    events = [*STALE[:3], line(1, "ok", value=seen)]
+    listed = (f"{event.strip()},{gap}" for event, gap in zip(events[:3], gaps, strict=True))
+    assert judged(tmp_path, ["[", *listed, events[3], "]"])[0] == status
+
+
+def test_an_invocation_overlaps_with_an_answer_later_in_its_line(tmp_path: Path) -> None:
+    lines = [
+        "{:process 0, :type :invoke, :f :write, :value 1}\n",
+        "{:process 1, :type :invoke, :f :read} {:process 0, :type :ok, :f :write}\n",
+        "{:process 1, :type :ok, :f :read, :value nil}\n",
+    ]
+    assert judged(tmp_path, lines)[0] == 0
+
+
 def test_the_operations_say_what_it_is_of(tmp_path: Path) -> None:
     lines = [line(0, "invoke", "acquire"), line(0, "ok", "acquire")]
     assert judged(tmp_path, lines)[1].startswith("linearizable: 1 operation on 1 lock")

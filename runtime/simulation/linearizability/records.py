@@ -64,9 +64,14 @@ def records(lines: Iterable[str], name: str) -> Iterator[Record]:
 
 
 def _numbered(forms: Iterable[Record]) -> Iterator[Record]:
-    """Yield records that have an `index`: their order counts, and not their times."""
+    """Yield records that have an `index`: their order counts, and not their times.
+
+    Lines say which event came first.  So a record that shares a line counts as the next line.
+    """
+    last = 0
     for index, (line, fields) in enumerate(forms):
-        yield line, {"index": index, **fields}
+        last = max(line, last + 1)
+        yield last, {"index": index, **fields}
 
 
 def _logged(lines: Iterable[str], first: int, name: str) -> Iterator[Record]:
