@@ -72,7 +72,8 @@ TESTS: dict[str, tuple[str, ...]] = {
         "test_every_run.py", "test_sweep.py", "test_ldfi_reports.py",
     ),
     "runtime/simulation/linearizability": (
-        *_in(SIMULATION, "test_linearizable.py"), *_in(RUNTIME, "test_history.py"),
+        *_in(SIMULATION, "test_linearizable.py", "test_order_search.py"),
+        *_in(RUNTIME, "test_history.py"),
     ),
     "runtime/simulation/world": _in(
         SIMULATION, "test_world.py", "test_network.py", "test_made_up.py", "test_agreement.py",

@@ -222,6 +222,25 @@ def test_values_of_edn() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.parametrize(
+    ("text", "values"),
+    [("; only a remark", []), ("##Inf 1", ["##Inf", 1]), ("{:a [1 #_ 2 3]}", [{"a": [1, 3]}])],
+)
+def test_what_edn_leaves_out(text: str, values: list[object]) -> None:
+    assert [value for _, value in read_edn(text)] == values
+
+
+def test_a_header_the_key_of_an_answer_and_the_value_of_a_fault_may_be_missing() -> None:
+    file = io.StringIO()
+    history = HistoryFile(file)
+    history.write(HistoryEvent(1, 0, "invoke", "read", "x"))
+    history.write(HistoryEvent(2, 0, "ok", "read", value=5))
+    fault = '{"process": "nemesis", "type": "info", "f": "stop"}'
+    found = parse_history([*file.getvalue().splitlines(), fault])
+    assert [(one.key, one.answer, one.begin) for one in found.operations] == [("x", 5, 1)]
+    assert [note.text for _, note in found.notes] == ["nemesis stop"]
+
+
 def test_a_last_line_that_was_cut_off_is_left_out() -> None:
     (one,) = parse_history([line(1, "invoke"), '{"process": 1, "ty']).operations
     assert one.outcome == "open"
@@ -232,9 +251,10 @@ def test_a_last_line_that_was_cut_off_within_a_character_is_left_out(tmp_path: P
     whole = line(1, "invoke", "write", value=1).encode()
     file.write_bytes(whole + '{"process": 2, "value": "é'.encode()[:-1])
     assert [one.process for one in read_history(file).operations] == [1]
-    file.write_bytes(whole + b'{"process": 2, "value": "\xe9"}\n')
-    with pytest.raises(InvalidHistory, match=r"cut.jsonl:2: not UTF-8: byte 26: "):
-        read_history(file)
+    for end in (b'\xe9"}\n', b"\xff"):
+        file.write_bytes(whole + b'{"process": 2, "value": "' + end)
+        with pytest.raises(InvalidHistory, match=r"cut.jsonl:2: not UTF-8: byte 26: "):
+            read_history(file)
 
 
 def test_a_byte_order_mark_is_no_part_of_the_first_line(tmp_path: Path) -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import itertools
+import json
 import random
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from bloomish.runtime.simulation.linearizability.history import (
@@ -13,7 +15,6 @@ from bloomish.runtime.simulation.linearizability.history import (
     HistoryEvent,
     pair_events,
 )
-from bloomish.runtime.simulation.linearizability.models import ObjectModel
 
 
 def history_of(events: Iterable[HistoryEvent]) -> History:
@@ -45,45 +46,31 @@ def written(text: str) -> History:
     return history_of(events)
 
 
-def brute_force(
-    operations: Sequence[ClientOperation], model: ObjectModel, initial: object = None
-) -> bool:
-    """Try every order that respects real time, with every choice of the open operations."""
-    executed = [one for one in operations if one.outcome != "fail"]
-    ended = [one for one in executed if one.end is not None]
-    never = [one for one in executed if one.end is None and model.effect(one) is not None]
-    for some in _subsets(never):
-        for order in itertools.permutations([*ended, *some]):
-            if _in_time(order) and _explains(order, model, initial):
-                return True
-    return False
+def brute_force(operations: Sequence[ClientOperation], model: str) -> bool:
+    """Try every order that respects real time."""
+    return any(_in_time(order) and _explains(order, model) for order in _orders(operations))
 
 
-def brute_force_sequential(
-    operations: Sequence[ClientOperation], model: ObjectModel, initial: object = None
-) -> bool:
+def brute_force_sequential(operations: Sequence[ClientOperation], model: str) -> bool:
     """Try every order that respects the order of each process, for all keys together."""
+    return any(_in_turn(order) and _explains(order, model) for order in _orders(operations))
+
+
+def _orders(operations: Sequence[ClientOperation]) -> Iterator[Sequence[ClientOperation]]:
+    """Yield all orders, with every choice of the updates that have no end."""
     executed = [one for one in operations if one.outcome != "fail"]
     ended = [one for one in executed if one.end is not None]
-    never = [one for one in executed if one.end is None and model.effect(one) is not None]
-    for some in _subsets(never):
-        for order in itertools.permutations([*ended, *some]):
-            own = all(
-                one.begin < other.begin
-                for one, other in itertools.combinations(order, 2)
-                if one.process == other.process
-            )
-            if own and all(
-                _explains([one for one in order if one.key == key], model, initial)
-                for key in {one.key for one in order}
-            ):
-                return True
-    return False
+    never = [one for one in executed if one.end is None and one.f != "read"]
+    for size in range(len(never) + 1):
+        for some in itertools.combinations(never, size):
+            yield from itertools.permutations([*ended, *some])
 
 
-def _subsets(items: Sequence[ClientOperation]) -> Iterator[tuple[ClientOperation, ...]]:
-    for size in range(len(items) + 1):
-        yield from itertools.combinations(items, size)
+def _in_turn(order: Sequence[ClientOperation]) -> bool:
+    return all(
+        one.process != other.process or one.begin < other.begin
+        for one, other in itertools.combinations(order, 2)
+    )
 
 
 def _in_time(order: Sequence[ClientOperation]) -> bool:
@@ -93,15 +80,41 @@ def _in_time(order: Sequence[ClientOperation]) -> bool:
     )
 
 
-def _explains(order: Sequence[ClientOperation], model: ObjectModel, initial: object) -> bool:
-    state: Any = model.first(initial)
+def _explains(order: Sequence[ClientOperation], model: str) -> bool:
+    """Execute an order with `done`.  A mistake in the product's models must not hide itself."""
+    states: dict[Any, Any] = {}
+    tokens: dict[Any, int] = {}
     for one in order:
-        effect = model.effect(one)
-        if effect is not None:
-            state = effect.after(state)
-            if state is None:
-                return False
+        value = one.process if model == "lock" and one.value is None else one.value
+        state, answer = done(model, states.get(one.key, FIRST[model]), one.f, value)
+        states[one.key], said = state, one.answer
+        if one.outcome == "open":
+            continue
+        if one.f == "read":
+            fits = _same(sorted(said) if model == "set" else said, answer)
+        elif one.f == "acquire" and type(said) is int:
+            fits = answer and said > tokens.get(one.key, -1)
+            tokens[one.key] = said
+        elif answer is not None:
+            fits = answer == (said is not False)
+        else:
+            fits = said is None or said is True or _same(said, state)
+        if not fits:
+            return False
     return True
+
+
+def _same(one: object, other: object) -> bool:
+    return json.dumps(one, sort_keys=True) == json.dumps(other, sort_keys=True)
+
+
+def before(history: History, line: int) -> list[ClientOperation]:
+    """Return the operations that began before a line.  Those that end later may have no effect."""
+    return [
+        replace(one, end=None) if (one.end or 0) >= line else one
+        for one in history.operations
+        if one.begin < line
+    ]
 
 
 # ----------------------------------------------------------------- at random

@@ -12,7 +12,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from bloomish.runtime.simulation.linearizability.history import (
-    ClientOperation,
     History,
     HistoryEvent,
     parse_history,
@@ -31,6 +30,7 @@ from bloomish.runtime.simulation.linearizability.sequential import sequentially_
 from tests.sim.histories import (
     FIRST,
     asked,
+    before,
     brute_force,
     brute_force_sequential,
     done,
@@ -288,6 +288,16 @@ BAD = {
         "0 acquire 2\n0 ok 5\n0 release 2\n0 ok\n0 acquire 2\n0 ok 2",
         6,
     ),
+    "a lock that its owner cannot release": (
+        "lock",
+        "0 acquire\n0 ok\n0 release\n0 ok false",
+        4,
+    ),
+    "a write of unknown outcome takes effect twice": (
+        "register",
+        "0 write 1\n0 info\n1 read\n1 ok 1\n1 write 2\n1 ok\n1 read\n1 ok 1",
+        8,
+    ),
     "a member that is gone": (
         "set",
         "0 add 1\n0 ok\n1 read\n1 ok []",
@@ -300,7 +310,7 @@ BAD = {
 def test_good(kind: str, text: str) -> None:
     history = written(text)
     assert linearizable(history, find_model(kind)).verdict == "yes"
-    assert brute_force(history.operations, find_model(kind))
+    assert brute_force(history.operations, kind)
     assert sequentially_consistent(history, find_model(kind)).verdict == "yes"
 
 
@@ -310,7 +320,7 @@ def test_bad(kind: str, text: str, line: int) -> None:
     history = written(text)
     judgement = linearizable(history, find_model(kind))
     assert judgement.verdict == "no"
-    assert not brute_force(history.operations, find_model(kind))
+    assert not brute_force(history.operations, kind)
     (judged,) = judgement.keys
     assert judged.contradiction is not None
     assert judged.contradiction.operation.end == line
@@ -514,6 +524,7 @@ def test_an_operation_that_the_model_does_not_have() -> None:
         ("lock", "0 acquire 'ada'\n0 ok 'bob'"),
         ("lock", "0 release 'ada'\n0 ok 3"),
         ("list", "0 append 1\n0 ok 1"),
+        ("list", "0 append 'a'\n0 ok\n0 read\n0 ok 'a'"),
         ("counter", "0 add 1e300\n0 ok"),
     ],
 )
@@ -615,7 +626,7 @@ def mutated(events: list[HistoryEvent], chance: random.Random) -> list[HistoryEv
 
 @pytest.mark.parametrize("kind", MODELS)
 def test_a_model_accepts_only_what_its_object_answers(kind: str) -> None:
-    """The judge that tries every order uses the models, so these need a judge of their own."""
+    """One process does the operations, so the model alone decides."""
     chance = random.Random(kind)
     for _ in range(40):
         state, text = FIRST[kind], ""
@@ -646,21 +657,12 @@ def test_it_agrees_with_every_permutation(kind: str) -> None:
     for history in doubtful(kind, ["x"]):
         (found,) = linearizable(history, model).keys
         verdicts.add(found.verdict)
-        assert (found.verdict == "yes") == brute_force(history.operations, model), history
+        assert (found.verdict == "yes") == brute_force(history.operations, kind), history
         if found.contradiction is not None:  # no shorter beginning is wrong
             last = found.contradiction.operation.end or 0
-            assert brute_force(before(history, last), model), history
-            assert not brute_force(before(history, last + 1), model), history
+            assert brute_force(before(history, last), kind), history
+            assert not brute_force(before(history, last + 1), kind), history
     assert verdicts == {"yes", "no"}
-
-
-def before(history: History, line: int) -> list[ClientOperation]:
-    """Return the operations that began before a line.  Those that end later may have no effect."""
-    return [
-        replace(one, end=None) if (one.end or 0) >= line else one
-        for one in history.operations
-        if one.begin < line
-    ]
 
 
 @pytest.mark.parametrize("kind", MODELS)
@@ -668,7 +670,7 @@ def test_sequential_agrees_with_every_permutation(kind: str) -> None:
     model = find_model(kind)
     for history in doubtful(kind, ["x", "x", "x", "y"]):
         found = sequentially_consistent(history, model).verdict
-        assert (found == "yes") == brute_force_sequential(history.operations, model), history
+        assert (found == "yes") == brute_force_sequential(history.operations, kind), history
 
 
 @given(SEEDS, st.integers(1, 25), st.integers(1, 4))

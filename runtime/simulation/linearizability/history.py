@@ -160,7 +160,7 @@ def _decoded(lines: Iterable[bytes], name: str) -> Iterator[str]:
         try:
             yield line.decode("utf-8-sig" if number == 1 else "utf-8")
         except UnicodeDecodeError as fault:
-            if fault.end == len(line) and fault.reason == "unexpected end of data":
+            if fault.reason == "unexpected end of data":
                 break
             raise InvalidHistory(
                 name, number, f"not UTF-8: byte {fault.start + 1}: {fault.reason}"

@@ -129,7 +129,7 @@ def _reads(parsed: Callable[[Any], Any]) -> Callable[[ClientOperation], Effect |
 def _answered_state(operation: ClientOperation, parsed: Callable[[Any], Any]) -> Any:
     """Return the state that an update has answered; None if it did not answer with a state."""
     answer = operation.answer
-    if _open(operation) or answer is None or answer is True:
+    if answer is None or answer is True:
         return None
     return parsed(answer)
 
