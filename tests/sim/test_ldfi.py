@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -229,6 +230,17 @@ def test_crash_is_known_to_all_at_every_tick() -> None:
     ]
     assert verdict.runs == 2  # without faults, and with the crash
     assert word(attack(text, "a,b", 4, crashes=0).search()) == "certified"
+
+
+@pytest.mark.parametrize("search", [Attack.search, exhaust])
+def test_a_frozen_node_misses_what_was_on_its_way(search: Callable[[Attack], AttackResult]) -> None:
+    text = """
+        go("a", "b")@2; got(Y)@async :- go(X, Y); start("b")@2; up(X) :- start(X); watch("a")@3;
+        pre(X) :- watch(X), up("b")@2; post(X) :- watch(X), got("b");
+    """
+    bounds = FaultBounds(("a", "b"), 3, 1, 1, "frozen")
+    found = search(Attack(read_dedalus_text(text).program, bounds)).counterexample
+    assert found is not None and found.faults == {Crash("b", 3)}
 
 
 def test_the_clock_shows_what_is_lost() -> None:

@@ -24,8 +24,10 @@ from bloomish.runtime.simulation.ldfi.content import TickContent
 from bloomish.runtime.simulation.ldfi.faults import (
     NEVER,
     NO_FAULTS,
+    Crash,
     FaultBounds,
     FaultSet,
+    InjectedFault,
     crash_times,
     losses,
 )
@@ -92,16 +94,26 @@ def execute(
 ) -> RecordedRun:
     """Run all ticks of the bounds.
 
-    `good` is the run without faults.  The ticks before the first fault are taken from it.
+    `good` is the run without faults.  The ticks that no fault changes are taken from it.
     """
     execution = _Execution(code, bounds, faults)
-    first = min((fault.time for fault in faults), default=1)
+    first = min((_first_effect(fault, bounds) for fault in faults), default=1)
     if good is None or (code.reads_crash and execution.crashed):
         first = 1
     ticks = [RecordedTick(0, ())] if first == 1 or good is None else good.ticks[:first]
     while len(ticks) <= bounds.eot:
         ticks.append(execution.tick(ticks))
     return RecordedRun(faults, ticks, execution.nodes, execution.arrives)
+
+
+def _first_effect(fault: InjectedFault, bounds: FaultBounds) -> int:
+    """Return the first tick that a fault changes.
+
+    A frozen node does not receive what was sent to it in the tick before its crash.
+    """
+    if isinstance(fault, Crash) and bounds.mode == "frozen":
+        return max(fault.time - 1, 1)
+    return fault.time
 
 
 class _Execution:
