@@ -275,6 +275,19 @@ def test_deductive_recursion_reaches_its_fixpoint() -> None:
     assert len(attack(text, "a,b,c", 1).result.goals) == 6
 
 
+@pytest.mark.parametrize("eot", [2, 3])
+def test_recursion_through_a_fixed_tick_reaches_its_fixpoint(eot: int) -> None:
+    text = """
+        step("b", 1, 2)@1; step("b", 2, 3)@1; step(X, M, N)@next :- step(X, M, N);
+        go("a", "b")@1; reached(Y, 1)@async :- go(X, Y);
+        reached(X, N) :- reached(X, M)@2, step(X, M, N);
+        pre(X) :- step(X, _, _); post(X) :- reached(X, 3);
+    """
+    safe = attack(text, "a,b", eot).search()
+    assert (safe.goals, word(safe)) == ((("b",),), "certified")
+    assert word(attack(text, "a,b", eot, eff=2).search()) == "counterexample"
+
+
 def test_extra_rows_in_post_are_never_violations() -> None:
     text = """
         go("a", "b")@1; got(Y)@async :- go(_, Y);

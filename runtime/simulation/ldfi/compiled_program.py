@@ -89,8 +89,6 @@ def _strata(program: ir.Program, rules: Sequence[CompiledRule]) -> Iterator[Stra
     """Yield the rules of one tick in the order in which they must run."""
     for group in strata(program):
         inside = tuple(one for one in rules if one.rule.head in group)
-        recursive = any(
-            atom.collection in group and atom.at is None for one in inside for atom in one.positive
-        )
+        recursive = any(atom.collection in group for one in inside for atom in one.positive)
         if inside:
             yield Stratum(inside, recursive)

@@ -240,7 +240,7 @@ class EveryRun:
         parts = [
             tick.marked(atom.collection, atom.at)[row]
             for atom, row in zip(rule.positive, match.rows, strict=True)
-            if atom.at is not None or atom.collection not in unless
+            if atom.at not in (None, tick.time) or atom.collection not in unless
         ]
         for atom, values in zip(rule.negative, match.denied, strict=True):
             marked = tick.marked(atom.collection, atom.at)
@@ -309,7 +309,7 @@ class EveryRun:
                 for match in () if rule.aggregates else rule.find_possible(tick, self.nodes):
                     literal = self._matched(rule, match, tick, heads)
                     if literal != FALSE:
-                        needs = _inner(rule, match, heads)
+                        needs = _inner(rule, match, heads, tick.time)
                         if (rule.rule.head, match.head) not in needs:
                             found[rule.rule.head, match.head].append((literal, needs))
             new = [(name, row) for name, row in found if row not in tick.content[name]]
@@ -404,10 +404,12 @@ class EveryRun:
         ]
 
 
-def _inner(rule: CompiledRule, match: RuleMatch, heads: frozenset[str]) -> tuple[Fact, ...]:
-    """Return the rows of the match that the rule's own stratum derives."""
+def _inner(
+    rule: CompiledRule, match: RuleMatch, heads: frozenset[str], time: int
+) -> tuple[Fact, ...]:
+    """Return the rows of the match that the rule's own stratum derives in this tick."""
     return tuple(
         (atom.collection, row)
         for atom, row in zip(rule.positive, match.rows, strict=True)
-        if atom.at is None and atom.collection in heads
+        if atom.at in (None, time) and atom.collection in heads
     )
