@@ -317,6 +317,16 @@ def test_wrong_input(text: str, message: str) -> None:
         attack(text, "a", 1)
 
 
+def test_a_division_by_zero_that_only_a_loss_causes_is_an_error_of_the_program() -> None:
+    text = """
+        go("a", "b")@1; zero(Y, 0)@async :- go(X, Y); n("b", 0)@2; n("b", 2)@2;
+        post(X, 10 / N) :- n(X, N), notin zero(X, N); pre(X, N) :- post(X, N);
+    """
+    started = attack(text, "a,b", 2, eff=2)
+    with pytest.raises(ProgramError, match="division by zero at tick 2"):
+        started.search()
+
+
 def test_names_that_are_ordered_are_not_symmetric() -> None:
     text = """
         peer("a", "b")@1; peer("b", "a")@1;

@@ -29,7 +29,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, Stratum, head_of
 from bloomish.runtime.simulation.ldfi.content import TickContent
-from bloomish.runtime.simulation.ldfi.execution import LOST
+from bloomish.runtime.simulation.ldfi.execution import LOST, arithmetic_error
 from bloomish.runtime.simulation.ldfi.faults import (
     NEVER,
     Crash,
@@ -222,7 +222,7 @@ class EveryRun:
     def _derived(self, rule: CompiledRule, tick: Tick) -> Iterator[tuple[Row, int]]:
         """Yield what a rule can derive, once for each way to do so."""
         matches = []
-        for match in rule.find_possible(tick, self.nodes):
+        for match in self._possible(rule, tick):
             literal = self._matched(rule, match, tick)
             if rule.rule.op == "<~":
                 literal = self.gates.all_of((literal, self._sent(rule, match, tick.time)))
@@ -232,6 +232,14 @@ class EveryRun:
             yield from self._aggregated(rule, matches)
         else:
             yield from ((match.head, literal) for match, literal in matches)
+
+    def _possible(self, rule: CompiledRule, tick: Tick) -> list[RuleMatch]:
+        """Return the matches among the possible rows, also those that a negated atom denies."""
+        try:
+            return rule.find_possible(tick, self.nodes)
+        except (ZeroDivisionError, TypeError) as failure:
+            fix = "keep such values out with a comparison, since the search looks past `notin`"
+            raise arithmetic_error(rule, tick.time, failure, fix) from None
 
     def _matched(
         self, rule: CompiledRule, match: RuleMatch, tick: Tick, unless: frozenset[str] = frozenset()
@@ -306,7 +314,7 @@ class EveryRun:
             for fact, literal in known.items():
                 found[fact].append((literal, ()))
             for rule in stratum.rules:
-                for match in () if rule.aggregates else rule.find_possible(tick, self.nodes):
+                for match in () if rule.aggregates else self._possible(rule, tick):
                     literal = self._matched(rule, match, tick, heads)
                     if literal != FALSE:
                         needs = _inner(rule, match, heads, tick.time)

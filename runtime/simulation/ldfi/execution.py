@@ -243,13 +243,18 @@ def _find_matches(
 ) -> list[RuleMatch]:
     try:
         return rule.find(tick, running)
-    except ZeroDivisionError:
-        raise ProgramError(rule.rule.span, f"division by zero at tick {tick.time}") from None
-    except TypeError as failure:
-        raise ProgramError(
-            rule.rule.span,
-            f"arithmetic with a value that is not a number, at tick {tick.time}: {failure}",
-        ) from None
+    except (ZeroDivisionError, TypeError) as failure:
+        raise arithmetic_error(rule, tick.time, failure) from None
+
+
+def arithmetic_error(
+    rule: CompiledRule, time: int, failure: Exception, fix: str = ""
+) -> ProgramError:
+    """Return the error for a rule that could not compute a value."""
+    if isinstance(failure, ZeroDivisionError):
+        return ProgramError(rule.rule.span, f"division by zero at tick {time}", fix)
+    what = f"arithmetic with a value that is not a number, at tick {time}: {failure}"
+    return ProgramError(rule.rule.span, what, fix)
 
 
 _AGGREGATES: dict[str, Callable[[Sequence[Any]], Any]] = {
