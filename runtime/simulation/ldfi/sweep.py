@@ -133,6 +133,11 @@ def sweep(
     return _Sweep(cluster, inserts, bounds, limit, evaluator, progress).run()
 
 
+def _reads_number(program: ir.Program, timer: str) -> bool:
+    atoms = (part for rule in program.rules for part in rule.body if isinstance(part, ir.Atom))
+    return any(atom.collection == timer and atom.args != (ir.Wild(),) for atom in atoms)
+
+
 @dataclass
 class _Sweep:
     cluster: SimulatedCluster
@@ -163,9 +168,11 @@ class _Sweep:
         ]
         self.final_numbers: dict[tuple[int, FinalRows], int] = {}
         self.final_rows: dict[int, dict[str, tuple[str, ...]]] = {}
-        self.timers: dict[int, list[int]] = {}
+        self.timers: dict[int, dict[str, bool]] = {}
+        """For each node and timer: does a rule read the number of the firing?"""
         for index, name in timers_of(self.cluster):
-            self.timers.setdefault(index, []).append(self.registry.number(index, name, (1,)))
+            program = self.nodes[index].member.program
+            self.timers.setdefault(index, {})[name] = _reads_number(program, name)
         self.first_rows: dict[int, list[int]] = {}
         for insert in self.inserts:
             if insert.collection == ir.CRASH:
@@ -283,13 +290,21 @@ class _Sweep:
         if node.states[local].stopped:
             return local, (), violated
         crash_rows = self.crash_rows(receiver, state)
-        arrivals = tuple(sorted({*arrived, *crash_rows, *self.timers.get(receiver, ())}))
+        arrivals = tuple(sorted({*arrived, *crash_rows, *self.timer_rows(receiver, time)}))
         step = node.step(local, arrivals)
         violated = (*violated, *step.violated)
         if time == self.bounds.eot:
             return self.final_state(receiver, local, arrivals), (), violated
         all_sent = {*sent, *step.sent, *node.states[step.state].standing}
         return step.state, tuple(sorted(all_sent)), violated
+
+    def timer_rows(self, node: int, time: int) -> Iterator[int]:
+        """Yield the rows of a node's timers.
+
+        A number that no rule reads stays the same, so that a tick is computed only once.
+        """
+        for name, is_read in self.timers.get(node, {}).items():
+            yield self.registry.number(node, name, (time if is_read else 1,))
 
     def crash_rows(self, node: int, state: SweepState) -> Iterator[int]:
         """Yield the rows of the input `crash(node, time)`, if the program has one.
