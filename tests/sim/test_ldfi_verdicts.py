@@ -57,6 +57,10 @@ CASES = {
         f"beat = periodic(1); {TELLS} & beat(n) & (n == 2)", KEEPS,
         (4, 3, 0, "zombie"), "loss from giver to taker at 2",
     ),
+    "a table of one role does not keep the rows of another": (
+        f"post = table(x=int); {TELLS}", HEARS,
+        (3, 3, 0, "zombie"), "loss from giver to taker at 2",
+    ),
 }  # fmt: skip
 
 
