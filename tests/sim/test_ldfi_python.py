@@ -14,6 +14,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    at,
     channel,
     const,
     count,
@@ -85,10 +86,17 @@ class Changing(Program):
     heard = table(by=Address, x=int)
     totals = scratch(rows=int, values=int, sum=int, least=int)
 
+    extra = scratch(key=int, x=int)
+    rising = scratch(key=int)
+    counted = channel(to=Address, rows=int)
+
     steps <= [(0, 1), (1, -2)]
+    at(3, extra) <= [(1, 2), (2, 2)]
+    rising(key) <= extra(key, key + 1)
     level <= [(0, 0), (1, 0), (2, 5)]
     level(key, number + x * size(nodes)) <+- level(key, number) & steps(key, x)
     told(node, here, -x) <~ level(0, x) & nodes(node) & (node != here)
+    counted(node, count()) <~ level(_, _) & nodes(node)
     heard(node, x) <= told(_, node, x)
     heard(node, x) <- heard(node, x) & told(_, node, number) & (number < x - 2)
     totals(count(), count(x), sum_(x), min_(x)) <= level(key, x)
@@ -100,7 +108,7 @@ changing = Cluster(node=Changing * 2)
 
 @pytest.mark.parametrize("name", ["once", "again", "counting", "changing"])
 def test_the_global_program_is_what_the_nodes_do(name: str) -> None:
-    cluster = load_cluster(f"{__file__ if name == 'changing' else SPREAD}:{name}")
+    cluster = load_cluster(f"{__file__ if name in globals() else SPREAD}:{name}")
     eot = 6
     program = global_program(cluster, overlapping_inserts(cluster, 1), eot)
     done = execute(compile_program(program), FaultBounds(cluster.nodes, eot, 1, 0))

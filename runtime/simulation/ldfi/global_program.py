@@ -4,7 +4,7 @@
   node in that column.
 - A table becomes a rule that copies its rows to the next tick, unless they are deleted:
   `t(X)@next :- t(X), notin deleted(X);`
-- A send becomes an `@async` rule.
+- A send becomes an `@async` rule.  Its aggregates are computed by a rule of their own.
 - Timers fire at every tick.  Clients insert their rows at the first tick.
 - An input `crash(node, time)` gets a row for each node that has crashed.
 
@@ -82,7 +82,7 @@ class _Builder:
                 self.given(named[facts.collection], rows, facts.at or 1)
         translator = _Translator(role, program, named, self.cluster)
         for rule in program.rules:
-            self.rules.append(translator.rule(rule))
+            self.rule(translator.rule(rule))
         for collection in program.collections:
             if collection.kind == "table":
                 self.frame(role, collection, named[collection.name], program)
@@ -97,7 +97,7 @@ class _Builder:
         name = collection.name
         if collection.kind == "channel":
             name = f"channel {collection.wire or name}"
-        elif name not in (PRE, POST, ir.CRASH):
+        elif name not in (PRE, POST) and (name, collection.kind) != (ir.CRASH, "input"):
             name = f"{role}.{name}"
         kind: ir.Kind = "const" if name == ir.CRASH else "scratch"
         known = self.collections.get(name)
@@ -116,6 +116,21 @@ class _Builder:
             for time in range(1, self.eot + 1):
                 self.given(name, [(node, time) for node in nodes], time)
         return name
+
+    def rule(self, rule: ir.Rule) -> None:
+        """Add a rule.  A send with aggregates becomes two rules.
+
+        Dedalus would aggregate over all senders together, but each node aggregates its own rows.
+        """
+        if rule.op != "<~" or not any(isinstance(arg, ir.Aggregate) for arg in rule.args):
+            self.rules.append(rule)
+            return
+        self.helper_collection(rule.head, rule.name)
+        totals = f"{rule.head}@{rule.name}"
+        row = tuple(ir.Var(column.name) for column in self.collections[totals].columns[1:])
+        body = (ir.Atom(totals, (_HERE, *row), span=rule.span),)
+        self.rules.append(replace(rule, head=totals, args=(_HERE, *rule.args[1:]), op="<="))
+        self.rules.append(replace(rule, name=f"{rule.name} sent", args=(row[0], *row), body=body))
 
     def frame(self, role: str, table: ir.Collection, name: str, program: ir.Program) -> None:
         """Add the rule that keeps a table's rows, unless they are deleted or replaced."""
@@ -140,7 +155,7 @@ class _Builder:
         self.rules.append(ir.Rule(f"{name} stays", name, row, "<+", tuple(body), span=span))
 
     def helper_collection(self, name: str, purpose: str) -> None:
-        """Declare a scratch for the rows of a table that are to be deleted or replaced."""
+        """Declare a scratch for the rows that are to be deleted, replaced or sent."""
         helper = f"{name}@{purpose}"
         self.collections[helper] = replace(self.collections[name], name=helper)
 
