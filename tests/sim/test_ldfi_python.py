@@ -102,11 +102,29 @@ class Changing(Program):
     totals(count(), count(x), sum_(x), min_(x)) <= level(key, x)
 
 
+class Comparing(Program):
+    """Compares values that Python orders otherwise, or not at all."""
+
+    values = const(x=Any)
+    holds = scratch(sign=str, left=Any, right=Any)
+
+    values <= [
+        (None,), (-1,), (2,), (2.5,), ("a",), ("b",), ((2, "a"),), ((2, 3),),
+        (frozenset({2, 5}),), (frozenset({3}),),
+    ]
+    holds("<", key, x) <= values(key) & values(x) & (key < x)
+    holds("<=", key, x) <= values(key) & values(x) & (key <= x)
+    holds(">", key, x) <= values(key) & values(x) & (key > x)
+    holds(">=", key, x) <= values(key) & values(x) & (key >= x)
+    holds("as a float", key, key) <= values(key) & (key >= 2.0) & (key <= 2.0)
+
+
 # fmt: on
 changing = Cluster(node=Changing * 2)
+comparing = Cluster(node=Comparing)
 
 
-@pytest.mark.parametrize("name", ["once", "again", "counting", "changing"])
+@pytest.mark.parametrize("name", ["once", "again", "counting", "changing", "comparing"])
 def test_the_global_program_is_what_the_nodes_do(name: str) -> None:
     cluster = load_cluster(f"{__file__ if name in globals() else SPREAD}:{name}")
     eot = 6

@@ -265,10 +265,10 @@ class _Writer:
             left, right = self.code(expression.left), self.code(expression.right)
             if expression.op == "div":
                 return f"div({left}, {right})"
-            if expression.op in ("<", ">="):
-                return f"({'not ' if expression.op == '>=' else ''}less({left}, {right}))"
-            if expression.op in (">", "<="):
-                return f"({'not ' if expression.op == '<=' else ''}less({right}, {left}))"
+            if expression.op in ("<", "<="):
+                return f"less({left}, {right}, {expression.op == '<='})"
+            if expression.op in (">", ">="):
+                return f"less({right}, {left}, {expression.op == '>='})"
             return f"({left} {expression.op} {right})"
         if isinstance(expression, ir.Unary):
             return f"({expression.op} {self.code(expression.operand)})"
@@ -296,12 +296,13 @@ def divide(left: int, right: int) -> int:
     return quotient if (left < 0) == (right < 0) else -quotient
 
 
-def less(left: object, right: object) -> bool:
-    """Return whether `left` comes before `right` in the language's order of all values."""
-    if (
-        type(left) is type(right)
-        or isinstance(left, int | float)
-        and isinstance(right, int | float)
-    ):
-        return left < right  # type: ignore[operator,no-any-return]
-    return order_key(left) < order_key(right)
+def less(left: Any, right: Any, or_equal: bool) -> bool:
+    """Return whether `left` comes before `right`, as a comparison in a rule does.
+
+    No comparison with None holds.  Numbers compare by value, and all else by `order_key`.
+    """
+    if left is None or right is None:
+        return False
+    if not {type(left), type(right)} <= {int, float}:
+        left, right = order_key(left), order_key(right)
+    return bool(left <= right if or_equal else left < right)
