@@ -70,6 +70,7 @@ TESTS: dict[str, tuple[str, ...]] = {
     "runtime/simulation/ldfi": _in(
         SIMULATION, "test_ldfi.py", "test_ldfi_python.py", "test_ldfi_shipped.py",
         "test_every_run.py", "test_sweep.py", "test_ldfi_reports.py", "test_ldfi_verdicts.py",
+        "test_ldfi_lineage.py",
     ),
     "runtime/simulation/linearizability": (
         *_in(SIMULATION, "test_linearizable.py", "test_order_search.py"),

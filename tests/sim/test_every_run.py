@@ -20,6 +20,7 @@ from bloomish.runtime.simulation.ldfi.faults import (
     FaultSet,
     Omission,
 )
+from tests.sim.plain_dedalus import ORDER, PlainProgram
 from tests.sim.random_dedalus import random_program
 from tests.sim.test_ldfi import HEADER
 
@@ -71,6 +72,23 @@ def test_random_programs(seed: int) -> None:
     )
 
 
+@pytest.mark.parametrize("seed", range(24))
+def test_a_run_has_the_rows_of_a_judge_that_shares_no_code_with_it(seed: int) -> None:
+    """A verdict hides most wrong rows.  The run also takes its first ticks from the good one."""
+    nodes, chance = ("a", "b", "c"), random.Random(seed)
+    bounds = FaultBounds(nodes, 3, 3, 2, "frozen" if seed % 2 else "zombie")
+    text = random_program(seed, nodes)
+    code = compile_program(read_dedalus_text(text).program)
+    plain, good = PlainProgram(text, nodes, 3, bounds.mode == "frozen"), execute(code, bounds)
+    late = [frozenset({Crash(node, 3)}) for node in nodes]
+    for faults in (*late, *(random_faults(chance, bounds) for _ in range(4))):
+        crashed = {one.node: one.time for one in faults if isinstance(one, Crash)}
+        lost = {(one.sender, one.receiver, one.time) for one in faults if type(one) is Omission}
+        run, expected = execute(code, bounds, faults, good), plain.run(crashed, lost)
+        for name in ORDER:
+            assert set(run.rows(name, 3)) == expected[name], (name, faults)
+
+
 RECURSIVE = """
     link("a", "b")@1; link("b", "c")@1; link("c", "d")@1; link("d", "b")@1; link("d", "a")@1;
     link(X, Y)@next :- link(X, Y);
@@ -105,6 +123,24 @@ def test_the_clock_and_what_is_summed_up_on_its_way(mode: CrashMode) -> None:
         """
     ).program
     compare(program, FaultBounds(("a", "b", "c"), 3, 3, 2, mode), samples=30)
+
+
+def test_what_has_no_node_as_its_receiver_arrives_nowhere() -> None:
+    program = read_dedalus_text(
+        """
+        part("a", "x", 1)@1; part("a", "b", 2)@1;
+        each(Y, N)@async :- part(X, Y, N);
+        total(Y, sum<N>)@async :- part(X, Y, N);
+        last(min<Y>, X)@async :- part(X, Y, _);
+        """
+    ).program
+    bounds = FaultBounds(("a", "b"), 2, 2, 0)
+    arrived = execute(compile_program(program), bounds).ticks[2].content
+    assert {name: set(rows) for name, rows in arrived.items() if rows} == {
+        "each": {("b", 2)},
+        "total": {("b", 2)},
+    }
+    compare(program, bounds, samples=3)
 
 
 def test_an_average_depends_on_how_many_have_arrived() -> None:

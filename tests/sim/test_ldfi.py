@@ -181,6 +181,8 @@ def test_integer_division_and_precedence() -> None:
         ("n(X, N), N > 0", {7}),
         ("n(X, N), N >= 0", {0, 7}),
         ('n(X, N), N < "text", N != 0', {-7, 7}),
+        ('n(X, N), "text" > N, N <= "text"', {-7, 0, 7}),
+        ("N > 0, n(X, N)", {7}),
         ("n(X, M), N == M / 2", {-3, 0, 3}),
         ("n(X, M), M != 0, N == 14 / M", {-2, 2}),
         ("n(X, M), M < 0, K == 0 - 2, N == M / K", {3}),
@@ -241,6 +243,39 @@ def test_a_frozen_node_misses_what_was_on_its_way(search: Callable[[Attack], Att
     bounds = FaultBounds(("a", "b"), 3, 1, 1, "frozen")
     found = search(Attack(read_dedalus_text(text).program, bounds)).counterexample
     assert found is not None and found.faults == {Crash("b", 3)}
+
+
+@pytest.mark.parametrize("search", [Attack.search, exhaust])
+def test_a_crash_is_known_before_it_happens(search: Callable[[Attack], AttackResult]) -> None:
+    text = """
+        go("a")@1; knew(X) :- go(X), crash(X, "b", 3);
+        pre(X) :- go(X)@1; post(X) :- go(X)@1, notin knew(X)@1;
+    """
+    found = search(attack(text, "a,b", 3, crashes=1)).counterexample
+    assert found is not None and found.faults == {Crash("b", 3)}
+
+
+def test_a_program_may_have_its_own_crash_and_clock() -> None:
+    text = """
+        go("a")@1; crash("a", "a", 9)@1; clock(X, 5) :- go(X);
+        pre(X) :- go(X); post(X) :- crash(X, _, 9), notin crash(_, _, 1), clock(X, 5);
+    """
+    started = attack(text, "a", 1, crashes=1)
+    assert set(started.good.rows("clock", 1)) == {("a", 5)}
+    found = started.search()
+    assert (found.goals, word(found)) == ((("a",),), "certified")
+
+
+def test_a_counterexample_has_no_fault_to_spare() -> None:
+    """Each pair of a crash and a loss breaks it, and so does each larger set of faults."""
+    text = """
+        go("a")@1; go(X)@next :- go(X);
+        lost(X) :- go(X), clock(_, _, _, 99999); lost(X)@next :- lost(X);
+        broken(X) :- lost(X), crash(X, _, _);
+        pre(X) :- go(X); post(X) :- go(X), notin broken(X);
+    """
+    started = attack(text, "a,b,c", 3, eff=3, crashes=3)
+    check_counterexample(started, started.search())
 
 
 def test_the_clock_shows_what_is_lost() -> None:

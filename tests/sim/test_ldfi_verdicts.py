@@ -49,6 +49,7 @@ HEARS = f"{PROMISE}; post(x) <= Wire.tell(_, x)"
 GOT = "post = scratch(x=int); got = table(x=int); got(x) <= Wire.tell(_, x); post(x) <= got(x)"
 KEEPS = f"{GOT}; pre = scratch(x=int); pre(x) <= owed(x)"
 CRASH = "crash = input(node=Address, time=int)"
+NO_CRASH = f"{PROMISE}; {CRASH}; post(x) <= owed(x) & notin(crash(_, _))"
 ANSWERS = "Wire.tell(node, 7) <~ Wire.ask(_, node)"
 ASKS = (
     f"{GOT}; {CRASH}; pre = scratch(x=int); Wire.ask(node, here) <~ givers(node); "
@@ -94,13 +95,9 @@ CASES = {
     ),
     "a zombie must keep its promise": (ANSWERS, ASKS, (4, 1, 1, "zombie"), "crash of taker at 1"),
     "a frozen node promises nothing": (ANSWERS, ASKS, (4, 1, 1, "frozen"), None),
-    "only faults fill the input crash": (
-        "", f"{PROMISE}; {CRASH}; post(x) <= owed(x) & notin(crash(_, _))",
-        (1, 1, 0, "zombie"), None,
-    ),
+    "only faults fill the input crash": ("", NO_CRASH, (1, 1, 0, "zombie"), None),
     "faults do not fill a table that is called crash": (
-        "", f"{PROMISE}; {CRASH.replace('input', 'table')}; post(x) <= owed(x) & notin(crash(_, _))",
-        (2, 1, 1, "zombie"), None,
+        "", NO_CRASH.replace("input", "table"), (2, 1, 1, "zombie"), None,
     ),
     "an aggregate may choose the receiver": (
         "Wire.tell(max_(node), 7) <~ takers(node)", KEEPS,

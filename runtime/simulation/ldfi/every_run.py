@@ -262,7 +262,7 @@ class EveryRun:
 
     def _sent(self, rule: CompiledRule, match: RuleMatch, time: int) -> int:
         """Return a literal for: the message arrives.  Messages to unknown nodes never do."""
-        if rule.aggregates and isinstance(rule.rule.args[0], ir.Aggregate):
+        if isinstance(rule.rule.args[0], ir.Aggregate):
             return FALSE
         receiver = match.head[0][0] if rule.aggregates else match.head[0]
         if receiver not in self.nodes:

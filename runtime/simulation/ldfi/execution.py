@@ -97,10 +97,11 @@ def execute(
     `good` is the run without faults.  The ticks that no fault changes are taken from it.
     """
     execution = _Execution(code, bounds, faults)
-    first = min((_first_effect(fault, bounds) for fault in faults), default=1)
     if good is None or (code.reads_crash and execution.crashed):
-        first = 1
-    ticks = [RecordedTick(0, ())] if first == 1 or good is None else good.ticks[:first]
+        ticks = [RecordedTick(0, ())]
+    else:
+        first = min((_first_effect(fault, bounds) for fault in faults), default=1)
+        ticks = good.ticks[:first]
     while len(ticks) <= bounds.eot:
         ticks.append(execution.tick(ticks))
     return RecordedRun(faults, ticks, execution.nodes, execution.arrives)
