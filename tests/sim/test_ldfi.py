@@ -7,9 +7,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from pysat.solvers import Solver
 
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
+from bloomish.runtime.simulation.ldfi.every_run import EveryRun
 from bloomish.runtime.simulation.ldfi.execution import execute
 from bloomish.runtime.simulation.ldfi.exhaustive import MOST_SETS, exhaust, number_of_sets
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
@@ -90,7 +92,8 @@ def test_exhaustion_runs_each_set_of_faults_that_differs_in_its_effect(
     program = read_dedalus_text('p("a")@2; pre(X) :- p(X); post(X) :- p(X);').program
     bounds = FaultBounds(("a", "b"), 2, 2, 1, mode)  # type: ignore[arg-type]
     assert number_of_sets(bounds) == 4 * 5
-    assert exhaust(Attack(program, bounds)).runs == 1 + runs
+    found = exhaust(Attack(program, bounds))
+    assert (found.runs, word(found)) == (1 + runs, "certified")
 
 
 def attack(text: str, nodes: str, eot: int, eff: int = 1, crashes: int = 0) -> Attack:
@@ -275,7 +278,15 @@ def test_a_counterexample_has_no_fault_to_spare() -> None:
         pre(X) :- go(X); post(X) :- go(X), notin broken(X);
     """
     started = attack(text, "a,b,c", 3, eff=3, crashes=3)
-    check_counterexample(started, started.search())
+    every = EveryRun(started.code, started.bounds)
+    broken = -every.rows("post", 3)["a",]
+    clauses = [*every.gates.clauses([broken]), *every.faults.clauses()]
+    many = frozenset((Crash("b", 3), Crash("c", 3), *every.faults.losses))
+    with Solver(name="g4", bootstrap_with=clauses) as solver:
+        # Left to itself, a solver often begins with few faults.
+        assert solver.solve(assumptions=[broken, *every.faults.literals(many)])
+        assert started.break_with(started.fewest(solver, broken, every))
+    check_counterexample(started, started.result)
 
 
 def test_the_clock_shows_what_is_lost() -> None:

@@ -76,6 +76,9 @@ CASES = {
         f"post = table(x=int); {TELLS}", HEARS,
         (3, 3, 0, "zombie"), "loss from giver to taker at 2",
     ),
+    "a timer fires in every tick": (
+        f"beat = periodic(1); {TELLS} & beat(_) & (node != here)", HEARS, (4, 3, 0, "zombie"), None,
+    ),
     "one message is enough": (TELLS, KEEPS, (3, 2, 0, "zombie"), None),
     "a crash stops what is sent in its own tick": (
         TELLS, HEARS, (2, 1, 1, "frozen"), "crash of giver at 1",
