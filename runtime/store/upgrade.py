@@ -115,6 +115,11 @@ def replace_store(
             f"{fresh}: not all rows could be written to it, so {path.name} stays as it was\n"
             "  help: if the disk is full, free some space.  Then try again"
         )
+    if not number:
+        # A file that is lost or damaged leaves its log and journals.  They might fit the new one.
+        for pattern in (f"{path.name}-*", f"{path.stem}.[12].journal"):
+            for leftover in path.parent.glob(pattern):
+                leftover.unlink()
     # The old marker names an earlier commit than the new file has, so it fits both files.
     os.replace(fresh, path)
     os.replace(new.marker_path, path.with_suffix(".mark"))

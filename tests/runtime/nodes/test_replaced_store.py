@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,9 +14,11 @@ import pytest
 from bloomish import Key, Program, function, input, table, variables
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
+from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import BadRows, export_rows, import_rows
+from bloomish.runtime.store.upgrade import saved_note
 from tests.runtime.nodes.test_upgraded_tables import KEYED, ROWS, Sending, data_of, version, write
 from tests.runtime.nodes.test_upgrades import opened
 
@@ -50,6 +54,26 @@ def test_what_a_crash_has_left_of_an_import_is_no_part_of_the_next_one(tmp_path:
         (tmp_path / f"x.{end}").rename(tmp_path / f"x.new.{end}")
     assert import_rows(tmp_path / "x.sqlite", data_of(program), (), [line("t", a=3, b=4)]) == 1
     assert opened(tmp_path, program) == {"t": [(3, 4)]}
+
+
+@pytest.mark.parametrize("damage", [Path.unlink, lambda file: file.write_bytes(b"x" * 4096)])
+def test_what_a_killed_node_has_left_beside_a_lost_file_is_no_part_of_an_import(
+    tmp_path: Path, damage: Callable[[Path], None]
+) -> None:
+    program, running, killed = version(t=KEYED), tmp_path / "running", tmp_path / "killed"
+    running.mkdir()
+    lines = [line("t", a=3, b=4)]
+    import_rows(running / "x.sqlite", data_of(program), (), lines)
+    store = Store(running / "x.sqlite", "x", data_of(program), Values((), {}))
+    store.apply(pack_changes({"t": ([], [(5, 6)])}))
+    store.commit()
+    store.set_note("left", "in the log of SQLite")
+    shutil.copytree(running, killed)
+    store.close()
+    damage(killed / "x.sqlite")
+    import_rows(killed / "x.sqlite", data_of(program), (), lines)
+    assert opened(killed, program) == {"t": [(3, 4)]}
+    assert saved_note(killed / "x.sqlite", "left") == ""
 
 
 @pytest.mark.parametrize(
