@@ -36,8 +36,6 @@ class CompiledProgram:
     reads_crash: bool
     """Does a rule read `crash(Observer, Node, Time)`?"""
     reads_clock: bool
-    reads_crash_time: bool
-    """Does a rule read the time of a crash?"""
 
     @property
     def rules(self) -> Iterable[CompiledRule]:
@@ -69,9 +67,6 @@ def compile_program(program: ir.Program) -> CompiledProgram:
         at.setdefault(fact.collection, {}).update(dict.fromkeys(fact.rows))
     atoms = [part for one in compiled for part in one.rule.body if isinstance(part, ir.Atom)]
     provided = {rule.head for rule in program.rules if is_provided(rule)}
-    crashes = [
-        atom for atom in atoms if atom.collection == ir.CRASH and kinds.get(ir.CRASH) == "const"
-    ]
     return CompiledProgram(
         program,
         tuple(_strata(program, [one for one in compiled if one.rule.op == "<="])),
@@ -79,9 +74,8 @@ def compile_program(program: ir.Program) -> CompiledProgram:
         tuple(one for one in compiled if one.rule.op == "<~"),
         facts,
         tuple(name for name, kind in kinds.items() if kind == "roster"),
-        bool(crashes),
+        kinds.get(ir.CRASH) == "const" and any(atom.collection == ir.CRASH for atom in atoms),
         ir.CLOCK in provided,
-        any(not isinstance(atom.args[2], ir.Wild) for atom in crashes),
     )
 
 
