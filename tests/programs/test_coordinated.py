@@ -224,7 +224,11 @@ def test_replicas_agree_on_processes(name: str) -> None:
             ]
             for node, collection, row in (*application.acts, *application.ends):
                 await clients[node].insert(collection, [row])
-            while {name for name, watch in watches if watch.ready()} != set(application.answers):
+            unanswered = set(application.answers)
+            late = application.acts[len(application.acts) - application.late :]
+            while unanswered := unanswered - {name for name, watch in watches if watch.ready()}:
+                for node, collection, row in late:  # these are lost if they come too early
+                    await clients[node].insert(collection, [row])
                 await asyncio.sleep(0.02)
             role = f"{application.role}-"
             replicas = [client for node, client in clients.items() if node.startswith(role)]
