@@ -87,7 +87,11 @@ class Explorer:
         self.limits = limits
         self.messages = registry.messages
         self.footprints = MessageFootprints(lambda message: self.messages[message].receiver)
-        self.timers = tuple(registry.number(node, name, (1,)) for node, name in timers_of(cluster))
+        timers = list(timers_of(cluster))
+        self.timers = tuple(registry.number(node, name, (1,)) for node, name, _ in timers)
+        self.space.bounded.update(  # if the firings were counted, the states would never end
+            f"every firing of {name} has the number 1" for _, name, is_read in timers if is_read
+        )
         self.volatile = any(node.volatile for node in nodes)
         # The order of messages shows after a crash, and in a tick that reads its own number.
         can_trust = limits.crashes == limits.losses == 0 and limits.step == "tick"

@@ -431,9 +431,11 @@ def explored_nodes(
     return nodes, registry
 
 
-def timers_of(cluster: SimulatedCluster) -> Iterator[tuple[int, str]]:
-    """Yield each timer: the number of its node, and its collection."""
+def timers_of(cluster: SimulatedCluster) -> Iterator[tuple[int, str, bool]]:
+    """Yield each timer: its node, its collection, and whether a rule reads which firing it is."""
     for index, member in enumerate(cluster.members):
+        parts = (part for rule in member.program.rules for part in rule.body)
+        read = {p.collection for p in parts if isinstance(p, ir.Atom) and p.args != (ir.Wild(),)}
         for collection in member.program.collections:
             if collection.kind == "periodic":
-                yield index, collection.name
+                yield index, collection.name, collection.name in read

@@ -133,11 +133,6 @@ def sweep(
     return _Sweep(cluster, inserts, bounds, limit, evaluator, progress).run()
 
 
-def _reads_number(program: ir.Program, timer: str) -> bool:
-    atoms = (part for rule in program.rules for part in rule.body if isinstance(part, ir.Atom))
-    return any(atom.collection == timer and atom.args != (ir.Wild(),) for atom in atoms)
-
-
 @dataclass
 class _Sweep:
     cluster: SimulatedCluster
@@ -170,9 +165,8 @@ class _Sweep:
         self.final_rows: dict[int, dict[str, tuple[str, ...]]] = {}
         self.timers: dict[int, dict[str, bool]] = {}
         """For each node and timer: does a rule read the number of the firing?"""
-        for index, name in timers_of(self.cluster):
-            program = self.nodes[index].member.program
-            self.timers.setdefault(index, {})[name] = _reads_number(program, name)
+        for index, name, is_read in timers_of(self.cluster):
+            self.timers.setdefault(index, {})[name] = is_read
         self.first_rows: dict[int, list[int]] = {}
         for insert in self.inserts:
             if insert.collection == ir.CRASH:
