@@ -81,6 +81,10 @@ class Lineage:
         """Return whether an atom reads a timer, and not which of its firings this is."""
         return bool(self.pulse(use.node)) and not self.reads_number(use)
 
+    def timers(self, unit: Unit) -> frozenset[str]:
+        """Return the timers that must all fire in a tick in which a rule does."""
+        return frozenset(self.pulse(use.node) for use in unit.positives) - {""}
+
     def _pulse(self, node: str) -> str:
         system = self.system
         if system.nodes[node].kind == "periodic":

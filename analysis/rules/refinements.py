@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Set
 from dataclasses import replace
+from typing import cast
 
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
@@ -18,6 +19,7 @@ from bloomish.analysis.monotonicity.cells import Typing, aggregate_rises
 from bloomish.analysis.monotonicity.polarity import Kept
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.rules.case import Case
+from bloomish.ir import transform
 from bloomish.ir.walk import variables_of
 
 
@@ -95,13 +97,15 @@ def r3_tombstone(case: Case) -> None:
     if case.unit.op != "<-":
         _excuse_kept_out(case)
         return
-    others = _reasons(case, case.unit)
+    others, timers = _reasons(case, case.unit), case.known.lineage.timers(case.unit)
     if case.unit.negatives or any(case.reveals(use) for use in others):
+        return
+    if len(timers) > 1:  # they may never fire together
         return
     modes = [case.modes[use.node] for use in others]
     if all(mode in LASTING for mode in modes):
         case.excuse("delete", "R3", "the reason for the deletion stays in a table")
-    elif modes.count(EVENT) == 1 and all(m is CONST or m is EVENT for m in modes):
+    elif not timers and modes.count(EVENT) == 1 and all(m is CONST or m is EVENT for m in modes):
         inserts = [u for u in case.system.producers[case.unit.head] if u.op != "<-"]
         if not inserts and not case.system.has_late_facts(case.unit.head):
             case.excuse("delete", "R3", "the table holds only facts of the program")
@@ -118,10 +122,10 @@ def _reasons(case: Case, deletion: Unit) -> list[Use]:
 
 def _excuse_kept_out(case: Case) -> None:
     """Excuse guards that keep out rows which another rule would delete again for good."""
-    if case.unit.op not in ("<=", "<+") or not case.head.persisted:
+    if case.unit.op not in ("<=", "<+"):
         return
     for deletion in case.system.producers[case.unit.head]:
-        if deletion.op != "<-" or deletion.negatives or deletion.conditions:
+        if deletion.op != "<-" or _spares_rows(case, deletion):
             continue
         columns = set(deletion.rule.args)
         if len(columns) < len(case.head.columns) or not all(isinstance(c, ir.Var) for c in columns):
@@ -130,11 +134,22 @@ def _excuse_kept_out(case: Case) -> None:
         if len(reasons) != 1 or case.modes[reasons[0].node] not in LASTING:
             continue
         names = dict(zip(deletion.rule.args, case.unit.rule.args, strict=True))
-        wanted = tuple(names.get(argument, argument) for argument in reasons[0].atom.args)
+        rename = cast(transform.Change, names.get)  # an aggregate equals no argument of a guard
+        wanted = tuple(transform.expr(argument, rename) for argument in reasons[0].atom.args)
         for use in case.unit.negatives:
             if (use.node, use.atom.args) == (reasons[0].node, wanted):
                 case.excuse(("negation", use.index), "R3", "such rows are deleted again anyway")
                 case.leaves_out = True
+
+
+def _spares_rows(case: Case, deletion: Unit) -> bool:
+    """Return whether a deletion may leave a row although all its reasons hold.
+
+    It may if it has a test or a negation. A view of a timer may list only some rows, too.
+    """
+    return len(deletion.body) > len(deletion.positives) or any(
+        case.known.lineage.pulse(use.node) not in ("", use.node) for use in deletion.positives
+    )
 
 
 def r4_once_per_key(case: Case) -> None:
@@ -204,7 +219,7 @@ def _names_the_row(case: Case, guard: Use) -> bool:
 
 def _keeps_out_equals(case: Case, guard: Use) -> bool:
     """Return whether a negated atom keeps out only rows that are equal to one that is there."""
-    columns = _guarded_columns(case, guard)
+    columns = case.known.memory.named_columns(case.unit, guard)
     whole = frozenset(range(len(case.head.columns)))
     return _determined(case, columns, True) >= whole and _is_alone(case, columns)
 
@@ -225,12 +240,6 @@ def _level(case: Case, for_good: bool) -> Level:
         return Level.RUN
     kept = for_good or case.head.persisted or case.unit.op == "<+-"
     return Level.NODE if kept else Level.TICK
-
-
-def _guarded_columns(case: Case, guard: Use) -> frozenset[int]:
-    """Return the columns of the head that a negated atom names."""
-    named = {argument for argument in guard.atom.args if not isinstance(argument, ir.Wild)}
-    return frozenset(i for i, argument in enumerate(case.unit.rule.args) if argument in named)
 
 
 def _is_own_key(case: Case, use: Use) -> bool:
@@ -519,7 +528,10 @@ def r8_incumbent(case: Case) -> None:
     if unit.op != "<+-" or len(unit.body) != 1 or not unit.aggregates:
         return
     (use,) = unit.positives or (None,)
-    if use is None or case.system.nodes[use.node].persisted:
+    if use is None or use.atom.at is not None:
+        return
+    offers = case.system.nodes[use.node]
+    if offers.persisted or offers.plain_values:  # a key rejects candidates before they compete
         return
     if not _keeps_the_greatest(case, use):
         return

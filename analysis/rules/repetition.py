@@ -116,6 +116,7 @@ def _sends_whole(case: Case, table: str) -> Iterator[tuple[Unit, Use]]:
             and len(reads) == 1
             and not unit.negatives
             and len(unit.body) == len(unit.positives)
+            and len(case.known.lineage.timers(unit)) <= 1  # two may never fire together
             and all(
                 case.modes[use.node] is CONST or case.known.lineage.only_says_when(use)
                 for use in others
@@ -214,6 +215,10 @@ def r19_cursor(case: Case) -> None:
 def _is_steady(case: Case, step: Unit) -> bool:
     """Return whether the rows that a cursor waits for stay until it has come to them."""
     cursors, held = case.known.cursors, case.known.held
+    waits = cursors.waits_for(step)
+    # A lattice value may pass the one that the cursor waits for, and a row may miss its tick.
+    if any(case.known.reveals(step, use, case.modes) or use.atom.at is not None for use in waits):
+        return False
     return all(
         case.modes[use.node] in LASTING
         or (
@@ -221,7 +226,7 @@ def _is_steady(case: Case, step: Unit) -> bool:
             and bool(deletions := _deletions(case, use.node))
             and all(cursors.takes(deletion, step, use) for deletion in deletions)
         )
-        for use in cursors.waits_for(step)
+        for use in waits
     )
 
 
@@ -250,6 +255,7 @@ def r20_summary(case: Case) -> None:
         case.modes[use.node] not in LASTING
         or case.circular(use)
         or case.reveals(use)
+        or use.atom.at is not None
         or use.node in case.known.lineage.logs  # see `t14_ordered`
         for use in unit.positives
     ):

@@ -1,13 +1,15 @@
-"""One small change takes a program of `edges.txt` over the edge of an inference rule."""
+"""One small change takes a program of `edges*.txt` over the edge of an inference rule."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from bloomish.analysis.checking import analyse
+from bloomish.analysis.result import Report
 from bloomish.notation.elaborate import Compiled
 from tests.analysis.judgements import is_worded
 from tests.analysis.nearmiss.shape import compiled
@@ -53,12 +55,13 @@ class Near(Program):
 """
 PARAGRAPHS = dict(
     paragraph.split("\n", 1)
-    for paragraph in Path(__file__).with_name("edges.txt").read_text().split("\n\n")[1:]
+    for file in sorted(Path(__file__).parent.glob("edges*.txt"))
+    for paragraph in file.read_text().split("\n\n")[1:]
 )
 
 
 def programs(title: str) -> Iterator[tuple[str, str]]:
-    """Yield the rules of each program of a paragraph, and the mode that `left` must have."""
+    """Yield the rules of each program of a paragraph, and what the analyzer must say about it."""
     lines = PARAGRAPHS[title].splitlines()
     rules = "".join(f"{line}\n" for line in lines if line.startswith(" "))
     mode, *changes = (line for line in lines if not line.startswith(" "))
@@ -73,13 +76,26 @@ def programs(title: str) -> Iterator[tuple[str, str]]:
             yield rules.replace(old, new), mode
 
 
+def said(report: Report, wanted: str) -> str:
+    """Return the mode of `left`, and the details that `wanted` has, too."""
+    text = report.modes["left"]
+    if " by " in wanted:
+        rules = (one for one in report.derivations if one.head == "left" or "<~" in one.text)
+        labels = {step.rule for one in rules for step in one.steps}
+        refinements = sorted(int(label[1:]) for label in labels if re.fullmatch(r"R\d+", label))
+        text += " by " + (" ".join(f"R{number}" for number in refinements) or "nothing")
+    if "(" in wanted:
+        text += f" ({', '.join(sorted(point.kind for point in report.points))})"
+    return text
+
+
 @pytest.mark.parametrize("title", PARAGRAPHS)
 def test_both_sides_of_an_edge(title: str) -> None:
-    for rules, mode in programs(title):
+    for rules, wanted in programs(title):
         made = compiled(COMMON + rules)
         assert isinstance(made, Compiled)
         report = analyse(made.program, explain=True)[1]
-        assert report.modes["left"] == mode and is_worded(report), rules
+        assert said(report, wanted) == wanted and is_worded(report), rules
 
 
 @pytest.mark.parametrize(
