@@ -98,7 +98,7 @@ def t6_accumulate(case: Case) -> None:
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
     """
     unit, head = case.unit, case.head
-    if unit.op not in INSERTS or case.mode is NONDET or case.mode is SEQ:
+    if unit.op not in INSERTS:
         return
     mode = case.mode
     if mode is DET and case.known.lineage.races(unit):

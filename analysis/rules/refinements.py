@@ -469,7 +469,7 @@ def _is_only_denied(case: Case) -> bool:
 def _is_for_all(case: Case, use: Use, missing: Unit) -> bool:
     """Return whether a rule lists members of a constant group that lack a row."""
     modes = case.modes
-    if missing.op != "<=" or missing.aggregates or case.cells:
+    if missing.op != "<=" or case.cells:
         return False
     if not all(modes[inner.node] in LASTING for inner in missing.negatives):
         return False

@@ -114,7 +114,6 @@ def _sends_whole(case: Case, table: str) -> Iterator[tuple[Unit, Use]]:
         if (
             unit.op == "<~"
             and len(reads) == 1
-            and not unit.negatives
             and len(unit.body) == len(unit.positives)
             and len(case.known.lineage.timers(unit)) <= 1  # two may never fire together
             and all(
