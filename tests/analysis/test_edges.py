@@ -141,6 +141,11 @@ def test_both_sides_of_an_edge(title: str) -> None:
             "delete race", "b", "the deletion may come before",
         ),
         (
+            "kept(k, v) <= a(_, k, v); kept(k, v) <= kept(v, k);"
+            "kept(k, v) <- kept(k, v) & b(_, k, _)",
+            "delete race", "b", "the deletion may come before",
+        ),
+        (
             "kept(k, v) <= a(_, k, v); kept(k, v) <- kept(k, v) & a(_, k, _)",
             "overwrite", "a", "a may come before",
         ),
@@ -156,3 +161,23 @@ def test_what_is_blamed(rules: str, kind: str, source: str, why: str) -> None:
     assert isinstance(made, Compiled)
     (point,) = analyse(made.program)[1].points
     assert (point.kind, point.source, point.why[: len(why)]) == (kind, source, why)
+
+
+@pytest.mark.parametrize(
+    ("body", "label"),
+    [
+        ("free(k, n, v)", "Async"),
+        ("pending(k, v)", "Inst"),
+        ("pending(k, v) & free(k, n, v)", "Inst"),
+    ],
+)
+def test_a_seal_makes_replicas_agree_only_on_its_own_rows(body: str, label: str) -> None:
+    made = compiled(
+        f"""{COMMON}
+    seal, free, left = use(Sealing), scratch(k=int, n=int, v=int), scratch(k=int, v=int)
+    free(k, n, v) <= seal.rows(k, n, v) & notin(seal.rows(k, n, 0))
+    left(k, v) <= seal.complete(k, n) & {body}
+"""
+    )
+    assert isinstance(made, Compiled)
+    assert analyse(made.program, replicas=2)[1].verdict("left").label == label
