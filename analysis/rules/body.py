@@ -45,7 +45,7 @@ def t4_threshold(case: Case) -> None:
     """
     for use in case.unit.positives:
         mode = case.effective[use.index]
-        if use.atom.at is not None and mode is not CONST:
+        if use.atom.at is not None and not case.reads_constant(use):
             _read_at_a_tick(case, use, mode)
             continue
         if implicit_cells(case.system, use.node) is not None:
@@ -81,10 +81,15 @@ def _test_aggregates_of_a_view(case: Case, use: Use, mode: Mode) -> None:
         case.note("T4", f"{use.atom.collection} is only tested against a threshold")
 
 
+def _from_its_tick(use: Use) -> Mode:
+    """Return the mode of `p(x)@3` if no message reaches `p`.  Its rows appear in tick 3."""
+    return CONST if use.atom.at == 1 else GROW
+
+
 def _read_at_a_tick(case: Case, use: Use, mode: Mode) -> None:
     """Judge `p(x)@3`, which reads the rows of one numbered tick."""
     if use.node not in case.system.asynchronous:
-        case.effective[use.index] = CONST
+        case.effective[use.index] = _from_its_tick(use)
         return
     case.effective[use.index] = NONDET
     if mode is not NONDET:
@@ -327,8 +332,8 @@ def t2_negation(case: Case) -> None:
         if case.is_excused(("negation", use.index)):
             continue
         mode = case.modes[use.node]
-        if use.atom.at is not None and mode is not CONST:
-            mode = NONDET if use.node in case.system.asynchronous else CONST
+        if use.atom.at is not None and not case.reads_constant(use):
+            mode = NONDET if use.node in case.system.asynchronous else _from_its_tick(use)
         if mode is CONST or case.mode is NONDET or case.local:
             continue
         gate = case.gate_of(use)

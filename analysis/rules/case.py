@@ -250,6 +250,10 @@ class Case:
         """Return whether a collection never changes."""
         return self.modes[node] is CONST
 
+    def reads_constant(self, use: Use) -> bool:
+        """Return whether an atom has the same rows in every tick.  `p(x)@3` has none at first."""
+        return self.is_constant(use.node) and use.atom.at in (None, 1)
+
     def cells_of(self, use: Use) -> list[Cell]:
         """Return the variables that an atom binds to lattice values."""
         return [cell for cell in self.cells if cell.use.index == use.index]

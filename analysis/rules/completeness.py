@@ -71,9 +71,7 @@ def _all_closed(case: Case, complete: Container[int]) -> bool:
     """
     known = case.known.dependencies.closure(case.unit, _group(case), Level.NODE)
     return all(
-        use.index in complete
-        or case.modes[use.node] is CONST
-        or _only_says_whether(case, use, known)
+        use.index in complete or case.reads_constant(use) or _only_says_whether(case, use, known)
         for use in case.unit.uses
     )
 
@@ -161,7 +159,7 @@ def r14_contract(case: Case) -> None:
     complete = {use.index for use in guards}
     settled = True
     for use in unit.uses:
-        if use in guards or (case.modes[use.node] is CONST):
+        if use in guards or case.reads_constant(use):
             continue
         mode = _mode_once_complete(case, guards, use)
         reason = f"all rows of {use.atom.collection} have arrived"
@@ -175,7 +173,7 @@ def r14_contract(case: Case) -> None:
         if mode is CONST:
             complete.add(use.index)
     case.settled = settled
-    if all(use.index in complete or case.modes[use.node] is CONST for use in unit.uses):
+    if all(use.index in complete or case.reads_constant(use) for use in unit.uses):
         case.excuse("settled", "R14", "the rule reads only complete collections")
     if _answers_once(case, frozenset(complete)):
         case.excuse("key", "R14", "complete collections give one answer per key")
@@ -193,10 +191,10 @@ def r21_per_message(case: Case) -> None:
 
     Source: follows from the definition of `Event`: a message and the constants share every tick.
     """
-    moving = [use for use in case.unit.positives if case.modes[use.node] is not CONST]
+    moving = [use for use in case.unit.positives if not case.reads_constant(use)]
     if not case.unit.aggregates or len(moving) != 1 or case.modes[moving[0].node] is not EVENT:
         return
-    if any(case.modes[use.node] is not CONST for use in case.unit.negatives):
+    if any(not case.reads_constant(use) for use in case.unit.negatives):
         return
     aggregates = [aggregate for _, aggregate in case.unit.aggregates]
     if any(one.name == "index" for one in aggregates):
@@ -232,7 +230,7 @@ def _is_one_message(case: Case, use: Use, known: Container[str], whole: bool = F
     if node.kind != "scratch" or len(makers) != 1 or makers[0].aggregates:
         return False
     (maker,) = makers
-    moving = [one for one in maker.uses if case.modes[one.node] is not CONST]
+    moving = [one for one in maker.uses if not case.reads_constant(one)]
     if maker.op != "<=" or len(moving) != 1 or moving[0].atom.negated:
         return False
     system = case.system

@@ -32,7 +32,7 @@ def r1_constant(case: Case) -> None:
     Approach" (Datalog 2.0, 2012), on semipositive programs.
     """
     for use in case.unit.negatives:
-        if case.modes[use.node] is CONST:
+        if case.reads_constant(use):
             case.excuse(("negation", use.index), "R1", f"{use.atom.collection} is constant")
 
 
@@ -62,10 +62,9 @@ def r2_local(case: Case) -> None:
 
 def _may_take_back(case: Case) -> bool:
     """Return whether the rule negates, aggregates or compares something that changes."""
-    modes = case.modes
-    if any(modes[use.node] is not CONST for use in case.unit.negatives):
+    if any(not case.reads_constant(use) for use in case.unit.negatives):
         return True
-    moving = [use for use in case.unit.positives if modes[use.node] is not CONST]
+    moving = [use for use in case.unit.positives if not case.reads_constant(use)]
     if any(case.is_revealed(use) for use in moving):
         return True
     if any(cell.kept is Kept.PLAIN for use in moving for cell in case.cells_of(use)):
@@ -331,7 +330,7 @@ def r5_retry(case: Case) -> None:
     if confirming and case.cells:
         # To compare a lattice value with the acknowledged one only stops repetitions, too.
         others = tuple(use for use in case.unit.negatives if use not in confirming)
-        constant = frozenset(use.node for use in case.unit.uses if case.modes[use.node] is CONST)
+        constant = frozenset(use.node for use in case.unit.uses if case.reads_constant(use))
         rest = replace(case.unit, negatives=others)
         for cell in Typing(case.system, rest, constant, case.known.fixed_cells).cells():
             if cell.kept is not Kept.PLAIN:
@@ -482,7 +481,7 @@ def _is_for_all(case: Case, use: Use, missing: Unit) -> bool:
             return False
         names[formal] = actual
     return all(
-        modes[guard.node] is CONST
+        case.reads_constant(guard)
         or (modes[guard.node] is GROW and _names_same_row(case, guard, names))
         for guard in missing.positives
     )

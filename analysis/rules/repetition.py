@@ -30,7 +30,7 @@ def r15_done_before(case: Case) -> None:
     guards = [
         use
         for use in unit.negatives
-        if ("negation", use.index) not in case.excuses and case.modes[use.node] is not CONST
+        if ("negation", use.index) not in case.excuses and not case.is_constant(use.node)
     ]
     if not guards or case.local or unit.op in ("<-", "<+-") or unit.aggregates or case.cells:
         return
@@ -117,8 +117,7 @@ def _sends_whole(case: Case, table: str) -> Iterator[tuple[Unit, Use]]:
             and len(unit.body) == len(unit.positives)
             and len(case.known.lineage.timers(unit)) <= 1  # two may never fire together
             and all(
-                case.modes[use.node] is CONST or case.known.lineage.only_says_when(use)
-                for use in others
+                case.reads_constant(use) or case.known.lineage.only_says_when(use) for use in others
             )
         ):
             yield unit, reads[0]
@@ -193,7 +192,7 @@ def r19_cursor(case: Case) -> None:
         if unit.op == "<+-":
             case.excuse("cursor", "R19", reason)
             for use in unit.positives:
-                if not case.is_constant(use.node):
+                if not case.reads_constant(use):
                     case.effective[use.index] = GROW
         elif cursors.starts(unit):
             case.excuse("key", "R19", reason)
