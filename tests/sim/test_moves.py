@@ -31,7 +31,6 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.notation.elaborate import compiled
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
     _final_components,
@@ -42,32 +41,18 @@ from bloomish.runtime.simulation.explore.outcomes import (
     outcomes,
 )
 from bloomish.runtime.simulation.explore.promises import covered, honest, keeps_assumptions
-from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.explore.witness import find_witness, schedule_of
 from bloomish.runtime.simulation.world.agreement import replicated, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
-    SimulatedCluster,
-    cluster_of_target,
     load_cluster,
 )
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from tests.sim.small import ends_of, explored, nodes
 
 MICRO = Path(__file__).with_name("micro.py")
 PLANTED = Path(__file__).with_name("planted.py")
 node, x = variables("node x")
-
-
-def nodes(program: type[Program], *names: str) -> SimulatedCluster:
-    return cluster_of_target(Target(TargetSpec("made"), (compiled(program),)), names)
-
-
-def explored(
-    cluster: SimulatedCluster, *rows: tuple[str, str, int], **limits: object
-) -> StateSpace:
-    inserts = [Insert(0, name, collection, ((row,),)) for name, collection, row in rows]
-    return explore(cluster, inserts, ExplorationLimits(**{"duplicates": 0, **limits}))  # type: ignore[arg-type]
 
 
 class Stamped(Program):
@@ -214,11 +199,6 @@ def test_replicas_may_differ_in_what_changes_for_ever() -> None:
     space = explored(cluster, ("a", "start", 1))
     compared = compare_replicas(space, endings(space), replicated(cluster))
     assert not compared.apart and not compared.tested
-
-
-def ends_of(space: StateSpace, name: str, collection: str) -> set[tuple[object, ...]]:
-    """Return the last column of a collection, for each way to end."""
-    return {tuple(row[-1] for row in end.rows(name, collection)) for end in outcomes(space)}
 
 
 class Passing(Program):

@@ -21,7 +21,7 @@ The search is breadth first, so the path to each state is a shortest one.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import combinations
 
 from bloomish.runtime.input.end_of_input import end_inputs
@@ -345,7 +345,7 @@ class Explorer:
         return best
 
     def _is_independent(self, state: GlobalState, node: int, available: Available) -> bool:
-        """Return whether nothing that the others may do can bring this node another message."""
+        """Return whether the others cannot bring this node a message, nor lose one through it."""
         causes: list[Cause] = []
         active: set[int] = set()
         for other, messages in enumerate(available):
@@ -357,15 +357,32 @@ class Explorer:
             if self._local(state, other).again:
                 active.add(other)
                 causes.append(idle_tick(other))
-        receivers = self.footprints.receivers(causes, node)
+        coming = self.footprints.effects(causes, node)
+        receivers = {self.messages[message].receiver for message in coming}
         if node in receivers:
             return False
         # The standing sends to this node must not change either while it waits.
-        return not any(
-            self._has_standing_send(state, other, node)
-            for other in active | receivers
-            if other != node
-        )
+        if any(self._has_standing_send(state, other, node) for other in active | receivers):
+            return False
+        return not self._takes_away(state, node, available[node], coming.union(*available))
+
+    def _takes_away(
+        self, state: GlobalState, index: int, available: tuple[int, ...], expected: Set[int]
+    ) -> bool:
+        """Return whether some tick of a node lets another node get a message less often.
+
+        The tick may end a standing send.  Or it may send a message that is `expected` anyway, and
+        then the two become one.
+        """
+        node = self.space.nodes[index]
+        standing = set(self._local(state, index).standing)
+        for move in self._moves(state._replace(duplicates=0, losses=0), index, available):
+            step = node.step(state.locals[index], move.taken)
+            ended = standing.difference(node.states[step.state].standing)
+            merged = (message for message in step.sent if message in expected)
+            if any(self.messages[message].receiver != index for message in (*ended, *merged)):
+                return True
+        return False
 
     def _has_standing_send(self, state: GlobalState, sender: int, receiver: int) -> bool:
         if not self.space.nodes[sender].has_standing_sends:

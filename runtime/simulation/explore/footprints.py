@@ -2,9 +2,10 @@
 
 The explorer wants to leave out schedules that make no difference (partial-order reduction).  Ticks
 of two nodes do not interfere, except by messages.  So suppose that nothing which may happen
-elsewhere can bring node A another message.  Then it does not matter whether A acts before or after
-the others, and the explorer may let A go first.  In the literature, A's steps are a persistent set
-(Godefroid, "Partial-Order Methods for the Verification of Concurrent Systems", 1996).
+elsewhere can bring node A another message, and that A takes no message away from the others.  Then
+it does not matter whether A acts before or after the others, and the explorer may let A go first.
+In the literature, A's steps are a persistent set (Godefroid, "Partial-Order Methods for the
+Verification of Concurrent Systems", 1996).
 
 This file knows the *footprint* of each message: the messages that were sent by ticks which took it.
 Footprints grow while the explorer runs.  When one has grown, the explorer checks its earlier
@@ -47,15 +48,15 @@ class MessageFootprints:
             self.version += 1
             self._reachable.clear()
 
-    def receivers(self, causes: Iterable[Cause], without: int) -> frozenset[int]:
-        """Return the nodes that may get a message because of these causes, directly or not.
+    def effects(self, causes: Iterable[Cause], without: int) -> frozenset[int]:
+        """Return the messages that may be sent because of these causes, directly or not.
 
         The node `without` does nothing meanwhile.  Any other node that takes a message may also
         tick again afterwards, without a message.
         """
         key = (frozenset(causes), without)
-        receivers = self._reachable.get(key)
-        if receivers is None:
+        effects = self._reachable.get(key)
+        if effects is None:
             seen: set[Cause] = set()
             sent: set[int] = set()
             pending = list(key[0])
@@ -69,5 +70,5 @@ class MessageFootprints:
                     )
                     sent |= follow
                     pending += follow
-            receivers = self._reachable[key] = frozenset(map(self._receiver_of, sent))
-        return receivers
+            effects = self._reachable[key] = frozenset(sent)
+        return effects

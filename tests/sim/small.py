@@ -1,0 +1,29 @@
+"""Small clusters of one program, and their explorations."""
+
+from __future__ import annotations
+
+from bloomish import Program
+from bloomish.notation.elaborate import compiled
+from bloomish.runtime.simulation.explore.explorer import explore
+from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.workload import Insert
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
+
+
+def nodes(program: type[Program], *names: str) -> SimulatedCluster:
+    return cluster_of_target(Target(TargetSpec("made"), (compiled(program),)), names)
+
+
+def explored(
+    cluster: SimulatedCluster, *rows: tuple[str, str, int], **limits: object
+) -> StateSpace:
+    inserts = [Insert(0, name, collection, ((row,),)) for name, collection, row in rows]
+    return explore(cluster, inserts, ExplorationLimits(**{"duplicates": 0, **limits}))  # type: ignore[arg-type]
+
+
+def ends_of(space: StateSpace, name: str, collection: str) -> set[tuple[object, ...]]:
+    """Return the last column of a collection, for each way to end."""
+    return {tuple(row[-1] for row in end.rows(name, collection)) for end in outcomes(space)}
