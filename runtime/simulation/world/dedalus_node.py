@@ -96,7 +96,8 @@ def _at_this_node(rule: ir.Rule, program: ir.Program) -> ir.Rule:
         return rule
     if first is None or not first.args or isinstance(first.args[0], ir.Wild):
         return rule
-    if isinstance(first.args[0], ir.Var) and _holds_own_rows_only(first.collection, program):
+    binds_location = isinstance(first.args[0], ir.Var) and not first.negated
+    if binds_location and _holds_own_rows_only(first.collection, program):
         return rule
     test = ir.Condition(ir.Binary("==", first.args[0], ir.Here()), first.span)
     return replace(rule, body=(*rule.body, test))
@@ -109,22 +110,13 @@ def _holds_own_rows_only(collection: str, program: ir.Program) -> bool:
     another node.
     """
     for rule in program.rules:
-        if rule.head != collection or rule.op == "<~":
+        if rule.head != collection:
             continue
         first = next(part for part in rule.body if isinstance(part, ir.Atom))
-        if not rule.args or not first.args or rule.args[0] != first.args[0]:
+        if rule.args[:1] != first.args[:1]:
             return False
-    columns = next(c.columns for c in program.collections if c.name == collection)
-    return (
-        bool(columns)
-        and columns[0].type == ir.Plain("Address")
-        and all(
-            isinstance(row[0], str)
-            for facts in program.facts
-            if facts.collection == collection
-            for row in facts.rows
-        )
-    )
+    rows = (row for facts in program.facts if facts.collection == collection for row in facts.rows)
+    return all(isinstance(row[0], str) for row in rows)
 
 
 def named_ticks(program: ir.Program) -> frozenset[int]:
