@@ -6,6 +6,8 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from bloomish import Program, invariant, periodic, table, variables
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
@@ -226,3 +228,12 @@ def test_replicas_of_a_log_notice_an_empty_disk_and_change_their_version_togethe
         node = f"replica-{number}"
         assert made.rows(node, "running") == [(0, "new")] and not made.rows(node, "demanded")
         assert made.rows(node, "newest") == [(0, "new")]
+
+
+@pytest.mark.parametrize(
+    ("fault", "cut"), [("partition a|b 0-1", {"ab", "ba"}), ("oneway a>b 0-1", {"ab"})]
+)
+def test_a_partition_cuts_only_the_links_between_its_groups(fault: str, cut: set[str]) -> None:
+    network = VirtualNetwork(1, FaultRates(), parse_schedule(f"{fault};\n", "abc"))
+    links = {sender + receiver for sender in "abc" for receiver in "abc"}
+    assert {link for link in links if not network.passes(link[0], link[1], 0)} == cut

@@ -196,7 +196,7 @@ class World:
 
     def _resend(self, node: SimulatedNode, incarnation: int) -> None:
         """Repeat messages that may be lost; wait longer and longer while they stay the same."""
-        if node.incarnation != incarnation or not node.up:
+        if node.incarnation != incarnation or not node.up or node.stopped:
             return
         pause = RESEND_FIRST
         if not node.paused and (frames := node.repeat()):
