@@ -9,6 +9,7 @@ from bloomish import (
     Address,
     Program,
     _,
+    assume,
     channel,
     here,
     input,
@@ -73,3 +74,20 @@ class PingsAfterAWord(Hearing):
 def test_equal_messages_of_two_senders_may_both_arrive_late() -> None:
     space = explored(nodes(PingsAfterAWord, "a", "b", "z"), ("a", "start", 1), ("b", "speak", 1))
     assert ends_of(space, "z", "second") == {(), (1,)}
+
+
+class Closing(Program):
+    put = input(x=int)
+    done = input(x=int)
+    assume("ends", done)
+    over = table(x=int)
+    late = table(x=int)
+
+    over(x) <= done(x)
+    late(x) <= put(x) & over(_)
+
+
+def test_a_trusted_end_of_the_input_still_comes_last() -> None:
+    rows = [("a", "put", 1), ("a", "done", 0)]
+    space = explored(nodes(Closing, "a"), *rows, trusted=frozenset({("a", "done")}))
+    assert ends_of(space, "a", "late") == {()}

@@ -301,8 +301,7 @@ class Explorer:
         """Return the messages that a node may take now, in the order of their numbers."""
         if self._local(state, node.index).stopped:
             return ()
-        available = set(_bits(state.flying & self._mask(node.index)))
-        available.difference_update(self._held_back(state, node.index))
+        available = set(self._arriving(state, node.index))
         for other in self.space.nodes:
             if other.has_standing_sends:
                 # A trusted message has been on its way once.  Taking it again changes nothing.
@@ -315,6 +314,11 @@ class Explorer:
             timer for timer in self.timers if self.messages[timer].receiver == node.index
         )
         return tuple(sorted(available))
+
+    def _arriving(self, state: GlobalState, node: int) -> tuple[int, ...]:
+        """Return the messages on their way to a node that need not wait, in ascending order."""
+        held_back = self._held_back(state, node)
+        return tuple(one for one in _bits(state.flying & self._mask(node)) if one not in held_back)
 
     def _held_back(self, state: GlobalState, node: int) -> tuple[int, ...]:
         """Return the end marks that must wait, because the node has not taken all input yet."""
@@ -414,8 +418,7 @@ class Explorer:
         """
         for node in self.space.nodes:
             local = self._local(state, node.index)
-            flying = _bits(state.flying & self._mask(node.index))
-            messages = tuple(message for message in flying if self._trusts(message))
+            messages = tuple(filter(self._trusts, self._arriving(state, node.index)))
             if not messages or local.again or local.stopped:
                 continue
             move = ExplorerMove(node.index, messages)
@@ -468,8 +471,7 @@ class Explorer:
     def _some_move(self, state: GlobalState, all_at_once: bool) -> ExplorerMove | None:
         for node in self.space.nodes:
             local = self._local(state, node.index)
-            flying = set(_bits(state.flying & self._mask(node.index)))
-            taken = tuple(sorted(flying.difference(self._held_back(state, node.index))))
+            taken = self._arriving(state, node.index)
             if taken and not local.stopped:
                 return ExplorerMove(node.index, taken if all_at_once else taken[:1])
             if local.again:
