@@ -77,11 +77,11 @@ def keeps_assumptions(space: StateSpace, outcome: ExploredOutcome) -> bool:
         columns = [c.name for c in _collection(space.cluster, node, assumption.collection).columns]
         key = order_key(_part(row, [columns.index(name) for name in assumption.key]))
         value = order_key(_part(row, [columns.index(name) for name in assumption.value]))
-        if seen.setdefault((assumption.collection, assumption.key, key), value) != value:
+        about = (assumption.collection, assumption.key, assumption.value)
+        if seen.setdefault((about, "value of", key), value) != value:
             return False
-        if assumption.kind == "injective":
-            if seen.setdefault((assumption.collection, assumption.value, value), key) != key:
-                return False
+        if assumption.kind == "injective" and seen.setdefault((about, "key of", value), key) != key:
+            return False
     return True
 
 

@@ -306,10 +306,15 @@ def differences(first: Content, second: Content) -> Iterator[OutcomeDifference]:
     rows_of_second = {(node, name): rows for node, name, rows in second}
     for key in sorted(rows_of_first.keys() | rows_of_second.keys()):
         one, other = rows_of_first.get(key, ()), rows_of_second.get(key, ())
-        only_first = tuple(row for row in one if row not in other)
-        only_second = tuple(row for row in other if row not in one)
+        only_first, only_second = _without(one, other), _without(other, one)
         if only_first or only_second:
             yield OutcomeDifference(*key, only_first, only_second)
+
+
+def _without(rows: Sequence[Row], others: Sequence[Row]) -> tuple[Row, ...]:
+    # Python takes 1, 1.0 and True for equal, but their order keys differ.
+    known = set(map(order_key, others))
+    return tuple(row for row in rows if order_key(row) not in known)
 
 
 def _bounds_text(limits: ExplorationLimits, tried: int) -> str:
