@@ -256,7 +256,7 @@ class Explorer:
                 if self._can_be_lost(message):
                     yield ExplorerMove(index, (message,), lost=True)
         # With durable channels, a node commits all effects of a message together.
-        if state.crashes > 0 and not (local.again and self.space.nodes[index].durable_wires):
+        if state.crashes > 0 and not (local.again and self.space.nodes[index].has_durable_channels):
             yield ExplorerMove(index, (), crash=True)
 
     def _can_be_lost(self, number: int) -> bool:

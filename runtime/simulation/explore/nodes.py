@@ -142,9 +142,9 @@ class ExploredNode:
         self.has_standing_sends = has_standing_sends(program)
         self.invariants = {c.name for c in program.collections if c.kind == "invariant"}
         self.columns = {c.name: c.columns for c in program.collections}
-        self.durable_wires = {
-            c.wire or c.name for c in program.collections if c.kind == "channel" and c.durable
-        }
+        self.has_durable_channels = any(
+            c.kind == "channel" and c.durable for c in program.collections
+        )
         self.durable = [c.name for c in program.collections if c.kind == "table" and c.durable]
         kept = _as_tables(program)
         self.at_rest, self.events = _observed_collections(kept, ephemeral_collections(kept))
@@ -405,7 +405,7 @@ def _observed_collections(
             at_rest.append(name)
         elif unread and name not in ephemeral:
             at_rest.append(name)
-        elif (unread or kind == "eventually") and name in ephemeral:
+        elif unread or kind == "eventually":
             events.append(name)
     return at_rest, events
 

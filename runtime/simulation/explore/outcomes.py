@@ -227,16 +227,9 @@ def by_decided_log(
     different decisions may end differently, but runs with the same decision must end alike.
     """
     groups: dict[Any, list[ExploredOutcome]] = {}
-    seen: dict[Any, set[Any]] = {}
     for outcome in found:
-        decided: list[Any] = []
-        rest: list[Any] = []
-        for node, name, rows in outcome.content:
-            part = decided if _is_decided(space, node, name) else rest
-            part.append((node, name, order_key(rows)))
-        if tuple(rest) not in seen.setdefault(tuple(decided), set()):
-            seen[tuple(decided)].add(tuple(rest))
-            groups.setdefault(tuple(decided), []).append(outcome)
+        decided = tuple(part for part in outcome.content if _is_decided(space, *part[:2]))
+        groups.setdefault(_content_key(decided), []).append(outcome)
     return groups
 
 
