@@ -65,7 +65,9 @@ TESTS: dict[str, tuple[str, ...]] = {
     "runtime/simulation/explore": _in(
         SIMULATION, "test_explore.py", "test_moves.py", "test_checking.py", "test_trust.py",
         "test_agreement.py", "test_witness_verb.py", "test_explore_dedalus.py",
-        "test_ends.py::test_an_exploration_takes_the_end_last",
+        "test_ends.py::test_an_exploration_takes_the_end_last", "test_reductions.py",
+        "test_explored_faults.py", "test_promises_kept.py", "test_trusted.py", "test_witnesses.py",
+        "test_clusters.py",
     ),
     "runtime/simulation/ldfi": _in(
         SIMULATION, "test_ldfi.py", "test_ldfi_python.py", "test_ldfi_shipped.py",
@@ -76,10 +78,14 @@ TESTS: dict[str, tuple[str, ...]] = {
         *_in(SIMULATION, "test_linearizable.py", "test_order_search.py"),
         *_in(RUNTIME, "test_history.py"),
     ),
-    "runtime/simulation/world": _in(
-        SIMULATION, "test_world.py", "test_network.py", "test_made_up.py", "test_agreement.py",
-        "test_mishaps.py", "test_coverage.py", "test_durable_channels.py", "test_steps.py",
-        "test_ends.py::test_a_file_ends_what_it_feeds", "test_shared_plans.py",
+    "runtime/simulation/world": (
+        *_in(
+            SIMULATION, "test_world.py", "test_network.py", "test_made_up.py", "test_agreement.py",
+            "test_mishaps.py", "test_coverage.py", "test_durable_channels.py", "test_steps.py",
+            "test_ends.py::test_a_file_ends_what_it_feeds", "test_shared_plans.py",
+            "test_lives.py", "test_located.py", "test_relevant.py", "test_clusters.py",
+        ),
+        f"{ANALYSIS}/coordination/test_settling.py::test_no_commit_has_half_of_a_command",
     ),
     "runtime/engine": _in(
         RUNTIME, "test_agreement_cases.py", "test_decisions.py", "test_series.py",

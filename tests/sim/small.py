@@ -1,8 +1,11 @@
-"""Small clusters of one program, and their explorations."""
+"""Small clusters, and their explorations."""
 
 from __future__ import annotations
 
-from bloomish import Program
+from dataclasses import replace
+from typing import Any
+
+from bloomish import Cluster, Program
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
@@ -15,6 +18,17 @@ from bloomish.targets.spec import TargetSpec
 
 def nodes(program: type[Program], *names: str) -> SimulatedCluster:
     return cluster_of_target(Target(TargetSpec("made"), (compiled(program),)), names)
+
+
+def roles(**programs: type[Program]) -> SimulatedCluster:
+    """Return a cluster with one node for each role."""
+    return cluster_of_target(Target(TargetSpec("made"), (), Cluster(**programs).compile()))
+
+
+def changed(cluster: SimulatedCluster, **parts: Any) -> SimulatedCluster:
+    """Return the cluster with these parts of each program replaced."""
+    members = (replace(one, program=replace(one.program, **parts)) for one in cluster.members)
+    return replace(cluster, members=tuple(members))
 
 
 def explored(

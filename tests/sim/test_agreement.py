@@ -7,14 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from bloomish import simulate
+from bloomish import Program, assume, simulate, table
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.printer import program_text
 from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.world.agreement import replicated, with_converged
+from bloomish.runtime.simulation.world.agreement import (
+    Replicated,
+    disagreement,
+    replicated,
+    with_converged,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
-from tests.sim.agreeing import Merged
+from tests.sim.agreeing import Items, Merged
+from tests.sim.small import roles
 
 AGREEING = Path(__file__).parent / "agreeing.py"
 
@@ -124,3 +130,18 @@ def test_events_are_not_compared_at_rest() -> None:
 def test_a_mistyped_collection_is_an_error() -> None:
     with pytest.raises(BloomishError, match="there is no such collection"):
         with_converged(load_cluster(f"{AGREEING}:merged"), ["hvae"])
+
+
+class Keeper(Program):
+    kept = table(key=int, value=int)
+    assume("fd", kept, key="key", value="value")
+
+
+def test_only_the_roles_that_have_a_collection_must_agree_on_it() -> None:
+    cluster = with_converged(roles(node=Items, keeper=Keeper), ["gone"])
+    assert replicated(cluster) == (Replicated("have", ("node-0",)), Replicated("gone", ("node-0",)))
+
+
+def test_a_difference_names_only_the_replicas_that_have_more() -> None:
+    found = disagreement(Replicated("have", ("a", "b", "c")), {"a": [], "b": [], "c": [(1,)]})
+    assert str(found) == "only c has have(1)"

@@ -38,6 +38,7 @@ from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore import checking
 from bloomish.runtime.simulation.explore.checking import without_refuted
 from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
+from tests.runtime.randomprograms import Highest
 
 HERE = Path(__file__).parent
 k, v = variables("k v")
@@ -86,6 +87,38 @@ def test_replicas_that_differ_refute_convergence(name: str, agree: bool) -> None
         (schedule,) = verdict.counterexample.schedules
         assert schedule.end.startswith("only node-")
         assert verdict.advice == "replicas can end with different rows"
+
+
+class Own(Program):
+    """Keeps what its own client says."""
+
+    put = input(v=int)
+    kept = table(v=int)
+    kept(v) <= put(v)
+
+
+class OwnAmongPeers(Own):
+    peers = roster("node")
+    Own.kept(v) <= Own.put(v) & peers(_)
+
+
+@pytest.mark.parametrize(
+    ("program", "word", "own", "refuted"),
+    [
+        (OwnAmongPeers, "monotone", False, True),
+        (OwnAmongPeers, "monotone", True, False),
+        (OwnAmongPeers, "ordered", False, False),
+        (Own, "monotone", False, False),
+    ],
+)
+def test_replicas_must_be_equal_only_where_the_verdict_promises_it(
+    program: type[Program], word: Word, own: bool, refuted: bool
+) -> None:
+    target = Cluster(node=program * 2)
+    report = claimed(target, word=word)
+    report = replace(report, verdicts=tuple(replace(one, own=own) for one in report.verdicts))
+    (verdict,) = without_refuted(report, target).verdicts
+    assert (verdict.counterexample is not None) == refuted
 
 
 class Repeated(Program):
@@ -156,6 +189,33 @@ def test_only_the_collection_that_differs_loses_its_verdict(target: type[Program
     assert refuted == ["sizes"]
 
 
+class TwoRegisters(Overwritten):
+    another = table(k=Key(int), v=int)
+    another(k, v) <+- Overwritten.put(_, k, v)
+
+
+def test_each_counterexample_shows_the_rows_of_its_own_collection() -> None:
+    """The program is given as data, because it calls no Python."""
+    program = compile(TwoRegisters).program
+    for verdict in without_refuted(claimed(program), program).verdicts:
+        assert verdict.counterexample is not None
+        for schedule in verdict.counterexample.schedules:
+            assert f" has {verdict.collection}(" in schedule.end
+
+
+class WithLattice(Overwritten):
+    most = table(k=Key(int), v=Highest)
+    most(k, v) <= Overwritten.put(_, k, v)
+
+
+def test_what_cannot_run_is_not_explored(tmp_path: Path) -> None:
+    without_its_python = compile(WithLattice).program
+    report = claimed(without_its_python)
+    assert without_refuted(report, without_its_python).verdicts == report.verdicts
+    (tmp_path / "no_nodes.ded").write_text("q(X)@next :- q(X); q(X) :- p(X); r(X) :- q(X);")
+    assert check(str(tmp_path / "no_nodes.ded")).verdicts
+
+
 @function
 def rounded(n: int) -> int:
     return n // 10 * 10
@@ -218,6 +278,12 @@ def test_a_large_program_is_not_explored(monkeypatch: pytest.MonkeyPatch) -> Non
     assert report.verdicts[0].counterexample is None
     assert report.too_large == ("register",)
     assert "no schedules were tried for 1 of the verdicts" in render(report)
+    assert not check(Overwritten).too_large  # its verdict promises nothing
+
+
+def test_the_search_ends_when_its_states_are_used_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(checking, "STATES", 1)
+    assert without_refuted(claimed(Overwritten), Overwritten).verdicts[0].counterexample is None
 
 
 # ------------------------------------------------------------------------ reports

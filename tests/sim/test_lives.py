@@ -16,8 +16,10 @@ from bloomish import (
     invariant,
     output,
     periodic,
+    protocol,
     scratch,
     table,
+    use,
     variables,
 )
 from bloomish.runtime.evaluator import FRAME_MAXIMUM
@@ -90,8 +92,9 @@ class Calling(Program):
     kept = table(n=int)
     share = scratch(n=int)
 
+    kept <= [(2,)]
     kept(n) <+ put(n)
-    call("b", n) <~ kept(n)
+    call("b", n) <~ kept(n) & (n < 2)
     share(1 // n) <= kept(n)
 
 
@@ -99,6 +102,7 @@ def test_nothing_is_left_to_happen_when_all_nodes_have_crashed() -> None:
     world = started(Calling, "crash a 0.05; crash b 0.05")
     world.run()
     assert world.now == SECOND // 10  # when their timers were due
+    assert not world.all_rows()
 
 
 def test_a_node_that_has_stopped_repeats_nothing_and_stays_stopped() -> None:
@@ -168,12 +172,61 @@ def test_each_of_several_equal_messages_gets_a_tick_and_an_acknowledgement_gets_
     assert world.ticks == 2 + 3 + 3
 
 
-def test_a_crash_does_not_part_a_durable_message_from_its_effect() -> None:
-    world = started(Ordering)
+class TwoSteps(Program):
+    put = input(n=int)
+    waiting = table(n=int)
+    done = table(n=int, durable=True)
+
+    waiting(n) <+ put(n)
+    done(n) <= waiting(n)
+
+
+class TwoStepsInOneCommit(TwoSteps):
+    sure = channel(to=Address, n=int, durable=True)
+
+
+@pytest.mark.parametrize(("program", "done"), [(TwoSteps, []), (TwoStepsInOneCommit, [(1,)])])
+def test_a_crash_can_come_between_two_ticks_unless_a_channel_is_durable(
+    program: type[Program], done: list[tuple[int]]
+) -> None:
+    world = started(program)
     world.insert("a", "put", [(1,)])
-    while not world.outputs("b", "seen"):
-        world.run(ticks=1)
-    assert list(world.nodes["b"].disk["total"]) == [(0, 1)]
+    world.run(ticks=1)
+    assert world.rows("a", "done") == done
+
+
+class Log(Program):
+    """Votes on some commands.  The others it can get again."""
+
+    propose = input(n=int)
+    learn = input(n=int)
+    vote = table(n=int, durable=True)
+    deliver = scratch(n=int)
+    changing = scratch(n=int)
+    protocol(by="votes", ordered=deliver)
+
+    vote(n) <= propose(n)
+    deliver(n) <= propose(n)
+    deliver(n) <= learn(n)
+
+
+class Applying(Program):
+    log = use(Log)
+    step = scratch(n=int)
+    applied = table(n=int, durable=True)
+
+    applied <= [(0,)]
+    step(n) <+ log.deliver(n)
+    applied(n) <= step(n)
+
+
+def test_a_disk_has_the_first_tick_and_never_half_of_a_command() -> None:
+    world = started(Applying)
+    disk = world.nodes["a"].disk
+    for name, number, written in (("learn", 1, [0]), ("propose", 2, [0, 1, 2])):
+        world.insert("a", f"log.{name}", [(number,)])
+        world.run()
+        assert [value for (value,) in disk["applied"]] == written
 
 
 class Telling(Program):
@@ -189,4 +242,11 @@ def test_a_row_that_is_too_large_for_a_frame_is_not_sent() -> None:
     world = started(Telling)
     world.insert("a", "say", [("x" * FRAME_MAXIMUM,)])
     world.run()
-    assert not world.outputs("b", "heard")
+    assert world.messages == 0
+
+
+def test_a_lost_message_is_counted_and_its_fault_is_named_once() -> None:
+    world = started(Telling, "drop a>b#1")
+    world.insert("a", "say", [("x",)])
+    world.run()
+    assert world.lost == 1 and list(map(str, world.schedule())) == ["drop a>b#1"]

@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.simulation.explore.outcomes import outcomes
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World
+from tests.sim.small import explored
 
 
 def loaded(folder: Path, text: str, nodes: str = "") -> SimulatedCluster:
@@ -47,6 +49,7 @@ def test_a_name_that_the_program_never_mentions_is_mistyped(tmp_path: Path) -> N
         ("found(N) :- peer(_, N);", [("b",)], [("a",)]),
         ('found("x") :- peer("b", _);', [], [("x",)]),
         ("found(N) :- limit(N);", [], []),
+        ('go("c")@1; found(N) :- go("c"), got(N);', [], []),
         ("found(N) :- far(N); far(N) :- got(N); far(M) :- peer(N, M);", [("a",)], []),
         ("on()@1; found(N) :- on(), got(N);", [("a",)], []),
         ("on() :- got(N); found(N) :- peer(N, _), on();", [("a",)], []),
@@ -79,3 +82,9 @@ def test_a_node_that_has_stopped_takes_no_more_steps(tmp_path: Path) -> None:
     world = World(loaded(tmp_path, 'p("a", 0)@1; q(X, 1 / N) :- p(X, N);'))
     world.run(3 * SECOND)
     assert [one.kind for one in world.violations] == ["node stopped"]
+
+
+def test_rows_that_a_rule_keeps_belong_to_the_outcome(tmp_path: Path) -> None:
+    text = 'p("a")@1; limit(3)@1; p(X)@next :- p(X); q("b")@async :- p(_); r(X) :- p(X), q(X);'
+    (end,) = outcomes(explored(loaded(tmp_path, text)))
+    assert end.rows("a", "p") == (("a",),)

@@ -22,31 +22,27 @@ from bloomish import (
     Program,
     SetUnion,
     _,
-    assume,
     channel,
     count,
     each,
-    eventually,
+    here,
     input,
     invariant,
     max_,
-    notin,
     roster,
     scratch,
-    size,
     table,
     variables,
 )
-from bloomish.runtime.simulation.world.probes import judging_rules, premises
 from bloomish.runtime.simulation.world.relevant import Dependencies, only
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.runtime.simulation.world.stated import stated
 from bloomish.runtime.simulation.world.workload import (
     inserts_from_feeds,
     overlapping_inserts,
     random_inserts,
 )
 from bloomish.targets.load import load
+from tests.runtime.randomprograms import Highest
 
 item, n, node, what, who, words = variables("item n node what who words")
 
@@ -228,6 +224,54 @@ def test_constants_pass_through_a_maximum_but_not_through_a_count() -> None:
     assert made("Measured", "compared", 4) == [(19,), (20,), (10,), (9,)]
 
 
+class Mixed(Program):
+    """Compares its inputs with constants of several types."""
+
+    text = input(what=str)
+    raw = input(data=bytes)
+    anything = input(value=Any)
+    own = input(top=Highest)
+    pair = input(both=tuple[int, int])
+    shifted = input(n=int)
+    bounded = input(n=int, last=int)
+    huge = input(n=int)
+    last = input(n=int, what=str)
+    found = table(n=int)
+
+    found(0) <= text(what) & (what < "m") & (here == "nobody")
+    found(0) <= raw(b"key")
+    found(0) <= anything("word")
+    found(0) <= shifted(n) & (n % 1000 != n)
+    found(0) <= bounded(n, _) & (n > 100)
+    found(0) <= huge(n) & (n > 9_223_372_036_854_775_807)
+    found(0) <= last(_, "on") & last(_, "off")
+
+
+@pytest.mark.parametrize(
+    ("collection", "rows"),
+    [
+        ("text", [("m",), ("x",)]),
+        ("raw", [(b"key",), (b"x",)]),
+        ("anything", [("word",), (1,)]),
+        ("own", [(1,), (2,)]),
+        ("pair", [((1, 1),), ((2, 2),)]),
+        ("shifted", [(1,), (2,)]),
+        ("bounded", [(101, 1), (101, 2)]),
+        ("last", [(1, "on"), (1, "off"), (1, "x")]),
+    ],
+)
+def test_a_column_gets_the_constants_of_its_type_that_it_is_compared_with(
+    collection: str, rows: list[object]
+) -> None:
+    assert made("Mixed", collection, len(rows)) == rows
+
+
+def test_a_value_that_its_column_cannot_hold_is_left_out() -> None:
+    assert made("Mixed", "huge", 2) == [(2**63 - 1,)]
+    drawn = random_inserts(simulated("Mixed"), 0, 20, 100)
+    assert max(one.rows[0] for one in drawn if one.collection == "huge") == (2**63 - 1,)
+
+
 def test_the_rows_of_a_file_are_spread_over_time_and_nodes(tmp_path: Path) -> None:
     file = tmp_path / "flags.jsonl"
     file.write_text("[true]\n[false]\n[true]\n")
@@ -240,47 +284,3 @@ def test_the_rows_of_a_file_are_spread_over_time_and_nodes(tmp_path: Path) -> No
 
 
 shapes = Cluster(s=Shapes * 2)
-
-
-class Watched(Program):
-    """Properties that look through views."""
-
-    shops = roster("watched")
-    order = input(item=str, n=int)
-    orders = table(item=str, n=int)
-    log = table(item=str)
-    large = scratch(item=str)
-    odd = scratch(item=str)
-    shared = scratch(item=str)
-    kept = table(item=str, n=int)
-    wrong = invariant(item=str)
-    some = eventually(item=str)
-
-    kept <= [("a", 1)]
-    assume("fd", kept, key="item", value="n")
-    orders(item, n) <= order(item, n)
-    log(item) <= order(item, _)
-    large(item) <= orders(item, n) & (n > 9)
-    odd(item) <= orders(item, n) & (n % 2 == 1)
-    shared(item) <= orders(item, _)
-    kept(item, size(shops)) <= shared(item)
-    some(item) <= shared(item)
-    wrong(item) <= large(item) & log(item)
-    wrong(item) <= odd(item) & orders(item, n) & (n > 0) & (10 // n > 1) & notin(shared(item))
-
-
-def test_what_only_serves_a_property() -> None:
-    assert stated(Watched.ir) - {"pre", "post"} == {"wrong", "some", "large", "odd"}
-    joined, denying, viewed = judging_rules(Watched.ir)
-    assert [rule.head for rule in (joined, denying, viewed)] == ["wrong", "wrong", "large"]
-    assert premises(joined) is None and premises(viewed) == [viewed.body[0]]
-    assert premises(denying) == list(denying.body[:3])  # a probe must not divide
-
-
-def test_a_part_has_its_own_facts_and_assumptions_and_the_groups_that_it_counts() -> None:
-    whole = simulated("Watched")
-    assert Dependencies(whole).rules([("watched-0", "wrong")]) == 2
-    for wanted, names in (("kept", "shops order orders shared kept"), ("log", "order log")):
-        (part,) = only(whole, Dependencies(whole).causes([("watched-0", wanted)])).members
-        assert [c.name for c in part.program.collections] == names.split()
-        assert len(part.program.facts) == len(part.program.assumptions) == (wanted == "kept")

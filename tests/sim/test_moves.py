@@ -18,6 +18,7 @@ from bloomish import (
     _,
     assume,
     channel,
+    eventually,
     here,
     input,
     invariant,
@@ -33,6 +34,7 @@ from bloomish import (
 )
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
+    _components,
     _final_components,
     by_decided_log,
     compare_replicas,
@@ -42,7 +44,7 @@ from bloomish.runtime.simulation.explore.outcomes import (
 )
 from bloomish.runtime.simulation.explore.promises import covered, honest, keeps_assumptions
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.explore.witness import find_witness, schedule_of
+from bloomish.runtime.simulation.explore.witness import schedule_of
 from bloomish.runtime.simulation.world.agreement import replicated, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
     load_cluster,
@@ -66,6 +68,13 @@ def test_a_message_may_arrive_in_any_tick_that_the_program_can_number() -> None:
     """There may be two ticks without a reason before it."""
     ends = outcomes(explored(nodes(Stamped, "a"), ("a", "put", 7), idle=2))
     assert {end.rows("a", "seen") for end in ends} == {((7, tick),) for tick in (2, 3, 4)}
+
+
+def test_an_action_is_one_message_and_only_the_ticks_that_it_needs() -> None:
+    rows = [("a", "put", 7), ("a", "put", 8)]
+    space = explored(nodes(Stamped, "a"), *rows, step="action", states=1, samples=1)
+    seen = [space.nodes[0].held(state.locals[0], "seen") for state in space.states[:3]]
+    assert seen == [(), ((7, 2),), ((8, 2),)]
 
 
 def test_messages_to_a_program_that_numbers_its_ticks_are_not_trusted() -> None:
@@ -138,9 +147,11 @@ class Juggling(Program):
 
 
 def test_nothing_is_on_its_way_when_outcomes_are_compared() -> None:
-    found = endings(explored(nodes(Juggling, "a")))
+    space = explored(nodes(Juggling, "a"), duplicates=1)
+    found = endings(space)
     (end,) = found.outcomes
     assert end.rows("a", "hand") == ((1,),) and not found.restless
+    assert faults_before(space, end.state) == 0  # the circle need not be left by a duplicate
 
 
 class Fetching(Program):
@@ -312,7 +323,15 @@ class Showing(Program):
     nested = output(x=tuple[int, int])
     away = channel(to=Address, x=int)
     wrong = invariant(x=int)
+    empty = table(x=int)
+    final = output(x=int, final=True)
+    set_event = output(xs=SetUnion(int))
+    happened = eventually(x=int)
 
+    empty(x) <= put(x) & (x < 0)
+    final(x) <= kept(x)
+    set_event({x}) <= put(x)
+    happened(x) <= put(x)
     kept <= [(0,)]
     kept(x) <= put(x)
     read(x) <= kept(x)
@@ -331,6 +350,9 @@ def test_what_an_outcome_consists_of() -> None:
         "kept": ((0,), (1,)),
         "view": ((0,), (1,)),
         "event": ((1,),),
+        "final": ((0,), (1,)),
+        "set_event": ((frozenset({1}),),),
+        "happened": ((1,),),
         "sets": ((0, frozenset({0, 1})),),
         "nested": (((1, 1),),),
         "Showing.away to stranger": (("stranger", 1),),
@@ -343,8 +365,10 @@ class Stopping(Program):
     told = output(x=int)
     armed = table(x=int)
     shares = table(x=int)
+    echo = channel(to=Address, x=int)
 
     told(x) <= put(x)
+    echo(here, x) <~ put(x)
     armed(x) <+ put(x)
     shares(1 // x) <= armed(x)
 
@@ -355,6 +379,15 @@ def test_a_node_that_has_stopped_takes_nothing_and_no_verdict_speaks_about_it() 
     assert not any(covered(space, end) for end in outcomes(space))
 
 
+@pytest.mark.parametrize(
+    "limits", [{"crashes": 1}, {"states": 1}, {"trusted": frozenset({("a", "echo")})}], ids=str
+)
+def test_a_node_that_has_stopped_makes_no_move(limits: dict[str, object]) -> None:
+    space = explored(nodes(Stopping, "a"), ("a", "put", 0), ("a", "put", 1), **limits)
+    stopped = [space.nodes[0].states[state.locals[0]].stopped for state in space.states]
+    assert any(stopped) and not any(stopped[before] for before, _ in filter(None, space.came_from))
+
+
 def test_schedules_end_where_no_move_leads_out_of_a_circle() -> None:
     """The moves between the states of an exploration are replaced by random ones."""
     space = explored(nodes(Together, "a"), *(("a", "put", number) for number in range(3)))
@@ -363,6 +396,10 @@ def test_schedules_end_where_no_move_leads_out_of_a_circle() -> None:
         space.edges = [chance.sample(states, chance.choice((1, 1, 2))) for _state in states]
         space.expanded = set(chance.sample(states, len(states) - 1))
         graph = nx.DiGraph(dict(enumerate(space.edges)))
+        numbers = _components(space.edges)
+        assert {frozenset(one for one in states if numbers[one] == n) for n in numbers} == {
+            *map(frozenset, nx.strongly_connected_components(graph))
+        }
         circles = {frozenset(one) for one in nx.attracting_components(graph)}
         assert {*map(frozenset, _final_components(space))} == {
             circle for circle in circles if circle <= space.expanded
@@ -419,17 +456,3 @@ def test_a_schedule_is_told_move_by_move() -> None:
         "a crashes and restarts",
         "b crashes and restarts",
     }
-
-
-def test_a_search_for_a_witness_says_how_far_it_went() -> None:
-    rows = [Insert(0, "a", "put", ((number,),)) for number in (1, 2)]
-    limits = ExplorationLimits(losses=1, crashes=2)
-    whole = find_witness(nodes(Together, "a"), ["put"], limits, rows)
-    assert (whole.witness, whole.outcomes, whole.complete) == (None, 4, True)
-    assert whole.bounds == (
-        "1 input of at most 5 rows, 200,000 states each, 1 duplicate, 1 lost message, 2 crashes"
-    )
-    cut = find_witness(nodes(Together, "a"), None, ExplorationLimits(states=1), rows)
-    assert cut.witness is not None and cut.witness.inserts == tuple(rows) and not cut.complete
-    (difference,) = cut.witness.differences
-    assert (difference.first, difference.second) == (((1,),), ((2,),))

@@ -90,7 +90,7 @@ def test_a_split_message_arrives_row_by_row() -> None:
     assert (one.rows, other.rows) == ({"x": ((1,),)}, {"x": ((2,),)})
     assert second - first > SLOWEST
     single = pack([Kind.ROWS, "a", {"x": [[1]]}])
-    assert len(network.send(0, "a", "b", single)[1]) == 1
+    assert len(network.send(0, "a", "b", single)[1]) == len(network.happened) == 1
     message, arrivals = network.send(7, "a", "a", TWO_ROWS)
     assert arrivals == [(7 + LOOPBACK, message)]
 
@@ -144,6 +144,10 @@ def test_the_trace_tells_every_fault_and_every_loss() -> None:
     (told,) = (tick for tick in ticks if tick.inserts)
     assert (told.node, told.tick, told.inserts) == ("client-0", 2, {"want": [(7,)]})
     assert told.added["open"] == [(7,)]
+    assert not any("open" in tick.added for tick in ticks if told.time < tick.time < 0.6)
+    for name in lost:  # a reader of the trace must know a message before it hears of its loss
+        about = [one for one in recorder.records if f"'{name}'" in repr(one)]
+        assert [type(one) for one in about] == [TickRecord, EventRecord]
 
 
 def test_a_message_is_repeated_less_and_less_often() -> None:

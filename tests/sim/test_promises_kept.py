@@ -6,26 +6,29 @@ from __future__ import annotations
 import pytest
 
 from bloomish import (
-    Any,
     Key,
     Program,
     _,
     assume,
     converged,
     input,
-    notin,
+    ir,
     protocol,
     scratch,
     table,
+    use,
     variables,
 )
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.promises import can_keep_promises, keeps_assumptions
+from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.promises import (
+    can_keep_promises,
+    honest,
+    keeps_assumptions,
+)
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.explore.witness import find_witness
 from bloomish.runtime.simulation.world.workload import Insert
-from tests.sim.small import nodes
+from tests.sim.small import changed, explored, nodes, roles
 
 k, v, w = variables("k v w")
 
@@ -83,16 +86,52 @@ def test_each_assumption_speaks_about_its_own_columns(
     assert [keeps_assumptions(space, end) for end in outcomes(space)] == [holds]
 
 
-class First(Program):
-    put = input(v=Any)
-    first = table(k=Key(int), v=Any)
+def test_an_assumption_says_nothing_about_another_role() -> None:
+    inserts = [Insert(0, "free-0", "put", ((1, value, value),)) for value in (1, 2)]
+    space = explore(roles(bound=TwoColumns, free=Rows), inserts, ExplorationLimits())
+    assert [keeps_assumptions(space, end) for end in outcomes(space)] == [True]
 
-    first(0, v) <+ put(v) & notin(first(0, _))
+
+class Keyed(Program):
+    name = input(k=Key(int), v=int)
+    size = input(k=Key(int), v=int)
 
 
-def test_a_witness_tells_values_apart_that_are_equal_in_python() -> None:
-    rows = [Insert(0, "a", "put", ((value,),)) for value in (1, True)]
-    witness = find_witness(nodes(First, "a"), ["first"], inserts=rows).witness
-    assert witness is not None
-    (difference,) = witness.differences
-    assert {repr(difference.first), repr(difference.second)} == {"((0, 1),)", "((0, True),)"}
+def test_each_input_has_its_own_keys() -> None:
+    inserts = [Insert(0, "a", "name", ((1, 2),)), Insert(0, "a", "size", ((1, 3),))]
+    assert honest(nodes(Keyed, "a"), inserts) == inserts
+
+
+class Last(Program):
+    put = input(v=int)
+    last = table(k=Key(int), v=int)
+
+    last(0, v) <+- put(v)
+
+
+class TwoRegisters(Program):
+    log = use(Last)
+    put = input(v=int)
+    logged = table(k=Key(int), v=int)
+
+    logged(0, v) <+- put(v)
+
+
+@pytest.mark.parametrize(
+    ("scope", "ordered", "decided"),
+    [("log", (), {"log.last"}), ("log", ("logged",), {"log.last", "logged"}),
+     ("", (), {"log.last", "logged"})],
+)
+def test_outcomes_may_differ_only_in_what_a_protocol_decides(
+    scope: str, ordered: tuple[str, ...], decided: set[str]
+) -> None:
+    cluster = changed(nodes(TwoRegisters, "a"), guards=(ir.Guard(scope, ("ballots",), ordered),))
+    space = explored(cluster, *(("a", name, n) for name in ("put", "log.put") for n in (1, 2)))
+    groups = by_decided_log(space, outcomes(space)).values()
+    differing = {
+        name
+        for name in ("log.last", "logged")
+        for group in groups
+        if len({end.rows("a", name) for end in group}) > 1
+    }
+    assert differing == {"log.last", "logged"} - decided

@@ -13,7 +13,10 @@ from bloomish import (
     channel,
     here,
     input,
+    notin,
+    scratch,
     table,
+    tick_number,
     variables,
 )
 from tests.sim.small import ends_of, explored, nodes
@@ -91,3 +94,87 @@ def test_a_trusted_end_of_the_input_still_comes_last() -> None:
     rows = [("a", "put", 1), ("a", "done", 0)]
     space = explored(nodes(Closing, "a"), *rows, trusted=frozenset({("a", "done")}))
     assert ends_of(space, "a", "late") == {()}
+
+
+class Asking(Program):
+    """Notes whether a has heard a ping before it is asked."""
+
+    put = input(x=int)
+    ask = input(x=int)
+    ping = channel(to=Address, x=int)
+    heard = table(x=int)
+    knew = table(x=int)
+
+    heard(x) <= ping(_, x)
+    knew(x) <= ask(_) & heard(x)
+
+
+class PingsAfterACrash(Asking):
+    on_disk = table(x=int, durable=True)
+    in_memory = table(x=int)
+
+    on_disk(x) <= Asking.put(x)
+    in_memory(x) <= Asking.put(x)
+    Asking.ping("a", x) <~ on_disk(x) & notin(in_memory(x))
+
+
+class PingsLater(Asking):
+    kept = table(x=int)
+
+    kept(x) <= Asking.put(x)
+    Asking.ping("a", x) <~ kept(x) & notin(Asking.put(_)) & (tick_number() > 0)
+
+
+@pytest.mark.parametrize(("program", "crashes"), [(PingsAfterACrash, 1), (PingsLater, 0)])
+def test_a_node_without_messages_may_still_send_one(program: type[Program], crashes: int) -> None:
+    rows = [("a", "ask", 0), ("b", "put", 1)]
+    assert ends_of(explored(nodes(program, "a", "b"), *rows, crashes=crashes), "a", "knew") == {
+        (), (1,),
+    }
+
+
+class Keeping(Program):
+    put = input(x=int)
+    passed = channel(to=Address, x=int)
+    kept = table(x=int)
+
+    passed("z", x) <~ put(x)
+    kept(x) <= passed(_, x)
+
+
+ALL_SUBSETS = {(), (1,), (2,), (1, 2)}
+TRUSTED = frozenset({("a", "put"), ("z", "passed")})
+
+
+@pytest.mark.parametrize("limits", [{"crashes": 1}, {"losses": 2}, {"step": "action"}], ids=str)
+def test_nothing_is_trusted_with_faults_or_actions(limits: dict[str, object]) -> None:
+    rows = [("a", "put", 1), ("a", "put", 2)]
+    space = explored(nodes(Keeping, "a", "z"), *rows, trusted=TRUSTED, **limits)
+    held = {space.nodes[1].held(state.locals[1], "kept") for state in space.states}
+    assert {tuple(sorted(value for (value,) in rows)) for rows in held} == ALL_SUBSETS
+
+
+def test_actions_are_tried_in_every_order() -> None:
+    """Their states are counted, to compare a program with its specification."""
+    space = explored(nodes(Closing, "a", "b"), ("a", "done", 1), ("b", "done", 1), step="action")
+    assert len(space.states) == 4
+
+
+class Meeting(Program):
+    """A question is answered if it comes exactly one tick after a row."""
+
+    put = input(x=int)
+    ask = input(x=int)
+    echo = channel(to=Address, x=int)
+    recent = scratch(x=int)
+    answered = table(x=int)
+
+    echo(here, x) <~ put(x)
+    recent(x) <+ put(x)
+    answered(x) <= ask(_) & recent(x)
+
+
+def test_a_trusted_message_does_not_use_up_a_tick_that_another_one_could_meet() -> None:
+    rows = [("a", "put", 1), ("a", "ask", 0)]
+    space = explored(nodes(Meeting, "a"), *rows, trusted=frozenset({("a", "echo")}))
+    assert ends_of(space, "a", "answered") == {(), (1,)}
