@@ -92,6 +92,7 @@ def test_the_two_ends_of_a_channel_belong_together(
     made = {one.collection: one.rows for one in overlapping_inserts(cluster, 1)}
     assert made == {"put": ((7,),), "unrelated": (("sender-0", 1),)}
 
+    assert Dependencies(cluster).causes([("sender-0", "unrelated")]) == {("sender-0", "unrelated")}
     part = only(cluster, Dependencies(cluster).causes([("receiver-0", "got")]))
     assert [one.name for one in part.members[0].program.collections] == ["sent", "put"]
     (end,) = outcomes(explored(part, ("sender-0", "put", 7)))

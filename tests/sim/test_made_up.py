@@ -241,7 +241,7 @@ class Mixed(Program):
     found(0) <= text(what) & (what < "m") & (here == "nobody")
     found(0) <= raw(b"key")
     found(0) <= anything("word")
-    found(0) <= shifted(n) & (n % 1000 != n)
+    found(0) <= shifted(n) & (n % 1000 != n) & (n > 2.5)
     found(0) <= bounded(n, _) & (n > 100)
     found(0) <= huge(n) & (n > 9_223_372_036_854_775_807)
     found(0) <= last(_, "on") & last(_, "off")

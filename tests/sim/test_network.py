@@ -95,6 +95,12 @@ def test_a_split_message_arrives_row_by_row() -> None:
     assert arrivals == [(7 + LOOPBACK, message)]
 
 
+def test_a_late_message_arrives_in_one_piece() -> None:
+    network = VirtualNetwork(1, FaultRates(delay=1.0))
+    message, ((_, arrived),) = network.send(0, "a", "b", TWO_ROWS)
+    assert arrived == message
+
+
 def world(program: str, faults: str = "") -> tuple[World, TraceRecorder]:
     cluster = cluster_of_target(load(program))
     recorder = TraceRecorder()

@@ -21,7 +21,7 @@ from bloomish import (
 )
 from tests.sim.small import ends_of, explored, nodes
 
-node, x = variables("node x")
+at, x = variables("at x")
 
 
 class Hearing(Program):
@@ -100,13 +100,14 @@ class Asking(Program):
     """Notes whether a has heard a ping before it is asked."""
 
     put = input(x=int)
-    ask = input(x=int)
+    ask = channel(to=Address, x=int)
     ping = channel(to=Address, x=int)
     heard = table(x=int)
     knew = table(x=int)
 
+    ask("a", x) <~ put(x)
     heard(x) <= ping(_, x)
-    knew(x) <= ask(_) & heard(x)
+    knew(x) <= ask(_, _) & heard(x)
 
 
 class PingsAfterACrash(Asking):
@@ -119,18 +120,16 @@ class PingsAfterACrash(Asking):
 
 
 class PingsLater(Asking):
-    kept = table(x=int)
+    kept = table(x=int, at=int)
 
-    kept(x) <= Asking.put(x)
-    Asking.ping("a", x) <~ kept(x) & notin(Asking.put(_)) & (tick_number() > 0)
+    kept(x, tick_number()) <= Asking.put(x)
+    Asking.ping("a", x) <~ kept(x, at) & (tick_number() > at)
 
 
 @pytest.mark.parametrize(("program", "crashes"), [(PingsAfterACrash, 1), (PingsLater, 0)])
 def test_a_node_without_messages_may_still_send_one(program: type[Program], crashes: int) -> None:
-    rows = [("a", "ask", 0), ("b", "put", 1)]
-    assert ends_of(explored(nodes(program, "a", "b"), *rows, crashes=crashes), "a", "knew") == {
-        (), (1,),
-    }
+    space = explored(nodes(program, "a", "b"), ("b", "put", 1), crashes=crashes)
+    assert ends_of(space, "a", "knew") == {(), (1,)}
 
 
 class Keeping(Program):

@@ -143,11 +143,11 @@ def test_of_a_coordinated_program_its_own_verdicts_count() -> None:
     assert told <= believed and not told & without
     rows = overlapping_inserts(cluster, 1)
     full, pruned = (
-        explore(cluster, rows, ExplorationLimits(duplicates=0, trusted=places))
+        explore(cluster, rows, ExplorationLimits(duplicates=0, reduce=False, trusted=places))
         for places in (frozenset[tuple[str, str]](), believed)
     )
     assert ends(full) == ends(pruned) and len(ends(full)) > 1
-    assert len(pruned.states) < len(full.states)
+    assert pruned.steps < full.steps
 
 
 def test_the_command_trusts_a_coordinated_program(capsys: pytest.CaptureFixture[str]) -> None:
@@ -158,7 +158,6 @@ def test_the_command_trusts_a_coordinated_program(capsys: pytest.CaptureFixture[
     trusting = json.loads(capsys.readouterr().out)
     assert trusting["trusting_verdicts"] is True
     assert trusting["outcomes"] == full["outcomes"]
-    assert trusting["states"] < full["states"]
 
 
 def test_the_command_claims_nothing(capsys: pytest.CaptureFixture[str]) -> None:

@@ -59,7 +59,7 @@ class Overwriting(Program):
 def test_a_witness_has_only_the_made_up_rows_that_it_needs_and_no_duplicate() -> None:
     search = find_witness(nodes(Overwriting, "a"), ["kept", "last"])
     assert search.witness is not None
-    assert [one.collection for one in search.witness.inserts] == ["put", "put"]
+    assert [one.rows for one in search.witness.inserts] == [(("a", 1),), (("a", 2),)]
     assert search.bounds.endswith("states each, 1 duplicate")
 
 
@@ -72,9 +72,13 @@ def test_a_witness_keeps_the_given_rows_and_tells_1_from_true() -> None:
     assert {"((0, 1),)", "((0, True),)"} <= shown
 
 
+class Greeting(Program):
+    greet = input(who=Key(Address), x=int)
+
+
 def test_a_search_is_incomplete_if_any_input_had_too_many_states() -> None:
-    """The first two inputs have 4 and 16 states; the last one has no more than the first."""
-    search = find_witness(nodes(Overwriting, "a"), ["kept"], ExplorationLimits(states=12))
+    """One of the first inputs also greets a stranger, and has four states. The last has two."""
+    search = find_witness(nodes(Greeting, "a"), limits=ExplorationLimits(states=2))
     assert search.witness is None and not search.complete
 
 
