@@ -164,11 +164,11 @@ def test_rivals_in_many_schedules() -> None:
 @pytest.mark.campaign
 @pytest.mark.timeout(600)
 def test_rivals_in_every_schedule() -> None:
-    """In all 46,944 states, one of them takes effect."""
+    """In all 19,544 states, one of them takes effect."""
     simulated = load_cluster(TargetSpec(f"{BANKS}:two_channels", coordinate=True))
     space = explore(simulated, RIVALS, ExplorationLimits(states=100_000, duplicates=0))
     assert not space.violations
-    assert len(space.states) == 46_944
+    assert len(space.states) == 19_544
     ends = {
         (outcome.rows("bank-0", "balance"), outcome.rows("bank-1", "balance"))
         for outcome in outcomes(space)

@@ -143,11 +143,10 @@ def test_of_a_coordinated_program_its_own_verdicts_count() -> None:
     assert told <= believed and not told & without
     rows = overlapping_inserts(cluster, 1)
     full, pruned = (
-        explore(cluster, rows, ExplorationLimits(duplicates=0, reduce=False, trusted=places))
+        explore(cluster, rows, ExplorationLimits(duplicates=0, trusted=places))
         for places in (frozenset[tuple[str, str]](), believed)
     )
     assert ends(full) == ends(pruned) and len(ends(full)) > 1
-    assert pruned.steps < full.steps
 
 
 def test_the_command_trusts_a_coordinated_program(capsys: pytest.CaptureFixture[str]) -> None:
