@@ -95,7 +95,8 @@ class Submitting(Ordering):
     base(number) <= next(number)
     base(number) <= reserved(number) & notin(next(_))
     next(number) <+ reserved(number) & notin(next(_))
-    outstanding(number, low, command) <+ kept(command, number, low) & notin(next(_))
+    # Kept commands count in the first tick, or a new command would settle their numbers.
+    outstanding(number, low, command) <= kept(command, number, low) & notin(next(_))
 
     # --- a command gets its number in the tick in which it arrives
 
