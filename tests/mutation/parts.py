@@ -94,9 +94,15 @@ TESTS: dict[str, tuple[str, ...]] = {
     "programs/images.py": (*_in(PROGRAMS, "test_images.py", "test_multipaxos.py"), *QUICK),
     "programs/membership.py": (*_in(PROGRAMS, "test_membership.py", *LOG), *QUICK),
     "programs/multipaxos.py": (*_in(PROGRAMS, *LOG, "test_membership.py"), *QUICK),
-    "programs/ordering.py": _in(PROGRAMS, "test_ordering.py"),
-    "programs/paxos.py": _in(PROGRAMS, "test_paxos.py"),
-    "programs/transactions.py": _in(PROGRAMS, "test_transactions.py"),
+    "programs/ordering.py": _in(
+        PROGRAMS, "test_ordering_scripts.py", "test_replicated_scripts.py", "test_ordering.py",
+    ),
+    "programs/paxos.py": _in(PROGRAMS, "test_paxos_scripts.py", "test_paxos.py"),
+    "programs/seal.py": _in(PROGRAMS, "test_seal_scripts.py", "test_seal.py"),
+    "programs/sealing.py": _in(PROGRAMS, "test_sealing_scripts.py"),
+    "programs/transactions.py": _in(
+        PROGRAMS, "test_transactions_scripts.py", "test_transactions.py",
+    ),
     "programs/two_phase_commit.py": _in(
         PROGRAMS, "test_two_phase_commit_scripts.py", "test_two_phase_commit.py",
     ),

@@ -44,7 +44,14 @@ class Scripted:
         self.at_start = self.restart(**inputs)
 
     def restart(self, **inputs: str) -> Said:
-        """Forget all that need not be on disk yet, and take the first ticks."""
+        """Crash, and take the first ticks."""
+        self.crash()
+        for name, value in inputs.items():
+            self.gets(name, (value,))
+        return self.rest()
+
+    def crash(self) -> Scripted:
+        """Forget all that need not be on disk yet. The next rows arrive in the first tick."""
         made, plans = self._made, _plans(**self._rosters)
         self._node = make_evaluator(
             made.program, made.externals, node=self.name, rosters=self._rosters, plans=plans
@@ -52,9 +59,7 @@ class Scripted:
         if self._disk:
             self._node.load(self._disk)
         self._unwritten: list[Tick] = []
-        for name, value in inputs.items():
-            self.gets(name, (value,))
-        return self.rest()
+        return self
 
     def gets(self, collection: str, *rows: Row) -> Scripted:
         """Add rows to the next tick. Those of a channel lack their first column."""

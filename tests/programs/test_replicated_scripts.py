@@ -1,0 +1,162 @@
+"""An order by consensus, one replica at a time: late, repeated and crossing commands."""
+
+from __future__ import annotations
+
+from bloomish import Any, input, output, table, variables
+from bloomish.programs.failure_detector import FIRST_PATIENCE
+from bloomish.programs.multipaxos import NEVER, NO_OP
+from bloomish.programs.ordering import Replicated, ReplicatedPeer, Submitting
+from tests.programs.scripted import Row, Said, Scripted
+
+A, B, C = REPLICAS = ("replica-0", "replica-1", "replica-2")
+S, OTHER = "speaker-0", "speaker-1"
+FIRST = (1, 1, A)
+command, parts, slot, word = variables("command parts slot word")
+
+
+class Peer(ReplicatedPeer):
+    """Submits what its client says, and shows what is delivered or installed."""
+
+    say = input(word=str)
+    pause = input(word=str)
+    paused = table(word=str)
+    heard = output(command=Any)
+    got = output(parts=Any)
+
+    Submitting.submit(word) <= say(word)
+    paused(word) <= pause(word)
+    Replicated.busy(True) <= paused(word)
+    Replicated.submitters(word) <= paused(word)
+    Replicated.part(("state", word)) <= Replicated.imaged(word)
+    heard(command) <= Replicated.deliver(slot, command)
+    got(parts) <= Replicated.installed(slot, parts)
+
+
+def peer(name: str = B) -> Scripted:
+    return Scripted(Peer, name, {"replica": REPLICAS})
+
+
+def batch(*entries: Row) -> Row:
+    return (len(entries), tuple((turn, (entry,)) for turn, entry in enumerate(entries)))
+
+
+def learn(node: Scripted, slot: int, *entries: Row) -> Said:
+    return node.hears("log.entry", (slot, batch(*entries)))
+
+
+def elect(leader: Scripted, ballot: Row = FIRST) -> Said:
+    return leader.hears("log.promise", (ballot, B, ((0, (NEVER, NO_OP)),)))
+
+
+def leading() -> Scripted:
+    leader = peer(A)
+    elect(leader)
+    return leader
+
+
+def proposed(said: Said) -> list[Row]:
+    return [(slot, one) for to, _, _, slot, one in said["accept"] if to == B]
+
+
+def beat(node: Scripted, *alive: str, times: int = 1) -> Said:
+    for _ in range(times):
+        node.gets("log.detector.heartbeat", *[(one,) for one in alive])
+        said = node.hears("log.detector.beat", (1,))
+    return said
+
+
+X, Y, Z = (S, 0, 0, "x"), (S, 1, 0, "y"), (S, 2, 1, "z")
+
+
+def test_a_command_is_proposed_once_and_accepted_when_it_is_decided() -> None:
+    leader = leading()
+    said = leader.hears("submission", X)
+    assert (proposed(said), said["accepted"], said["passed"]) == ([(1, batch(X))], [], [])
+    assert leader.hears("submission", X) == leader.hears("passed", X) == {}
+    assert proposed(leader.hears("passed", Y)) == [(2, batch(Y))]
+    said = leader.hears("log.voted", (FIRST, 1, B))
+    assert (said["heard"], said["accepted"]) == ([("x",)], [(S, 0)])
+    assert leader.rows("waiting") == [Y]
+    assert leader.hears("submission", X) == {"accepted": [(S, 0)]}
+
+
+def test_a_leader_proposes_what_waits_whenever_it_has_won_a_ballot() -> None:
+    leader = peer(A)
+    assert leader.hears("submission", X) == {}
+    assert proposed(elect(leader)) == [(1, batch(X))]
+    leader.hears("log.voted", (FIRST, 1, B))
+    leader.gets("log.overtaken", ((1, 2, C),)).hears("submission", Y)
+    assert proposed(elect(leader, (1, 3, A))) == [(2, batch(Y))]
+
+
+def test_who_does_not_lead_passes_a_command_on_and_forgets_it() -> None:
+    follower = peer()
+    assert follower.hears("submission", X) == {"passed": [(A, *X)]}
+    assert follower.hears("passed", X) == {}
+    assert follower.keeps("waiting") == []
+    assert learn(follower, 1, X) == {"heard": [("x",)]}
+
+
+def knows_x_y_and_z(node: Scripted) -> None:
+    """Check that slot 2 delivers only the commands that are new."""
+    assert node.rows("seen") == [(S, 1), (S, 2)]
+    assert node.hears("passed", X) == {"accepted": [(S, 0)]}
+    assert node.hears("passed", Y) == {"accepted": [(S, 1)]}
+    assert node.hears("passed", (S, 3, 0, "new")) == {}
+    said = learn(node, 2, X, Y, (S, 3, 0, "new"), (OTHER, 0, 0, "other"))
+    assert said == {"heard": [("new",), ("other",)]}
+
+
+def test_a_command_that_is_in_the_log_again_is_skipped_even_after_a_crash() -> None:
+    follower = peer()
+    assert learn(follower, 1, X, Y, X, Z) == {"heard": [("x",), ("y",), ("z",)]}
+    follower.write()
+    follower.restart()
+    knows_x_y_and_z(follower)
+
+
+def test_the_first_number_that_is_not_settled_may_come_after_later_ones() -> None:
+    leader = leading()
+    leader.hears("submission", Z)
+    leader.hears("log.voted", (FIRST, 1, B))
+    said = leader.hears("submission", Y)
+    assert (proposed(said), said["accepted"]) == ([(2, batch(Y))], [])
+    assert leader.hears("log.voted", (FIRST, 2, B))["heard"] == [("y",)]
+
+
+def test_an_image_carries_the_state_and_the_commands_that_were_seen() -> None:
+    giver, taker = peer(), peer(C)
+    learn(giver, 1, X, Y, Z)
+    assert giver.keeps("log.part") == []
+    ((_, *offer),) = giver.hears("log.fetch", (C, 0))["offer"]
+    ((_, *more),) = taker.hears("log.offer", tuple(offer))["more"]
+    pieces = giver.hears("log.more", tuple(more))["piece"]
+    ((parts,),) = taker.hears("log.piece", *[piece[1:] for piece in pieces])["got"]
+    assert ("state", C) in parts
+    knows_x_y_and_z(taker)
+
+
+def test_a_busy_replica_delivers_nothing_and_still_tells_submitters_that_it_lives() -> None:
+    follower = peer()
+    follower.hears("pause", (S,))
+    assert learn(follower, 1, X) == {}
+    assert (S, B) in beat(follower, A)["heartbeat"]
+
+
+def test_a_leader_takes_its_own_commands_without_a_message() -> None:
+    leader = leading()
+    said = leader.hears("say", ("w",))
+    assert (proposed(said), said["submission"]) == ([(1, batch((A, 0, 0, "w")))], [])
+    said = leader.hears("log.voted", (FIRST, 1, B))
+    assert (said["heard"], said["accepted"], said["submission"]) == ([("w",)], [], [])
+    assert leader.keeps("outstanding", "waiting") == []
+
+
+def test_a_replica_sends_its_own_command_to_each_leader_until_it_is_delivered() -> None:
+    follower, own = peer(C), (C, 0, 0, "w")
+    assert follower.hears("say", ("w",)) == {"submission": [(A, *own)]}
+    learn(follower, 1, X)
+    beat(follower, B, times=FIRST_PATIENCE + 1)
+    assert follower.repeats()["submission"] == [(B, *own)]
+    learn(follower, 2, own)
+    assert follower.repeats()["submission"] == []
