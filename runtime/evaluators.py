@@ -42,6 +42,11 @@ def chosen(which: Which | str = "auto") -> Literal["engine", "reference"]:
     raise BloomishError(f"unknown evaluator {wanted!r}\n  help: choose engine, reference or auto")
 
 
+def _fits_the_engine(program: Program) -> bool:
+    """Return whether all rows have columns.  Dedalus allows `p()`, which the engine cannot hold."""
+    return all(collection.columns for collection in program.collections)
+
+
 def make_evaluator(
     program: Program,
     externals: Externals | None = None,
@@ -60,7 +65,7 @@ def make_evaluator(
     externals = externals or Externals()
     rosters = rosters or {}
     # Each evaluator is imported only if it is used, which keeps start-up short.
-    if chosen(which) == "engine":
+    if chosen(which) == "engine" and _fits_the_engine(program):
         from bloomish.runtime.native import NativeEvaluator
 
         return NativeEvaluator(

@@ -64,7 +64,7 @@ def test_a_rule_runs_where_its_first_predicate_is(
 ) -> None:
     facts = 'peer("a", "b")@T; peer("b", "a")@T; got("a")@T; limit(3)@T;'
     text = facts.replace("@T", "@1") + facts.replace("@T", "@2") + rules.replace("@1", "@2")
-    world = World(loaded(tmp_path, text, "ab"), evaluator="reference")
+    world = World(loaded(tmp_path, text, "ab"))
     world.run(2 * SECOND)
     assert [world.rows(node, "found") for node in "ab"] == [at_a, at_b]
 
