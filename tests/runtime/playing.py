@@ -17,7 +17,6 @@ class Seen:
     """One observed tick: what it did, or that it failed."""
 
     failed: bool
-    probed: bool  # the answer of probe() before the tick
     tick: Tick | None
     contents: Any
     frames: list[tuple[str, bytes]]
@@ -38,7 +37,7 @@ def evaluator(case: Case, which: str) -> Evaluator:
 
 
 def play(case: Case, which: str, rewind: bool = True) -> list[Seen]:
-    """Play the whole script. With `rewind`, every tick runs twice, from a snapshot."""
+    """Play the whole script. With `rewind`, every tick is probed and runs twice, from a snapshot."""
     node = evaluator(case, which)
     states: list[bytes] = [node.fingerprint()]
     seen = []
@@ -49,11 +48,11 @@ def play(case: Case, which: str, rewind: bool = True) -> list[Seen]:
             node.resend()
         snapshot = node.snapshot()
         state = node.fingerprint()
-        one = _tick(node, case, step, states)
+        one = _tick(node, case, step, states, probe=rewind)
         if rewind:
             node.restore(snapshot)
             assert node.fingerprint() == state, "a restored state has another fingerprint"
-            two = _tick(node, case, step, states)
+            two = _tick(node, case, step, states, probe=True)
             assert alike(two) == alike(one), "a tick from a snapshot differs"
             one = replace(one, same_as=min(one.same_as, two.same_as))
         if not any(other.failed for other in (*seen, one)):
@@ -69,23 +68,25 @@ def play(case: Case, which: str, rewind: bool = True) -> list[Seen]:
     return seen
 
 
-def _tick(node: Evaluator, case: Case, step: Step, states: list[bytes]) -> Seen:
+def _tick(node: Evaluator, case: Case, step: Step, states: list[bytes], *, probe: bool) -> Seen:
     arrivals = node.arrivals()
     before = node.fingerprint()
-    probed = node.probe(step.now, arrivals) is not None
-    assert node.fingerprint() == before, "a probe changed the state"
+    if probe:
+        probed = node.probe(step.now, arrivals) is not None
+        assert node.fingerprint() == before, "a probe changed the state"
     tick: Tick | None = None
     try:
         tick = node.tick(step.now)
     except TickFailed:
         assert node.fingerprint() == before, "a failed tick changed the state"
         assert node.arrivals() == arrivals, "a failed tick took its arrivals"
+    assert not probe or probed == (tick is None), "a probe did not foresee how the tick ends"
     contents = {c.name: node.contents(c.name) for c in case.program.collections}
     frames = node.frames()
     state = node.fingerprint()
     if state not in states:
         states.append(state)
-    return Seen(tick is None, probed, tick, contents, frames, node.arrivals(), states.index(state))
+    return Seen(tick is None, tick, contents, frames, node.arrivals(), states.index(state))
 
 
 def alike(seen: Seen) -> object:
@@ -96,7 +97,6 @@ def alike(seen: Seen) -> object:
     return _tagged(
         {
             "failed": seen.failed,
-            "probed": seen.probed,
             "tick": tick,
             "contents": seen.contents,
             "frames": seen.frames,

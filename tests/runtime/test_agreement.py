@@ -32,6 +32,7 @@ def disagreement(case: Case) -> str:
     """Return the first difference.
 
     The engine plays twice, because a snapshot leaves out what it has only computed to save time.
+    A probe changes that, too, so the second play has neither.
     """
     expected = play(case, "reference", rewind=False)
     return difference(expected, play(case, "engine")) or difference(

@@ -138,3 +138,16 @@ def test_a_row_gives_a_value_that_could_not_be_computed() -> None:
         found(v) <= put(v) & (x == v * 2**62) & seen(x) & (x > 9)
 
     assert differs(Large, {"put": [(3,)]}, {"put": [(0,)]}) == ""
+
+
+def test_a_store_learns_what_a_rule_merges_into_a_replacement() -> None:
+    class Floored(Program):
+        put = input(k=int, v=int)
+        floor = table(k=int, v=int)
+        cell = table(k=Key(int), v=Max(int), durable=True)
+        floor <= [(1, 5)]
+
+        cell(k, v) <= floor(k, v)
+        cell(k, v) <+- put(k, v)
+
+    assert differs(Floored, {}, {"put": [(1, 2)]}, {}, {"put": [(1, 9)]}, {}) == ""

@@ -668,6 +668,8 @@ impl Fixpoint<'_, '_> {
             if !stratum.rules.iter().any(|&rule| may_derive(&plan.rules[rule])) {
                 continue;
             }
+            // A row that the tick began with must not change in place: a store would miss that.
+            self.work.hi[head] = self.relations[head].len();
             for id in self.relations[head].removed_so_far().to_vec() {
                 let row = self.relations[head].row(id).to_vec();
                 if lattice {
