@@ -309,6 +309,14 @@ def test_facts_of_one_tick() -> None:
     assert difference(play(case, "reference"), play(case, "engine")) == ""
 
 
+def test_facts_of_one_tick_lapse_though_they_were_merged() -> None:
+    class Timed(Program):
+        view = scratch(k=Key(int), v=SetUnion(int))
+
+    facts = ir.Facts("view", ((1, frozenset({1})), (1, frozenset({2}))), 2)
+    assert disagreement(Case(replace(compile(Timed).program, facts=(facts,)), (Step(),) * 3)) == ""
+
+
 def test_matches_that_come_and_go_within_a_tick_leave_no_trace_in_aggregates() -> None:
     """One side of a join changes first. What the changed side then finds may even fail."""
 

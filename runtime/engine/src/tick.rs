@@ -86,12 +86,8 @@ impl Fixpoint<'_, '_> {
         match facts.at {
             None if facts.durable && loaded => return Ok(()),
             Some(at) if at + 1 == number && !facts.table => {
-                // These facts held at one tick only.
-                for row in facts.rows.chunks_exact(arity) {
-                    if let Some(id) = self.relations[facts.relation].find_exact(row) {
-                        self.relations[facts.relation].remove(id);
-                    }
-                }
+                // These facts held at one tick only. They have a relation of their own.
+                self.relations[facts.relation].remove_all();
                 return Ok(());
             }
             Some(at) if at != number => return Ok(()),
