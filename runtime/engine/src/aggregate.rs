@@ -295,6 +295,9 @@ impl Tallies {
                 (AggregateName::Count, _) => env.interner.int(count),
                 (AggregateName::Sum, Value::Int(int)) => {
                     let sum = i64::try_from(i128::from(int) + self.sums[at]).ok()?;
+                    if sum == 0 && tally.count < tally.gained {
+                        return None; // if only bottoms are left, the sum is a bottom
+                    }
                     env.interner.int(sum)
                 }
                 (AggregateName::Sum, _) if old.is_none() => {
