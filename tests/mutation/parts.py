@@ -88,8 +88,8 @@ TESTS: dict[str, tuple[str, ...]] = {
         f"{ANALYSIS}/coordination/test_settling.py::test_no_commit_has_half_of_a_command",
     ),
     "runtime/engine": _in(
-        RUNTIME, "test_agreement_cases.py", "test_decisions.py", "test_series.py",
-        "test_agreement.py", "engine",
+        RUNTIME, "test_agreement_cases.py", "test_agreement_rare.py", "test_decisions.py",
+        "test_series.py", "test_turns.py", "test_agreement.py", "engine",
     ),
     "programs/images.py": (*_in(PROGRAMS, "test_images.py", "test_multipaxos.py"), *QUICK),
     "programs/membership.py": (*_in(PROGRAMS, "test_membership.py", *LOG), *QUICK),

@@ -37,7 +37,7 @@ def evaluator(case: Case, which: str) -> Evaluator:
 
 
 def play(case: Case, which: str, rewind: bool = True) -> list[Seen]:
-    """Play the whole script. With `rewind`, every tick is probed and runs twice, from a snapshot."""
+    """Play the whole script. With `rewind`, probe every tick, and run it again from a snapshot."""
     node = evaluator(case, which)
     states: list[bytes] = [node.fingerprint()]
     seen = []

@@ -303,7 +303,7 @@ def test_facts_of_one_tick() -> None:
         ir.Facts(name, ((at,), (10 * at + place,)), at)
         for place, name in enumerate(("event", "kept", "view", "put"))
         for at in (1, 2, 3, 5)
-    )
+    ) + (ir.Facts("put", ((99,),)),)
     steps = tuple(Step((("put", ((number,),)),), float(number)) for number in range(8))
     case = Case(replace(made.program, facts=facts), steps)
     assert difference(play(case, "reference"), play(case, "engine")) == ""

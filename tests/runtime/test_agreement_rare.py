@@ -78,7 +78,7 @@ def test_a_value_that_rises_twice_in_a_tick_is_found_by_its_last_value() -> None
         found(k) <= chosen(v) & best(k, v)
 
     rising = {"put": [(1, 3), (1, 5)]}
-    ticks = {"put": [(1, 1)]}, {"choose": [(9,)]}, rising, {"choose": [(5,)]}, {}
+    ticks = {"put": [(1, 1), (2, 1), (3, 1)]}, {"choose": [(9,)]}, rising, {"choose": [(5,)]}, {}
     assert differs(Chosen, *ticks) == ""
 
 
@@ -151,3 +151,28 @@ def test_a_store_learns_what_a_rule_merges_into_a_replacement() -> None:
         cell(k, v) <+- put(k, v)
 
     assert differs(Floored, {}, {"put": [(1, 2)]}, {}, {"put": [(1, 9)]}, {}) == ""
+
+
+def test_a_view_that_stages_two_rows_with_one_key_fails_at_once() -> None:
+    class Staged(Program):
+        put = input(k=int, v=int)
+        kept = table(k=int, v=int)
+        later = scratch(k=Key(int), v=int)
+
+        kept <= put
+        later(k, v) <+ kept(k, v)
+
+    assert differs(Staged, {"put": [(1, 1)]}, {"put": [(1, 2)]}, {}) == ""
+
+
+def test_a_row_that_passes_between_an_event_and_a_view_asks_for_no_tick() -> None:
+    class Passed(Program):
+        busy = input(x=int)
+        kept = table(x=int)
+        later = scratch(x=int)
+        kept <= [(1,)]
+
+        later(x) <+ busy(x)
+        later(x) <+ kept(x) & notin(busy(x))
+
+    assert differs(Passed, {}, {}, {"busy": [(1,)]}, {}, {}) == ""

@@ -453,6 +453,20 @@ def test_what_has_only_begun_to_stand_is_not_sent_again_yet(make: Make) -> None:
     assert [row for _peer, _wire, row in node.sends()] == [("node-1", 1), ("node-1", 2)]
 
 
+def test_what_stands_again_after_a_pause_is_not_sent_again_yet(make: Make) -> None:
+    class Pausing(Program):
+        pause = input(x=int)
+        kept = table(x=int)
+        told = channel(to=Address, x=int)
+        kept <= [(1,)]
+        told("node-1", x) <~ kept(x) & notin(pause(x))
+
+    node = make(Pausing)
+    for paused, expected in ([], (0, 1)), ([1], (0, 0)), ([], (0, 1)), ([], (1, 1)):
+        tick(node, pause=paused)
+        assert node.resend_stood() == expected
+
+
 def test_a_durable_channel_repeats_its_rows_itself(make: Make) -> None:
     class Telling(Program):
         put = input(x=int)

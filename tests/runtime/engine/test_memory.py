@@ -213,6 +213,24 @@ def test_a_value_that_only_the_next_tick_holds_is_kept() -> None:
     assert node.contents("all_of_them") == [(1, {"one long text", "another long text"})]
 
 
+class Forwarding(Program):
+    put = input(value=str)
+    message = input(text=str)
+    told = channel(to=Address, value=str)
+
+    told("node-1", value) <~ put(value)  # fmt: skip
+
+
+def test_a_value_that_only_waits_to_be_sent_is_kept() -> None:
+    node = evaluator(Forwarding)
+    node.insert("put", [("one long text",)])
+    node.tick()
+    node.tick()
+    litter(node)
+    node.tick()
+    assert [row for _peer, _wire, row in node.sends()] == [("node-1", "one long text")]
+
+
 def test_what_a_tick_takes_back_is_shown_before_it_is_forgotten() -> None:
     node = evaluator(Shown)
     rows = [(number, f"a value to be deleted: {number}") for number in range(20_000)]

@@ -91,3 +91,8 @@ def test_a_large_table_loses_its_oldest_rows() -> None:
 
     first, second = ([("drop", (below,))] for below in (100, 3_000))
     agree(Large, [puts(range(4_500)), first, puts(range(0, 6_000, 50)), second, []])
+
+
+def test_a_large_table_takes_its_first_row_back() -> None:
+    rows: list[Arrival] = [("put", (key, 0)) for key in range(600)]
+    agree(Large, [rows[:1], rows, [("drop", (1,))], [], rows[:1], []])
