@@ -10,7 +10,10 @@ ANALYSIS, SIMULATION, RUNTIME, PROGRAMS = (
 )
 QUICK = ("-mnot slow",)
 """Leaves out the slow tests.  Each survivor would have to pass them all."""
-LOG = ("test_multipaxos_scripts.py", "test_images.py", "test_versions.py", "test_multipaxos.py")
+LOG = (
+    "test_multipaxos_scripts.py", "test_multipaxos_store.py", "test_images.py", "test_versions.py",
+    "test_multipaxos.py",
+)  # fmt: skip
 
 
 def _in(folder: str, *names: str) -> tuple[str, ...]:

@@ -208,6 +208,15 @@ def test_the_log_is_kept_for_a_taker_until_it_has_been_silent_for_long() -> None
     assert deleted_below(node) == 5
 
 
+def test_an_image_is_kept_while_the_log_begins_where_it_ends() -> None:
+    giver = after_five_slots()
+    ((_, _, reached, _),) = giver.hears("fetch", (E, 0))["offer"]
+    giver.hears("progress", *[(other, 6) for other in FIVE])
+    giver.beat(FIVE, 3)
+    assert giver.keeps("log") == []
+    assert giver.hears("more", (E, reached, 0))["piece"] != []
+
+
 def gives_an_image(node: Scripted) -> bool:
     return bool(node.hears("fetch", (E, 0))["offer"])
 

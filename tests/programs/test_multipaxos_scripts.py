@@ -11,7 +11,7 @@ import pytest
 
 from bloomish.programs.failure_detector import FIRST_PATIENCE
 from bloomish.programs.membership import PATIENCE
-from bloomish.programs.multipaxos import NEVER, NO_OP, WINDOW, Client, Replica
+from bloomish.programs.multipaxos import NEVER, NO_OP, WINDOW, Replica
 from tests.programs.scripted import Row, Said, Scripted
 
 A, B, C, D, E = FIVE = tuple(f"replica-{number}" for number in range(5))
@@ -185,10 +185,14 @@ def test_a_slot_is_decided_by_a_majority_of_votes_for_it_in_one_ballot() -> None
     assert leader.keeps("proposal", "tally") == []
 
 
-def test_a_leader_counts_its_own_vote_only_if_it_has_cast_it() -> None:
+@pytest.mark.parametrize("slot", [1, 2])
+def test_a_leader_counts_its_own_vote_only_if_it_has_cast_it(slot: int) -> None:
     """It has promised a higher ballot in the tick after its proposal."""
-    leader = elected().gets("request", (*call("a"), CLIENT)).tick()
-    assert 1 not in promised(said := vote_for(leader.gets("prepare", (HIGH, C, 1)), 1))
+    leader = elected()
+    if slot == 2:
+        request(leader, "a")  # its vote for another slot does not count either
+    leader.gets("request", (*call("b"), CLIENT)).tick()
+    assert slot not in promised(said := vote_for(leader.gets("prepare", (HIGH, C, 1)), slot))
     assert (said["decide"], value(leader)) == ([], "")
 
 
@@ -207,14 +211,16 @@ def test_commands_that_do_not_fit_into_a_batch_take_the_next_slot() -> None:
 
 
 def test_a_leader_that_is_overtaken_begins_anew() -> None:
-    """Votes of its old ballot do not count for what it proposes now."""
+    """Promises and votes for its old ballot do not count for what it proposes now."""
     leader, ballot = elected(), (1, 3, A)
     request(leader, "a")
     said = request(leader.gets("overtaken", (HIGH,)).tick(), "b")
     assert (said["accept"], leader.repeats()["accept"]) == ([], [])
     votes = (NO_VOTE, (1, (HIGH, batch("h"))))
+    assert leader.hears("promise", *[(LOW, late, (NO_VOTE,)) for late in (B, D, E)]) == {}
     said = leader.hears("promise", (ballot, B, votes), (ballot, C, votes))
     assert proposed(said, ballot) == {1: batch("h"), 2: batch("b")}
+    assert leader.rows("established") == [(ballot,)]
     assert vote_for(leader, 1, LOW) == {}
     vote_for(leader, 1, ballot)
     assert value(leader) == "h"
@@ -249,6 +255,15 @@ def test_a_change_of_the_replicas_has_a_slot_of_its_own() -> None:
     assert proposed(request(leader, "a")) == {1: change(MEMBERS[:4]), 2: batch("a")}
     said = vote_for(leader, 1)
     assert said["prepare"] == [(to, (2, 1, A), A, 2) for to in FIVE[:4]]
+    assert vote_for(leader, 2) == {}
+    assert value(leader) == ""
+
+
+def test_a_leader_that_has_removed_itself_decides_nothing_behind_the_change() -> None:
+    """It takes no new ballot, so it still has its proposal for slot 2."""
+    leader = elected().gets("wished", ((False, A, ""),))
+    assert proposed(request(leader, "a")) == {1: change(MEMBERS[1:]), 2: batch("a")}
+    vote_for(leader, 1)
     assert vote_for(leader, 2) == {}
     assert value(leader) == ""
 
@@ -315,6 +330,25 @@ def test_a_read_waits_for_all_that_may_have_been_decided_before_it() -> None:
     assert leader.keeps("cleared") == []
 
 
+def test_each_read_waits_for_its_own_slot() -> None:
+    leader = elected()
+    for number, (word, reader) in enumerate(("ar", "bs"), 1):
+        request(leader, word)
+        read(leader, reader)
+        assert answers(confirm(leader, number)) == []
+    assert answers(vote_for(leader, 1)) == [("r", "a")]
+    assert answers(vote_for(leader, 2)) == [("s", "ab")]
+
+
+def test_a_read_needs_a_majority_of_the_epoch_in_which_it_was_asked() -> None:
+    """Two of four have confirmed. The other two are a majority of the next epoch, and may write."""
+    leader = Scripted(Replica, A, {**ROSTERS, "replica": FIVE[:4]})
+    leader.hears("promise", (LOW, B, (NO_VOTE,)), (LOW, C, (NO_VOTE,)))
+    assert read(leader, "r")["confirm"] != []
+    leader.hears("confirmed", (LOW, 1, B))
+    assert answers(leader.hears("entry", (1, change((MEMBERS[0], *MEMBERS[2:4]))))) == []
+
+
 def test_a_follower_keeps_no_reads() -> None:
     follower = replica()
     assert read(follower, "r").keys() == {"request"} and follower.keeps("asked") == []
@@ -350,29 +384,6 @@ def test_a_replica_goes_on_where_it_was_after_a_crash() -> None:
 
 def test_empty_slots_hold_nothing_up() -> None:
     assert value(having(NO_OP, NO_OP, batch("a"))) == "a"
-
-
-def test_what_each_operation_does_and_answers() -> None:
-    leader = elected()
-    steps = [
-        ("cas", "x", "y", False, ""),
-        ("put", "x", "", True, "x"),
-        ("cas", "y", "z", False, "x"),
-        ("cas", "x", "y", True, "y"),
-        ("append", "z", "", True, "yz"),
-    ]
-    for number, (op, a, b, *answer) in enumerate(steps, 1):
-        leader.hears("request", (CLIENT, 7, number, op, "k", a, b, CLIENT))
-        assert vote_for(leader, number)["reply"] == [(CLIENT, CLIENT, 7, number, *answer)]
-
-
-def test_a_command_that_its_session_has_left_behind_has_no_effect() -> None:
-    leader = elected()
-    leader.hears("request", (*call("a", 2), CLIENT))
-    vote_for(leader, 1)
-    assert request(leader, "a") == {}
-    leader.hears("entry", (2, batch("a")))
-    assert value(leader) == "a"
 
 
 def test_a_replica_asks_for_entries_only_whom_it_knows_to_be_ahead() -> None:
@@ -421,6 +432,15 @@ def test_a_replica_keeps_what_any_live_member_may_need() -> None:
     assert late["voted"] == [(C, HIGH, 4, B)]
 
 
+def test_a_member_that_never_reports_holds_the_log_back_until_it_is_suspected() -> None:
+    node = after_five_slots()
+    node.hears("progress", (A, 4), (C, 4))
+    node.beat((A, C, D), SILENCE + 2)
+    assert deleted_below(node) == 1
+    node.beat((A, C), SILENCE + 2)
+    assert deleted_below(node) == 4
+
+
 def test_a_replica_that_has_left_holds_nothing_back() -> None:
     node = after_five_slots()
     node.hears("progress", (E, 1))
@@ -436,18 +456,3 @@ def test_a_replica_keeps_what_it_has_not_applied_itself() -> None:
     node.hears("progress", *[(other, 9) for other in FIVE if other != B])
     node.beat(FIVE, 2)
     assert 1 in promised(node.hears("prepare", (HIGH, C, 1)))
-
-
-# ------------------------------------------------------------------ a client
-
-
-def test_a_client_sends_one_call_of_a_session_at_a_time_and_takes_one_answer() -> None:
-    client = Scripted(Client, CLIENT, ROSTERS)
-    calls = [(7, number, "put", "k", "v", "") for number in (1, 2)]
-    first, second = ([(A, CLIENT, *one, CLIENT)] for one in calls)
-    assert client.hears("invoke", *calls) == {"request": first}
-    assert client.hears("reply", (CLIENT, 8, 1, True, "v")) == {}
-    reply = (CLIENT, 7, 1, True, "v")
-    assert client.hears("reply", reply) == {"answer": [reply[1:]], "request": second}
-    assert client.hears("reply", reply) == {}
-    assert client.repeats() == {"request": second}
