@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import ast
 import runpy
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
@@ -53,8 +54,8 @@ def _changes(node: ast.AST) -> Iterator[tuple[ast.AST, ast.AST, str, str]]:
             yield node, gone, "durable=True", "durable=False"
 
 
-def mutants(file: str, text: str) -> Iterator[tuple[Mutant, str]]:
-    """Yield the mutants of a program, each with the text of its file."""
+def mutants(file: str, text: str) -> Iterator[tuple[Mutant, Callable[[], str]]]:
+    """Yield the mutants of a program, each with a function that returns the text of its file."""
     module = ast.parse(text)
     for program in module.body:
         for statement in program.body if isinstance(program, ast.ClassDef) else ():
@@ -66,19 +67,24 @@ def mutants(file: str, text: str) -> Iterator[tuple[Mutant, str]]:
                 case ast.Assign():
                     found = [change for part in ast.walk(statement) for change in _changes(part)]
             for old, new, was, becomes in found:
-                Swap(old, new).visit(module)
-                changed = ast.unparse(ast.fix_missing_locations(module))
-                Swap(new, old).visit(module)
+                changed = partial(_swapped, module, old, new)
                 line = getattr(old, "lineno", statement.lineno)
                 was, becomes = was.replace("'", '"'), becomes.replace("'", '"')  # as in the file
                 yield Mutant(file, line, was, becomes, ast.unparse(statement)), changed
+
+
+def _swapped(module: ast.Module, old: ast.AST, new: ast.AST) -> str:
+    Swap(old, new).visit(module)
+    text = ast.unparse(ast.fix_missing_locations(module))
+    Swap(new, old).visit(module)
+    return text
 
 
 def run(file: str, tests: Sequence[str], sample: slice, wanted: Wanted) -> tuple[list[Mutant], int]:
     """Try the mutants of a program.  Return the survivors, and how many were tried."""
     tree = fresh_copy()
     found = list(mutants(file, (tree / file).read_text()))[sample]
-    chosen = [(one, text) for one, text in found if wanted(one)]
+    chosen = ((one, text()) for one, text in found if wanted(one))
     judges = Forks(tree, [*tests, "-k", NOT_ASKED])
     return judge(tree, chosen, lambda tree: _is_well_formed(tree / file), judges.succeed)
 

@@ -84,7 +84,7 @@ REPLICATED = [
         "ordering",
         [("    log.part((SEEN, session, number)) <= log.imaged(_) & seen(session, number)\n", "")],
         "appended_twice",
-        seed=9,
+        seed=12,
     ),
     Bug(
         "what was seen forgotten in a crash",
