@@ -1,0 +1,187 @@
+"""The clusters in `cases/` get the coordination that is written there, and it works."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterable
+from functools import cached_property
+
+import pytest
+
+from bloomish import coordinate, ir
+from bloomish.analysis.coordinate import Coordinated, deployed_of
+from bloomish.analysis.coordination.commit.claims import Transactions
+from bloomish.analysis.coordination.commit.effects import Effects
+from bloomish.analysis.coordination.commit.vote import Voting
+from bloomish.analysis.coordination.log.shard import key_columns
+from bloomish.analysis.coordination.log.sharing import sharing
+from bloomish.analysis.coordination.meeting import never_together
+from bloomish.analysis.coordination.splice import role_of
+from bloomish.analysis.graph import System
+from bloomish.analysis.inference import infer
+from bloomish.ir.text import Writer
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.world import World
+from tests.analysis.coordination.case_files import Case, cases
+from tests.analysis.coordination.replay import simulated
+
+
+def listed(texts: Iterable[str], between: str = ", ") -> str:
+    """Return texts in one line, without the names of the classes that declare collections."""
+    return re.sub(r"\b[A-Z]\w+\.", "", between.join(texts)) or "nothing"
+
+
+class Answers:
+    """One method for each question of the files. A question without a role is about the first."""
+
+    def __init__(self, case: Case) -> None:
+        self.cluster, self.options = case.cluster(), {"log": "contract", **case.options}
+        self.before = deployed_of(self.cluster)
+        self.role = self.before.deployment.roles[0]
+        self.program = self.role.program
+        self.channels = [c for c in self.program.collections if c.kind == "channel"]
+
+    @cached_property
+    def made(self) -> Coordinated:
+        return coordinate(self.cluster, **self.options)
+
+    @cached_property
+    def world(self) -> World:
+        return World(simulated(self.made.deployed), 1)
+
+    # ------------------------------------------------------------------ before the insertion
+
+    def transaction(self) -> str:
+        """Return the channels whose messages belong together, and the triggers that do."""
+        claim = Transactions(System(self.before.deployment)).claim
+        home = sorted(f"{node} at home" for _, node in claim.home)
+        return listed([*sorted(claim.channels), *home])
+
+    def effects(self, entry: str) -> str:
+        """Return the rules on which a node votes, and whether they may fail."""
+        effects = Effects(self.program, frozenset(c.name for c in self.channels))
+        return listed(
+            rule.name
+            + " guarded" * effects.is_guarded(rule)
+            + " certain" * effects.is_certain(rule)
+            for rule in effects.by_entry(entry)
+        )
+
+    def vetoes(self) -> str:
+        """Return what two parts of one transaction must not have in common."""
+        heads = {rule.head for rule in Voting(self.program, "", self.channels).rules}
+        rows = [head.replace(".touched_", "row of ") for head in heads if ".touched_" in head]
+        rows += [head.replace(".written_", "values of ") for head in heads if ".written_" in head]
+        return listed(sorted(rows) + ["lock"] * (".guarded" in heads))
+
+    def split(self, *entries: str) -> str:
+        """Return the columns by which messages can go to different logs or locks."""
+        keys = key_columns(self.program, entries)
+        return listed(c.columns[keys[c.name]].name for c in self.channels if c.name in keys)
+
+    def chance(self, rule: str) -> str:
+        """Return the messages that a rule joins, if a log would keep them apart."""
+        system = System(self.before.deployment)
+        return listed(never_together(system, *system.stated(self.role.name, rule)))
+
+    # ------------------------------------------------------------------ the plan
+
+    def plan(self) -> str:
+        """Return the insertions with their entries and gates, and the refused rules."""
+        steps = [
+            f"{one.mechanism} for {listed(sorted(one.entries))}"
+            + f" by {listed(one.gate)}" * bool(one.gate)
+            + f" in {one.shards} logs" * (one.shards > 1)
+            + " in one log" * one.whole
+            for one in self.made.plan.insertions
+        ]
+        return listed([*steps, *(f"refused {one.rule}" for one in self.made.plan.refusals)], "; ")
+
+    def settles(self) -> str:
+        return listed(rule for one in self.made.plan.insertions for rule in one.rules)
+
+    def why(self, rule: str) -> str:
+        return next(one.why for one in self.made.plan.refusals if one.rule == rule)
+
+    def text(self) -> str:
+        """Return what the last insertion says about itself."""
+        one = self.made.plan.insertions[-1]
+        return f"{one.what}. {one.price.formula}. {one.price.stops}."
+
+    def price(self) -> str:
+        price = self.made.plan.insertions[-1].price
+        return f"{price.messages:g} messages, {price.round_trips:g} round trips"
+
+    def apart(self) -> str:
+        """Return the entries that change only some replicas."""
+        return listed(name for one in self.made.plan.insertions for name in one.apart)
+
+    # ------------------------------------------------------------------ the inserted rules
+
+    def _rules(self, role: str = "") -> tuple[ir.Rule, ...]:
+        return role_of(self.made.deployed, role or self.role.name).program.rules
+
+    def unchanged(self) -> str:
+        """Return the roles whose rules are as before."""
+        roles = self.before.deployment.roles
+        return listed(role.name for role in roles if role.program.rules == self._rules(role.name))
+
+    def durable(self) -> str:
+        """Return the program's own collections that have become durable."""
+        after = role_of(self.made.deployed, self.role.name).program.collections
+        before = {c.name for c in self.program.collections if not c.durable}
+        return listed(c.name for c in after if c.durable and c.name in before)
+
+    def sends(self, role: str) -> str:
+        """Return the program's own channels on which a role still sends."""
+        return listed(sorted({r.head for r in self._rules(role)} & {c.name for c in self.channels}))
+
+    def commands(self, role: str = "") -> str:
+        """Return the kinds of commands that a role submits; `@` marks those for some nodes."""
+        rules = (r for r in self._rules(role) if re.fullmatch(r"order\w*\.(submit|keep)", r.head))
+        labels = (re.search(r'\(\("(.*?)"', Writer().rule(rule)) for rule in rules)
+        return listed(sorted({label[1] for label in labels if label}))
+
+    def keys(self) -> str:
+        """Return the keys of each kind of command; the others are applied alone."""
+        _, rules = sharing(infer(System(self.made.deployed.deployment)), self.role.name, ["order"])
+        found: list[str] = []
+        for rule in rules:
+            assert isinstance(rule.args[1], ir.TupleExpr)
+            label = re.findall(r'"(.*?)"', Writer().rule(rule))[0]
+            found += (f"{label} {Writer().expr(key)}" for key in rule.args[1].items)
+        text = re.sub(r"field\(command, (\d), \w+\)", r"#\1", listed(sorted(found), "; "))
+        return text.replace("#1", "k").replace("#2", "v")
+
+    def waits(self) -> str:
+        """Return whether the log waits for late effects of a command."""
+        return "yes" if any(rule.head == "order.busy" for rule in self._rules()) else "no"
+
+    # ------------------------------------------------------------------ a run
+
+    def insert(self, node: str, collection: str, rows: str) -> None:
+        """Insert rows, and let the cluster come to rest."""
+        self.world.insert(node, collection, ast.literal_eval(f"[{rows}]"))
+        self.world.run(self.world.now + SECOND, 2_000)
+        assert not self.world.rejected_rows and not self.world.violations
+
+    def holds(self, node: str, table: str) -> str:
+        return listed(map(str, sorted(self.world.rows(node, table))))
+
+    def shows(self, node: str, output: str) -> str:
+        return listed(map(str, sorted(self.world.outputs(node, output))))
+
+
+@pytest.mark.parametrize("case", list(cases()), ids=lambda case: case.title)
+def test_a_cluster_gets_the_coordination_that_it_needs(case: Case) -> None:
+    answers = Answers(case)
+    for question, expected in case.lines:
+        method, *words = question.split()
+        if method == "insert":
+            node, collection = words
+            answers.insert(node, collection, expected)
+        elif method in ("why", "text"):
+            assert expected in getattr(answers, method)(*words), case.text
+        else:
+            assert getattr(answers, method)(*words) == expected, f"{question}\n{case.text}"
