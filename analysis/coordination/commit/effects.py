@@ -133,15 +133,18 @@ class Effects:
         watched: set[str] = set()
         for rule in self.changing:
             if self.is_guarded(rule):
-                for name in _names(rule):
-                    if name not in self.of_messages:
-                        watched |= {name} | nx.ancestors(graph, name)
+                read = {name for one in self._with_rules_behind(rule) for name in _names(one)}
+                for name in read - self.of_messages:
+                    watched |= {name} | nx.ancestors(graph, name)
         return frozenset(watched)
 
     def is_guarded(self, rule: ir.Rule) -> bool:
         """Return whether the node's state can keep a rule, or a view behind it, from holding."""
-        behind = (r for r in self._rules_behind(rule) if self.reads(r, self.of_messages))
-        return any(map(self._has_guard, (rule, *behind)))
+        return any(map(self._has_guard, self._with_rules_behind(rule)))
+
+    def _with_rules_behind(self, rule: ir.Rule) -> tuple[ir.Rule, ...]:
+        """Return a rule, and those that bring the rows of messages to it."""
+        return (rule, *(r for r in self._rules_behind(rule) if self.reads(r, self.of_messages)))
 
     def _rules_behind(self, rule: ir.Rule) -> Iterable[ir.Rule]:
         """Yield the rules of all views between the messages and a rule."""
@@ -158,13 +161,47 @@ class Effects:
         state = [p for p in rule.body if isinstance(p, ir.Atom) and self._is_state(p.collection)]
         if any(atom.negated or self._may_be_missing(atom, rule) for atom in state):
             return True
-        bound = {arg.name for atom in state for arg in atom.args if isinstance(arg, ir.Var)}
+        stored = self._stored(rule, self._stored_columns)
         return any(
             isinstance(part, ir.Condition)
             and not _binds(part, rule)
-            and variables_of(part.test) & bound
+            and variables_of(part.test) & stored
             for part in rule.body
         )
+
+    def _stored(self, rule: ir.Rule, columns: Collection[tuple[str, int]]) -> set[str]:
+        """Return the variables of a rule whose values come from the node's state.
+
+        `columns` are those of views that hold such values.
+        """
+        stored = {
+            arg.name
+            for atom in rule.body
+            if isinstance(atom, ir.Atom)
+            for place, arg in enumerate(atom.args)
+            if isinstance(arg, ir.Var)
+            and (self._is_state(atom.collection) or (atom.collection, place) in columns)
+        }
+        conditions = [part for part in rule.body if isinstance(part, ir.Condition)]
+        for part in conditions * len(conditions):  # they may stand in any order
+            if (name := _binds(part, rule)) and variables_of(part.test) & stored:
+                stored.add(name)
+        return stored
+
+    @cached_property
+    def _stored_columns(self) -> set[tuple[str, int]]:
+        """Return the columns in which the views of messages hold values of the node's state."""
+        rules = [rule for rule in self.program.rules if rule.head in self.views]
+        columns: set[tuple[str, int]] = set()
+        again = True
+        while again:
+            before = len(columns)
+            for rule in rules:
+                stored = self._stored(rule, columns)
+                places = (at for at, arg in enumerate(rule.args) if variables_of(arg) & stored)
+                columns.update((rule.head, at) for at in places)
+            again = len(columns) > before
+        return columns
 
     def _may_be_missing(self, atom: ir.Atom, rule: ir.Rule) -> bool:
         """Return whether an atom is a guard, because its row may have been deleted or replaced.
@@ -243,9 +280,10 @@ def _names(rule: ir.Rule) -> Iterable[str]:
     return (part.collection for part in rule.body if isinstance(part, ir.Atom))
 
 
-def _binds(part: ir.Condition, rule: ir.Rule) -> bool:
-    """Return whether a condition `(x == expression)` only gives x its value."""
+def _binds(part: ir.Condition, rule: ir.Rule) -> str:
+    """Return x if a condition `(x == expression)` only gives x its value, otherwise ""."""
     test = part.test
     if not (isinstance(test, ir.Binary) and test.op == "==" and isinstance(test.left, ir.Var)):
-        return False
-    return not any(test.left in atom.args for atom in rule.body if isinstance(atom, ir.Atom))
+        return ""
+    matched = any(test.left in atom.args for atom in rule.body if isinstance(atom, ir.Atom))
+    return "" if matched else test.left.name
