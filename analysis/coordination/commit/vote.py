@@ -17,13 +17,13 @@ The original rule reads `taken_debit`: the debits that were committed, and those
 because a message without an effect may still get an answer.
 
 The parts of one transaction are tried one by one and take effect together.  If two of them could
-disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice` and
-`GuardsClash` in `templates/commit.py`.
+disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice`,
+`WritesConflict` and `GuardsClash` in `templates/commit.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
@@ -61,11 +61,12 @@ class Voting:
             for rule in rules
             if not effects.is_certain(rule)
         }
-        views = _views_behind(effects, voting.values())
+        writing = _may_conflict(effects, voting)
+        views = _views_behind(effects, (*voting.values(), *writing))
         tried = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in views]
         read = {
             part.collection
-            for rule in (*voting.values(), *tried)
+            for rule in (*voting.values(), *writing, *tried)
             for part in rule.body
             if isinstance(part, ir.Atom)
         }
@@ -84,6 +85,7 @@ class Voting:
         for rule in voting.values():
             self._try(rule, f"{self.path}.can", (), effects)
         self._veto(list(voting.values()), effects)
+        self._veto_conflicts(writing, effects)
 
     @property
     def taken(self) -> Mapping[str, str]:
@@ -118,8 +120,10 @@ class Voting:
         """State a view once more, as it would be if the part had been committed."""
         declared = next(c for c in self.program.collections if c.name == view)
         head = self._of("tried", view)
-        own = (ir.Column("ticket_", TICKET), ir.Column("part_", ANY))
-        columns = tuple(replace(column, key=False) for column in declared.columns)
+        merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
+        own = (ir.Column("ticket_", TICKET, key=merges), ir.Column("part_", ANY, key=merges))
+        # Lattices merge key by key.  Elsewhere, a key could only make a vote fail.
+        columns = tuple(replace(column, key=column.key and merges) for column in declared.columns)
         doc = f"{view}, for a part to be voted on"
         self.collections.append(ir.Collection(head, "scratch", (*own, *columns), doc=doc))
         for rule in self.program.rules:
@@ -158,6 +162,24 @@ class Voting:
             self._fill(templates.GuardsClash, {}, {}, {})
             for rule in wide:
                 self._try(rule, f"{self.path}.guarded", (), effects)
+
+    def _veto_conflicts(self, rules: Sequence[ir.Rule], effects: Effects) -> None:
+        """Refuse a transaction if two of its parts give one row different values."""
+        for rule in rules:
+            written = self._of("written", rule.head)
+            self._fill(templates.WritesConflict, {"written": written}, {}, {})
+            args = [
+                ir.TupleExpr(tuple(arg for arg in some if not isinstance(arg, ir.Aggregate)))
+                for some in (effects.keys(rule), effects.new_values(rule))
+            ]
+            self._try(rule, written, args, effects)
+
+
+def _may_conflict(effects: Effects, voting: Collection[str]) -> list[ir.Rule]:
+    """Return the rules that overwrite a table, unless `OverwritesTwice` covers them all."""
+    writing = [rule for rule in effects.changing if effects.new_values(rule)]
+    tables = {r.head for r in writing if not (r.name in voting and effects.rewrites_its_row(r))}
+    return [rule for rule in writing if rule.head in tables]
 
 
 def _free_variables(rule: ir.Rule) -> tuple[ir.Var, ir.Var]:

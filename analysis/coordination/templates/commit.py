@@ -112,6 +112,16 @@ class OverwritesTwice(Transactions):
     )
 
 
+class WritesConflict(Transactions):
+    """Nor may they give one row different values: the tick that takes them would fail for ever."""
+
+    written = scratch(ticket=Ticket, part=Any, key=Any, values=Any)
+
+    Transactions.veto(ticket) <= (
+        written(ticket, _, key, values) & written(ticket, _, key, other) & (values != other)
+    )
+
+
 class GuardsClash(Transactions):
     """Nor may two parts with one lock both depend on more than the row that they overwrite."""
 
