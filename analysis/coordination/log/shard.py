@@ -48,6 +48,15 @@ def spread(
     return keys if keys is not None and needed <= keys.keys() else None
 
 
+def _places(collection: ir.Collection) -> list[int]:
+    """Return the columns that can hold the key.
+
+    Rows with one `Key` replace each other, or merge.  So they meet, whatever else they hold.
+    """
+    declared = [place for place, column in enumerate(collection.columns) if column.key]
+    return declared or list(range(len(collection.columns)))
+
+
 class _Keys:
     """One attempt to find the key column of all collections that the entries lead to."""
 
@@ -57,6 +66,7 @@ class _Keys:
         self.program, self.kinds, self.entries = program, kinds, entries
         self.cluster = self._reached()
         self.keys: dict[str, int] = {}
+        self.places = {c.name: _places(c) for c in program.collections}
 
     def _reached(self) -> frozenset[str]:
         """Return the entries and all collections that are derived from them."""
@@ -117,6 +127,5 @@ class _Keys:
 
     def _settle(self, name: str, args: tuple[ir.HeadArg, ...], key: ir.Var) -> bool:
         """Return whether a collection has the key in its key column; if that is open, choose it."""
-        if name not in self.keys and key in args:
-            self.keys[name] = args.index(key)
-        return name in self.keys and args[self.keys[name]] == key
+        places = [place for place in self.places[name] if args[place] == key]
+        return bool(places) and self.keys.setdefault(name, places[0]) in places
