@@ -126,6 +126,10 @@ class _Keys:
         if unit.head in self.effects.kinds and not self.effects.causes(unit):
             # Its other rows stay, and take effect at every tick, however many there are.
             raise Unknown(self.effects.kinds[unit.head])
+        absent = {label for use in unit.negatives for label in self.effects.kinds.get(use.node, ())}
+        if absent & self.effects.shared and not self.effects.causes(unit):
+            # While such a command is applied, the rule lacks rows that other commands may need.
+            raise Unknown(absent)
         state = self.effects.state(unit)
         if is_volatile(unit.rule) or any(self.effects.modes[node] is not SEQ for node, _ in state):
             raise self._fail(unit)

@@ -152,7 +152,21 @@ class Locked(Wire):
     locked(k) <+ lock(_, k)
 
 
-TRAPS = (Numbers, Seats, Peak, Answers, Ticks, OneRow, Winner, Door, Locked)
+class LockedInView(Wire):
+    """As `Locked`, but a view looks for the other command."""
+
+    lock = channel(to=Address, k=int)
+    value = table(k=Key(int), v=int)
+    locked = table(k=int)
+    free = scratch(k=int, v=int)
+
+    value <= [(0, 0), (1, 0), (2, 0)]
+    free(k, v) <= value(k, v) & notin(lock(_, _))
+    value(k, n + v + 1) <+- Wire.cmd(_, k, v) & free(k, n)
+    locked(k) <+ lock(_, k)
+
+
+TRAPS = (Numbers, Seats, Peak, Answers, Ticks, OneRow, Winner, Door, Locked, LockedInView)
 
 
 def compared(roles: Sequence[Ordered], seed: int, count: int = 8) -> str:
