@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit, Use
@@ -133,12 +133,13 @@ class Typing(ExpressionTypes):
         self, use: Use, hidden: dict[int, ir.Lattice | None], plain: set[str]
     ) -> None:
         """Bind the aggregates of a view as cells, unless another atom names the same variable."""
+        negated = use.atom.negated  # such an atom binds nothing
         for number, type in hidden.items():
             argument = use.atom.args[number]
             if isinstance(argument, ir.Wild):
                 continue
             own = [a for u in self.unit.positives for a in u.atom.args if a == argument]
-            if type is None or not isinstance(argument, ir.Var) or len(own) != 1:
+            if type is None or not isinstance(argument, ir.Var) or len(own) != 1 or negated:
                 self.opaque.add(use.index)
             else:
                 self.where[argument.name] = (use, number, type)
@@ -167,10 +168,10 @@ class Typing(ExpressionTypes):
             part = self.unit.body[place]
             if isinstance(part, ir.Condition):
                 for test in conjuncts(part.test):
+                    looks.update(variables_of(test) & self.bound)
                     if self._binds(test):
                         continue
                     typed = self.type(test)
-                    looks.update(variables_of(test))
                     fine = typed.way in (Direction.FIXED, Direction.UP)
                     kept = Kept.MORPHISM if fine else None
                     self._use(typed, kept, not_a_threshold(typed.way), tested=True)
@@ -231,6 +232,8 @@ class Typing(ExpressionTypes):
     def _bind_each(self, part: ir.Each, source: Typed) -> bool:
         """Bind the elements of a set as plain values, and the values of a map as cells."""
         type = core(source.type)
+        value = part.items[-1]
+        is_new = isinstance(value, ir.Var) and value.name not in self.bound
         for item in part.items:
             if variables_of(item) & self.bound:
                 self._use(self.type(item), None, "each() looks its value up")
@@ -239,10 +242,10 @@ class Typing(ExpressionTypes):
         if source.way is Direction.UP and isinstance(type, ir.Lattice):
             fine = type.name in ("SetUnion", "MapUnion")
             if fine and type.name == "MapUnion" and len(part.items) == 2:
-                value = part.items[1]
-                inner = type.args[1]
-                if isinstance(value, ir.Var):
-                    self.env[value.name] = Typed(Direction.UP, source.kept, inner, source.cells)
+                if not is_new or value == part.items[0]:
+                    return isinstance(value, ir.Wild)  # a value may rise past a given one
+                assert isinstance(value, ir.Var)
+                self.env[value.name] = Typed(Direction.UP, source.kept, type.args[1], source.cells)
         return fine
 
     def _judge_head(self, system: System) -> None:
@@ -319,6 +322,8 @@ def _implicit_cells(system: System, node: str) -> dict[int, ir.Lattice | None] |
     for number, aggregate in unit.aggregates:
         lattice = RISING.get(aggregate.name)
         rises = lattice is not None and aggregate_rises(aggregate, lattice, typing)
+        if lattice is not None and aggregate.name in ("max", "min"):
+            lattice = replace(lattice, args=(declared.columns[number].type,))  # such as a text
         cells[number] = lattice if rises else None
     return cells
 

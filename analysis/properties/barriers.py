@@ -12,7 +12,9 @@ from typing import Literal
 
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.monotonicity.polarity import is_chain
 from bloomish.ir import transform
+from bloomish.ir.walk import variables_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,10 +91,16 @@ class Barriers:
         if aggregate.name != "count" or len(view.body) != 1 or len(view.positives) != 1:
             return None
         (use,) = view.positives
-        values = [i for i, arg in enumerate(use.atom.args) if arg not in view.rule.args]
+        values = [
+            i
+            for i, arg in enumerate(use.atom.args)
+            if isinstance(arg, (ir.Var, ir.Wild)) and arg not in view.rule.args
+        ]
         if aggregate.value is not None:
             values = [i for i in values if use.atom.args[i] == aggregate.value]
-        return Members(use.node, values[0]) if len(values) == 1 else None
+        if len(values) != 1 or values[0] in self.system.nodes[use.node].lattices:
+            return None  # a lattice column merges the members into one row
+        return Members(use.node, values[0])
 
     def _members(self, side: ir.Expr, unit: Unit, counted: dict[str, Members]) -> Members | None:
         """Return what one side of a comparison counts, or None."""
@@ -126,9 +134,14 @@ class Barriers:
         (unit,) = units
         if len(unit.body) != 1 or len(unit.positives) != 1:
             return None
+        if is_chain(node.columns[whole.column].type):  # it keeps only one of the members
+            return None
         (use,) = unit.positives
         copied = _items(unit.rule.args[whole.column]) == use.atom.args
-        return self._group(Members(use.node, 0)) if copied else None
+        others = (arg for i, arg in enumerate(unit.rule.args) if i != whole.column)
+        if not copied or not isinstance(use.atom.args[0], ir.Var) or any(map(variables_of, others)):
+            return None  # each row may have only some of the members
+        return self._group(Members(use.node, 0))
 
     def _within(self, part: Members, group: Members, seen: set[Members]) -> bool:
         """Return whether a column only ever holds members of a constant group.

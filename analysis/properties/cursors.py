@@ -8,13 +8,11 @@ and stops at the first number that is missing.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.properties.dependencies import Dependencies, Level
 from bloomish.analysis.properties.lineage import Lineage
-from bloomish.analysis.properties.memory import embeddings
+from bloomish.analysis.properties.memory import embeddings, only_atoms
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.ir.walk import variables_of
 
@@ -92,11 +90,15 @@ class Cursors:
         ]
 
     def takes(self, deletion: Unit, step: Unit, wanted: Use) -> bool:
-        """Return whether a rule deletes a row only when the cursor is at it."""
-        own = next(use for use in step.positives if use.node == step.head)
-        row = [use for use in deletion.positives if self.system.is_own_row(deletion, use)]
-        return bool(row) and any(
-            True for _ in embeddings((own.atom, wanted.atom), deletion.body, {})
+        """Return whether a rule deletes a row only when the cursor is at it, and can move on."""
+        rows = [use.atom for use in deletion.positives if self.system.is_own_row(deletion, use)]
+        rest = [
+            use.atom for use in step.positives if not self._is_fixed(use.node) and use != wanted
+        ]
+        return any(
+            True
+            for binding in embeddings((wanted.atom,), rows, {})
+            for _ in embeddings(rest, deletion.body, binding)
         )
 
     def keeps_up(self, unit: Unit, step: Unit) -> bool:
@@ -109,8 +111,8 @@ class Cursors:
         needed = [use.atom for use in one.positives if not self._is_fixed(use.node)]
         if len(own) != 1 or not all(self._is_fixed(use.node) for use in one.negatives):
             return False
-        # A test may ask for another row than the one that the cursor waits for.
-        untested = replace(one, body=())
+        # A test or a constant may ask for another row than the one that the cursor waits for.
+        untested = only_atoms(one, needed)
         known = self.dependencies.closure(untested, variables_of(own[0].atom), Level.NODE)
         determined = all(variables_of(atom) <= known for atom in needed)
         return determined and any(True for _ in embeddings(needed, step.body, {}))

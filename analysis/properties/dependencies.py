@@ -174,7 +174,7 @@ class Dependencies:
         if level is Level.RUN and self._one_node(unit, unit, start):
             level = Level.NODE
         group = [i for i, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
-        known = self.closure(unit, _variables_at(args, start), level, settled)
+        known = self.closure(unit, variables_at(args, start), level, settled)
         determined = {i for i in group if i in start or self._is_known(args[i], known, level)}
         ranked = any(aggregate.name == "index" for _, aggregate in unit.aggregates)
         if determined >= set(group) and not ranked and self._same_groups(unit, level, settled):
@@ -194,12 +194,22 @@ class Dependencies:
     def _same_groups(self, unit: Unit, level: Level, settled: frozenset[int]) -> bool:
         """Return whether an aggregate has one value per group among all rows of this level.
 
-        In one tick it always has. Over a run it has if nothing in the body changes.
+        In one tick it always has. Over a run it has if nothing in the rule changes, from tick to
+        tick or from node to node.
         """
-        return level is Level.TICK or all(
-            use.index in settled
-            or (not self.system.producers[use.node] and use.node not in self.system.asynchronous)
-            for use in unit.uses
+        if level is Level.TICK:
+            return True
+        if any(mentions(part, *_moving(level)) for part in (*unit.rule.args, *unit.body)):
+            return False
+        return all(use.index in settled or self._never_changes(use.node) for use in unit.uses)
+
+    def _never_changes(self, node: str) -> bool:
+        system = self.system
+        return (
+            system.nodes[node].kind in ("const", "roster", "table")
+            and not system.producers[node]
+            and not system.has_late_facts(node)
+            and node not in system.given
         )
 
     def closure(
@@ -279,14 +289,17 @@ class _Matching:
 
 def _is_fixed(term: ir.HeadArg, level: Level) -> bool:
     """Return whether the variables of a term determine its value among the rows of a level."""
-    if isinstance(term, (ir.Wild, ir.Aggregate)):
-        return False
+    return not isinstance(term, (ir.Wild, ir.Aggregate)) and not mentions(term, *_moving(level))
+
+
+def _moving(level: Level) -> tuple[type, ...]:
+    """Return the expressions whose values differ among the rows of a level."""
     moving: tuple[type, ...] = (ir.Random,)
     if level is not Level.TICK:
         moving = (ir.Random, ir.Now, ir.TickNumber)
     if level is Level.RUN:
         moving = (*moving, ir.Here)
-    return not mentions(term, *moving)
+    return moving
 
 
 def _equal(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
@@ -296,7 +309,7 @@ def _equal(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
         yield test.right, test.left
 
 
-def _variables_at(args: tuple[ir.HeadArg, ...], columns: frozenset[int]) -> set[str]:
+def variables_at(args: tuple[ir.HeadArg, ...], columns: frozenset[int]) -> set[str]:
     """Return the variables of a head that the values of these columns determine."""
     return {name for i in columns for name in _names_in(args[i])}
 

@@ -209,14 +209,15 @@ class Lineage:
     def _at_cursor(self, unit: Unit, cursor: Use) -> bool:
         """Return whether the rule reads the log only at the slot of the cursor.
 
-        The log must keep its slots. Otherwise the cursor misses a slot that arrives early.
+        The cursor must wait for this log, by the same column. The log must keep its slots.
+        Otherwise the cursor misses a slot that arrives early.
         """
-        slots = {arg for arg in cursor.atom.args if isinstance(arg, ir.Var)}
+        steps = [step for step in self.system.producers[cursor.node] if step.op != "<-"]
         logs = [use for use in unit.positives if use.node in self.logs]
         return bool(logs) and all(
-            self.system.nodes[use.node].persisted
-            and any(argument in slots for argument in use.atom.args)
-            for use in logs
+            self.system.nodes[log.node].persisted
+            and all(_joins(cursor, log) & _waits_at(step, log.node) for step in steps)
+            for log in logs
         )
 
     def one_slot(self, unit: Unit) -> bool:
@@ -278,7 +279,7 @@ class Lineage:
             return "advances to the next slot" if self._all_const(rest, modes) else ""
         if self.one_slot(unit):
             aside = [use for use in unit.uses if use.node not in self.logs]
-            fine = all(modes[u.node] in (CONST, SEQ) or u.node in self.cursors for u in aside)
+            fine = all(modes[use.node] in (CONST, SEQ) for use in aside)
             logs = {use.node for use in unit.negatives} & self.logs
             return "reads one slot of the log per tick" if fine and not logs else ""
         used = [modes[use.node] for use in unit.uses]
@@ -478,6 +479,23 @@ class Lineage:
             for i, argument in enumerate(use.atom.args)
             if not isinstance(argument, ir.Wild) and i in stem.columns
         )
+
+
+def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:
+    """Return the pairs of columns in which the atoms of a cursor and a log share a variable."""
+    return {
+        (i, j)
+        for i, slot in enumerate(cursor.atom.args)
+        for j, argument in enumerate(log.atom.args)
+        if isinstance(slot, ir.Var) and slot == argument
+    }
+
+
+def _waits_at(step: Unit, log: str) -> set[tuple[int, int]]:
+    """Return the pairs of columns by which the rule that moves a cursor joins it with a log."""
+    cursors = [use for use in step.positives if use.node == step.head]
+    entries = [use for use in step.positives if use.node == log]
+    return {pair for cursor in cursors for entry in entries for pair in _joins(cursor, entry)}
 
 
 def _adds(unit: Unit, own: Use) -> bool:

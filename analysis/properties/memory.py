@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.graph import Node, System, Unit, Use
-from bloomish.analysis.properties.dependencies import Dependencies, Level
+from bloomish.analysis.properties.dependencies import Dependencies, Level, variables_at
 from bloomish.analysis.properties.lineage import Lineage
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.ir.walk import mentions, variables_of
@@ -205,7 +205,7 @@ class Memory:
         if named >= columns or self.dependencies.determined(unit.head, named, level) >= columns:
             return True
         rivals = [one for one in self.system.producers[unit.head] if one.op != "<-"]
-        names = {name for i in named for name in variables_of(unit.rule.args[i])}
+        names = variables_at(unit.rule.args, named)
         return (
             rivals == [unit]
             and not self.system.has_late_facts(unit.head)
@@ -221,7 +221,7 @@ class Memory:
         the first tick.
         """
         fixed = self.dependencies.closure(unit, names, level)
-        changing = [use for use in unit.positives if not constant(use.node)]
+        changing = [use for use in unit.uses if not constant(use.node)]
         elsewhere = frozenset[str]().union(*(variables_of(use.atom) for use in changing))
         free = {
             name
@@ -270,12 +270,22 @@ class Memory:
         read = frozenset[str]().union(*map(variables_of, needed))
         names = variables_of(guard.atom)
         fixed = self.dependencies.closure(unit, names, Level.NODE)
-        found = self.dependencies.closure(replace(unit, body=()), names, Level.NODE)
-        # Other rows may satisfy the atoms, but not the tests.
+        found = self.dependencies.closure(only_atoms(unit, needed), names, Level.NODE)
+        # Other rows may satisfy these atoms, but not the tests, or find no partner in a constant.
         same = (fixed - read) | found
         return all(
-            variables_of(part) <= same for part in unit.body if not isinstance(part, ir.Atom)
+            variables_of(part) & read <= found
+            if isinstance(part, ir.Atom)
+            else variables_of(part) <= same
+            for part in unit.body
+            if part not in needed
         ) and any(True for _ in embeddings(needed, body, binding))
+
+
+def only_atoms(unit: Unit, atoms: Sequence[ir.Atom]) -> Unit:
+    """Return a rule with these positive atoms alone, to see which variables they determine."""
+    kept = tuple(use for use in unit.positives if use.atom in atoms)
+    return replace(unit, body=(), positives=kept)
 
 
 def _match(wanted: ir.Expr, got: ir.Expr, binding: dict[str, ir.Expr]) -> bool:

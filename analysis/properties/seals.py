@@ -25,7 +25,7 @@ from bloomish import ir
 from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.modes import CONST, LASTING, Mode
 from bloomish.analysis.properties.dependencies import Dependencies, Level
-from bloomish.ir.walk import conjuncts, mentions
+from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 Places = dict[int, int]
 """Columns of one collection, and the columns of another that hold the same values."""
@@ -51,7 +51,6 @@ class Seals:
     def __init__(self, system: System, dependencies: Dependencies) -> None:
         self.system, self.dependencies = system, dependencies
         self._counts: dict[str, Count | None] = {}
-        self._sealed: dict[tuple[int, str], tuple[frozenset[str], ...]] = {}
 
     def closes(
         self,
@@ -66,6 +65,8 @@ class Seals:
         """
         if not self._is_kept(use.node) or modes[use.node] not in LASTING:
             return ""
+        if use.atom.at is not None:  # the group may have become complete after that tick
+            return ""
         for guard in unit.positives:
             for places in self._guarded(guard, use.node, modes):
                 if all(
@@ -73,10 +74,10 @@ class Seals:
                     for of, at in places.items()
                 ):
                     return f"{guard.atom.collection} says that {use.atom.collection} is complete"
-        for names in self.sealed_here(unit, use.node, modes):
-            count = self._count_of(use.node)
-            named = names if within is None else names & within
-            if count and all(_is_in(use.atom.args[at], named) for _, at in count.groups):
+        for _, group in self._sealing(unit, use.node, modes):
+            if all(
+                use.atom.args[at] == name and _is_in(name, within) for at, name in group.items()
+            ):
                 return f"all rows of {use.atom.collection} that the manifest announced have arrived"
         return ""
 
@@ -90,33 +91,28 @@ class Seals:
     def _guarded(self, guard: Use, q: str, modes: Mapping[str, Mode]) -> Iterator[Places]:
         """Yield the columns of the guard that name the group, if its one rule seals `q`."""
         units = self.system.producers[guard.node]
-        count = self._count_of(q)
-        if not units or not count or guard.node in self.system.facts or len(units) != 1:
+        if guard.node in self.system.facts or len(units) != 1:
             return
         (unit,) = units
-        if unit.op == "<-":
+        if unit.op in ("<-", "<~"):  # a message speaks of the rows of another node
             return
-        for names in self.sealed_here(unit, q, modes):
-            counter = next(u for u in unit.positives if u.node == self._counter(q))
-            places: Places = {}
-            for group, at in count.groups:
-                variable = counter.atom.args[group]
-                for i, argument in enumerate(unit.rule.args):
-                    if argument == variable and _is_in(argument, names):
-                        places[i] = at
-            if len(set(places.values())) == len(count.groups):
+        for _, group in self._sealing(unit, q, modes):
+            places = {
+                i: at
+                for at, name in group.items()
+                for i, argument in enumerate(unit.rule.args)
+                if argument == name
+            }
+            if len(set(places.values())) == len(group):
                 yield places
-
-    def sealed_here(
-        self, unit: Unit, q: str, modes: Mapping[str, Mode]
-    ) -> tuple[frozenset[str], ...]:
-        """Return the variables of each group for which the body of this rule seals `q`."""
-        return tuple(names for _, names in self._sealing(unit, q, modes))
 
     def _sealing(
         self, unit: Unit, q: str, modes: Mapping[str, Mode]
-    ) -> Iterator[tuple[Use, frozenset[str]]]:
-        """Yield the counts of `q` that a rule compares with a manifest, each with its group."""
+    ) -> Iterator[tuple[Use, dict[int, ir.Expr]]]:
+        """Yield the counts of `q` that a rule compares with a manifest, each with its group.
+
+        A group has a variable for each column of `q` that names it.
+        """
         counter = self._counter(q)
         count = self._count_of(q)
         if not counter or not count:
@@ -128,8 +124,7 @@ class Seals:
                     if column is not None and self._is_manifest(
                         manifest, column, had, count, q, modes
                     ):
-                        groups = {had.atom.args[group] for group, _ in count.groups}
-                        yield had, frozenset(v.name for v in groups if isinstance(v, ir.Var))
+                        yield had, {at: had.atom.args[group] for group, at in count.groups}
 
     # --------------------------------------------------------------- counts
 
@@ -219,7 +214,12 @@ class Seals:
             )
             if len(rows) > 1 or not plain or self._depends_on_node(_rows(self.system, unit).node):
                 return False
-        return True
+        counted = _rows(self.system, counting)
+        # A roster may say who gets the count. It must not pick the rows that are counted.
+        return all(
+            use is counted or variables_of(use.atom).isdisjoint(variables_of(counted.atom))
+            for use in counting.positives
+        )
 
     def _depends_on_node(self, node: str, seen: frozenset[str] = frozenset()) -> bool:
         """Return whether `here` flows into a collection."""
@@ -288,8 +288,8 @@ def _counting(unit: Unit, rows: Use) -> Count | None:
             continue
         if isinstance(argument, ir.Var) and argument in rows.atom.args:
             groups.append((i, rows.atom.args.index(argument)))
-        elif unit.op != "<~":
-            return None
+        elif unit.op != "<~" or variables_of(argument) & variables_of(rows.atom):
+            return None  # a computed column would split the groups
     return Count(rows.node, column, tuple(groups), of)
 
 

@@ -107,16 +107,20 @@ class Walk:
         seen: set[tuple[str, Fixed, bool]],
     ) -> None:
         name = self.system.nodes[node].collection.name
+        if self.system.has_late_facts(node):
+            ground.obstacles.append(f"{name} gets facts in a later tick")
         for unit in self.system.producers[node]:
             why = self._obstacle(unit, name)
             if why:
                 ground.obstacles.append(why)
                 continue
             ground.units[unit.id] = unit
+            # A rank or a lattice value also depends on rows that differ in the other columns.
+            apart = set(unit.group) - set(self.system.nodes[node].lattices)
             holds: dict[ir.Expr, ir.Expr] = {}
             for column, value in fixed:
                 argument = unit.rule.args[column]
-                if isinstance(argument, ir.Var):
+                if isinstance(argument, ir.Var) and column in apart:
                     holds.setdefault(argument, value)
             for use in unit.uses:
                 inner = tuple(
