@@ -34,6 +34,14 @@ TESTS: dict[str, tuple[str, ...]] = {
         ANALYSIS, "test_judgements.py", "test_rules.py", "test_counterexamples.py",
         "test_contracts.py", "test_conditions.py", "test_edges.py",
     ),
+    "analysis/properties": _in(
+        ANALYSIS, "test_edges.py", "test_judgements.py", "test_rules.py", "test_counterexamples.py",
+        "test_contracts.py", "test_conditions.py", "test_unfolding.py",
+    ),
+    "analysis/monotonicity": _in(
+        ANALYSIS, "test_edges.py", "test_judgements.py", "test_rules.py", "test_counterexamples.py",
+        "test_conditions.py",
+    ),
     "analysis/coordination": (
         *_in(ANALYSIS, "coordination", "test_deliveries.py"), "-m", "not slow",
     ),
