@@ -150,6 +150,7 @@ class Pace:
                 for id in passing - given
                 for unit in system.producers[id]
                 if not any(use.node in passing for use in unit.positives)
+                and not self.lineage.one_slot(unit)
             }
             passing -= lasting
             again = bool(lasting)
@@ -191,7 +192,7 @@ class _Seen:
         self.unit = unit
         self.prompts = [added.get(u.node, NONE) for u in unit.positives if u.node in passing]
         if pace.lineage.one_slot(unit):
-            self.prompts = [added[log]]
+            self.prompts.append(added[log])
         absent = [added.get(u.node, NONE) for u in unit.negatives if u.node in passing]
         self.absent = [delays for delays in absent if delays]
         self.state = NONE
