@@ -96,6 +96,8 @@ class Lineage:
         (unit,) = system.producers[node]
         if unit.op != "<=" or unit.negatives or unit.aggregates or self.clocks(unit):
             return ""
+        if any(use.atom.at is not None for use in unit.positives):
+            return ""
         timers = [self.pulse(use.node) for use in unit.positives]
         pulses = [timer for timer in timers if timer]
         for use, timer in zip(unit.positives, timers, strict=True):
@@ -112,7 +114,9 @@ class Lineage:
         return bool(self.clocks(unit)) or any(map(self.reads_number, unit.uses))
 
     def reads_number(self, use: Use) -> bool:
-        """Return whether an atom reads the firing number of a timer."""
+        """Return whether an atom reads the firing number of a timer, or when it fires."""
+        if use.atom.at is not None:
+            return bool(self.pulse(use.node))
         return self.system.nodes[use.node].kind == "periodic" and not all(
             isinstance(argument, ir.Wild) for argument in use.atom.args
         )
