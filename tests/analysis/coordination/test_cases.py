@@ -133,6 +133,27 @@ class Answers:
         before = {c.name for c in self.program.collections if not c.durable}
         return listed(c.name for c in after if c.durable and c.name in before)
 
+    def reads(self, role: str, rule: str) -> str:
+        """Return the collections that a rule reads."""
+        body = next(one.body for one in self._rules(role) if one.name == rule)
+        return listed(part.collection for part in body if isinstance(part, ir.Atom))
+
+    def keeps(self, role: str) -> str:
+        """Return the tables in which events wait for a seal."""
+        names = (c.name for c in role_of(self.made.deployed, role).program.collections)
+        return listed(name for name in names if re.fullmatch(r"seal\d*\.(?!end$|over$)\w+", name))
+
+    def assumes(self, role: str) -> str:
+        """Return the dependencies between columns that a role promises."""
+        promises = role_of(self.made.deployed, role).program.assumptions
+        return listed(
+            sorted(
+                f"{one.collection}({' '.join(one.key)} -> {' '.join(one.value)})"
+                for one in promises
+                if one.kind == "fd"
+            )
+        )
+
     def sends(self, role: str) -> str:
         """Return the program's own channels on which a role still sends."""
         return listed(sorted({r.head for r in self._rules(role)} & {c.name for c in self.channels}))

@@ -1,0 +1,48 @@
+"""Seal insertion refuses what it cannot settle, whatever its caller has checked before."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bloomish.analysis.coordinate import deployed_of
+from bloomish.analysis.coordination.seal.seal import insert_seals
+from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
+from bloomish.analysis.coordination.search import Analysed, analysed
+from bloomish.analysis.findings import PointKind
+from tests.analysis.coordination.case_files import Case
+
+
+def cluster(question: str, sent: str) -> Analysed:
+    """Analyse a server with a question, and a client that sends the rows of a body."""
+    text = (
+        f"  server:\n    seen(k, v) <= a(_, k, v)\n    {question}\n"
+        f"  client:\n    a(x, k, v) <~ {sent} & servers(x)\n"
+    )
+    return analysed(deployed_of(Case("", text, {}).cluster()))
+
+
+@pytest.mark.parametrize(
+    ("asks", "why"),
+    [("ask(k, v) & (now() > 1.0)", "depends on a clock"), ("beat(_) & fixed(k, v)", "timer beat")],
+)
+def test_no_question_is_sealed_if_time_decides_its_answer(asks: str, why: str) -> None:
+    start = cluster(f"noted(k, v) <= {asks} & notin(seen(k, _))", "put(k, v)")
+    point = replace(start.report.unguarded[0], kind=PointKind.LATCH.value)
+    with pytest.raises(Unsealable, match=why):
+        Survey(start.inference).question(point)
+
+
+def test_no_stream_ends_if_a_clock_decides_what_is_sent() -> None:
+    start = cluster("total(k, count()) <= seen(k, _)", "put(k, v) & (now() > 1.0)")
+    with pytest.raises(Unsealable, match="`a_1` depends on a clock"):
+        Survey(start.inference).stream(start.inference.system.id("server", "a"))
+
+
+def test_a_question_that_must_wait_is_refused_if_nothing_else_can_be_sealed() -> None:
+    start = cluster("total(k, count()) <= a(_, k, _)", "put(k, v) & drop(k, v)")
+    points = [point for point in start.report.unguarded if point.rule == "total_1"]
+    step = insert_seals(start.deployed, start.inference, start.report, points)
+    assert not step.insertions
+    assert ["may miss rows" in refusal.why for refusal in step.refusals] == [True]
