@@ -204,7 +204,7 @@ class Splice:
             if not sealed.is_channel:
                 continue
             declared = self.system.nodes[node]
-            columns = (*sealed.part, *sealed.row)[-len(sealed.order) :]
+            columns = (*sealed.part, *sealed.row) if sealed.stream.part else sealed.row
             names = {
                 declared.columns[at].name: column.name
                 for at, column in zip(sealed.order, columns, strict=True)
