@@ -359,6 +359,8 @@ class Splice:
             if node in question.streams:
                 yield question.unit
                 yield from question.rules.values()
+            elif any(use.node == node for use in question.passing):
+                yield question.unit  # the module keeps the rows that ask
         for other, sealed in self.streams.items():
             for end in sealed.stream.ends:
                 if node in end.channels or (node == other and sealed.stream.is_cycle):
