@@ -359,6 +359,10 @@ class Survey:
                 if leaf.node != unit.head:
                     self.stream(leaf.node, behind)
                 needed["channels"][leaf.node] = None
+        for leaf in ground.leaves:
+            contract = self.contracts.by_complete.get(leaf.node)
+            if contract is not None and contract.rows not in needed["sealed"]:
+                raise Unsealable(f"{where}: `{unit.rule.name}` waits for {self.name(leaf.node)}")
         copied = dict(self._copied_columns(unit, ground.leaves))
         return End(
             unit.role,
