@@ -14,6 +14,7 @@ from bloomish.analysis.coordinate import Coordinated, deployed_of
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.vote import Voting
+from bloomish.analysis.coordination.cut import Rates, placement
 from bloomish.analysis.coordination.log.shard import key_columns
 from bloomish.analysis.coordination.log.sharing import sharing
 from bloomish.analysis.coordination.meeting import never_together
@@ -75,6 +76,23 @@ class Answers:
         rows += [head.replace(".written_", "values of ") for head in heads if ".written_" in head]
         return listed(sorted(rows) + ["lock"] * (".guarded" in heads))
 
+    def tries(self) -> str:
+        """Return the messages and views that a node states once more for its vote."""
+        heads = [rule.head for rule in Voting(self.program, "", self.channels).rules]
+        return listed(sorted(h.removeprefix(".tried_") for h in heads if h.startswith(".tried_")))
+
+    def rows(self) -> str:
+        """Return the rows per operation of each collection that a rule derives."""
+        system = System(self.before.deployment)
+        rates, heads = Rates(system), dict.fromkeys(rule.head for rule in self.program.rules)
+        return listed(f"{head} {rates.of(system.id(self.role.name, head)):g}" for head in heads)
+
+    def cut(self, rule: str) -> str:
+        """Return what must be ordered for a rule, or the source that cannot be."""
+        system = System(self.before.deployment)
+        cut = placement(infer(system), self.role.name, system.stated(self.role.name, rule))
+        return f"not at {cut.uncut}" if cut.uncut else listed(cut.entries)
+
     def split(self, *entries: str) -> str:
         """Return the columns by which messages can go to different logs or locks."""
         keys = key_columns(self.program, entries)
@@ -101,6 +119,10 @@ class Answers:
     def settles(self) -> str:
         return listed(rule for one in self.made.plan.insertions for rule in one.rules)
 
+    def proposals(self) -> str:
+        """Return the rule of each change that is proposed to the author."""
+        return listed(one.rule for one in self.made.plan.proposals)
+
     def why(self, rule: str) -> str:
         return next(one.why for one in self.made.plan.refusals if one.rule == rule)
 
@@ -121,6 +143,11 @@ class Answers:
 
     def _rules(self, role: str = "") -> tuple[ir.Rule, ...]:
         return role_of(self.made.deployed, role or self.role.name).program.rules
+
+    def has(self, role: str, name: str) -> str:
+        """Return whether a role has a collection."""
+        collections = role_of(self.made.deployed, role).program.collections
+        return "yes" if any(c.name == name for c in collections) else "no"
 
     def unchanged(self) -> str:
         """Return the roles whose rules are as before."""

@@ -77,3 +77,17 @@ def test_one_word_of_type_costs_no_messages(target: Cluster | type[Program]) -> 
 def test_what_a_program_shows_keeps_its_type() -> None:
     made = coordinate(Cluster(referee=Referee, watcher=Reporter))
     assert all(one.mechanism != "rewrite" for one in made.plan.insertions)
+
+
+def test_a_chosen_mechanism_is_the_only_one() -> None:
+    made = coordinate(Cluster(referee=Referee, watcher=Watcher), "seal")
+    assert all(one.mechanism != "rewrite" for one in made.plan.insertions)
+
+
+def test_a_channel_that_only_clients_read_keeps_its_type() -> None:
+    class Silent(Scores):
+        pass
+
+    made = coordinate(Cluster(referee=Referee, watcher=Silent))
+    assert made.before.unguarded
+    assert all(one.mechanism != "rewrite" for one in made.plan.insertions)
