@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.coordination.commit.claims import Place, Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
-from bloomish.analysis.coordination.commit.fan_out import Message, broadcasts, fan_outs
+from bloomish.analysis.coordination.commit.fan_out import FanOut, Message, broadcasts, fan_outs
 from bloomish.analysis.coordination.commit.submit import Submissions
 from bloomish.analysis.coordination.commit.vote import Voting
 from bloomish.analysis.coordination.cut import by_a_timer, placement, still_open
@@ -130,11 +130,12 @@ class _Work:
             for role, node in self.entries
             if self.system.nodes[node].kind == "channel" and not self._is_submitted(role, node)
         }
-        self.fan_outs = [
+        self.sending = [
             fan_out
             for role in self.before.deployment.roles
             for fan_out in fan_outs(role.name, role.program, self.wires)
         ]
+        self.fan_outs = [one for one in map(self._parts, self.sending) if one.messages]
         self.refused = self._why_not()
         self.locks = self._locks()
 
@@ -142,6 +143,20 @@ class _Work:
         """Return whether an entry's rows become transactions at the node that they reach."""
         kind = self.system.nodes[node].kind
         return kind != "channel" or node in self.system.external or (role, node) in self.home
+
+    def _parts(self, fan_out: FanOut) -> FanOut:
+        """Leave out the broadcasts to roles that take no part.  They are sent as before.
+
+        The coordinator aborts every transaction that has a part for such a role.
+        """
+        program = self.system.program(fan_out.role)
+        parts = (
+            message
+            for message in fan_out.messages
+            if broadcasts(program, replace(fan_out, messages=(message,))).keys()
+            <= set(self.participants)
+        )
+        return replace(fan_out, messages=tuple(parts))
 
     def _locks(self) -> Mapping[str, int]:
         """Return the column to lock for each label; nothing if some role has no such column."""
@@ -189,7 +204,7 @@ class _Work:
                         f"{rule.name} reads the clock or chance, so a node may vote yes and find "
                         "later that the message has no effect"
                     )
-        triggered = {m.rule.name for fan_out in self.fan_outs for m in fan_out.messages}
+        triggered = {m.rule.name for fan_out in self.sending for m in fan_out.messages}
         for role in self.before.deployment.roles:
             wires = {c.name: c.wire for c in role.program.collections if c.kind == "channel"}
             for rule in role.program.rules:
@@ -205,7 +220,7 @@ class _Work:
             program = self.system.program(role)
             at_home = (role, self.system.id(role, fan_out.trigger)) in self.home
             message = broadcasts(program, fan_out).get(role)
-            if message is None or at_home or role not in self.participants:
+            if message is None or at_home:
                 continue
             effects = Effects(program, frozenset(entry.name for entry in self._at(role)))
             if fan_out.trigger in effects.of_messages | {rule.head for rule in effects.changing}:
