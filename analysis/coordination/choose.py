@@ -20,7 +20,7 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 
 from bloomish.analysis.coordination.commit.claims import Transactions
-from bloomish.analysis.coordination.meeting import never_together
+from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
 from bloomish.analysis.coordination.plan import Mechanism, Proposal, Refusal
 from bloomish.analysis.coordination.seal.seal import sealable, too_fine
 from bloomish.analysis.findings import PointKind
@@ -116,18 +116,9 @@ def _mechanism(
             why += ". If an answer about the rows so far is enough, a log can order them: write "
             return Refusal(point.id, point.rule, point.span, f"{why}`--with paxos`")
     for unit in inference.system.stated(point.role, point.rule):
-        apart = never_together(inference.system, unit)
-        if apart and not inference.known.lineage.is_clocked(unit):
-            return Refusal(point.id, point.rule, point.span, _only_by_chance(apart))
+        if apart := kept_apart(inference, unit):
+            return Refusal(point.id, point.rule, point.span, only_by_chance(apart))
     return "consensus"
-
-
-def _only_by_chance(names: Sequence[str]) -> str:
-    """Return why no log is inserted before a join of several messages."""
-    return (
-        f"{' and '.join(names)} meet only if they arrive in one tick, and a log delivers one "
-        "message per tick: store them in tables, and join the tables"
-    )
 
 
 def _is_final_view(inference: Inference, point: Point) -> bool:

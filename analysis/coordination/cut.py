@@ -20,6 +20,7 @@ from dataclasses import dataclass
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.coordination.meeting import kept_apart
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART
@@ -70,6 +71,7 @@ def still_open(inference: Inference, roles: Iterable[str]) -> list[tuple[str, st
     for role in roles:
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
         goals = [unit for rule in rules for unit in inference.system.stated(role, rule)]
+        goals = [unit for unit in goals if not kept_apart(inference, unit)]
         if goals:
             cut = placement(inference, role, _with_rivals(inference.system, goals))
             more += ((role, node) for node in cut.entries)

@@ -7,9 +7,24 @@ all that come later.  That changes the program, so its author has to decide.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.inference import Inference
+
+
+def kept_apart(inference: Inference, unit: Unit) -> tuple[str, ...]:
+    """Return the messages that a rule joins, if it could never hold behind a log."""
+    apart = never_together(inference.system, unit)
+    return apart if apart and not inference.known.lineage.is_clocked(unit) else ()
+
+
+def only_by_chance(names: Sequence[str]) -> str:
+    """Return why no log is inserted before a join of several messages."""
+    return (
+        f"{' and '.join(names)} meet only if they arrive in one tick, and a log delivers one "
+        "message per tick: store them in tables, and join the tables"
+    )
 
 
 def never_together(system: System, unit: Unit) -> tuple[str, ...]:

@@ -36,6 +36,7 @@ from bloomish.analysis.coordination.log.senders import (
 )
 from bloomish.analysis.coordination.log.settle import settled
 from bloomish.analysis.coordination.log.sharing import sharing
+from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
 from bloomish.analysis.coordination.plan import (
     Inserted,
     Insertion,
@@ -211,6 +212,17 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
     return elsewhere or [unit]
 
 
+def _breaks_a_join(inference: Inference, role: str, entries: Sequence[str]) -> str:
+    """Return why a log for these entries would silence another rule of the role, or ""."""
+    system = inference.system
+    ordered = {system.nodes[node].collection.name for node in entries}
+    for unit in (unit for node in entries for unit in system.readers[node] if unit.role == role):
+        apart = kept_apart(inference, unit)
+        if apart and ordered.issuperset(apart):
+            return f"its log would silence `{unit.rule.name}`, because {only_by_chance(apart)}"
+    return ""
+
+
 def _order(
     before: CompiledCluster,
     inference: Inference,
@@ -239,6 +251,8 @@ def _order(
         if not more:
             break
         entries += more
+    if why := _breaks_a_join(inference, role, entries):
+        return Inserted(before, (), tuple(Refusal(p.id, p.rule, p.span, why) for p in points))
     apart = _apart(after, role, paths[0], sending, entries)
     together: tuple[str, ...] = ()
     if kind != "contract":
