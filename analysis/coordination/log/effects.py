@@ -120,7 +120,10 @@ class Effects:
         if unit.head in self.boxes and not within(unit.rule.head, self.path):
             return False  # a view that a protocol follows
         modes = {self.modes[use.node] for use in unit.uses}
-        return SEQ in modes and modes <= {SEQ, CONST}  # otherwise, something else prompts it
+        if not modes <= {SEQ, CONST}:
+            return False  # something else prompts it
+        # Constant rows count only among rows of commands, because no command has their keys.
+        return SEQ in modes or unit.head in self.kinds
 
     def _deciding(self, units: Sequence[Unit]) -> list[Unit]:
         """Return the rules without those for views that no other rule here reads.

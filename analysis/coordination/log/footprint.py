@@ -63,6 +63,8 @@ def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozen
         try:
             return _needed(search(shared))
         except Unknown as unknown:
+            if shared.isdisjoint(unknown.labels):
+                break  # the kinds to blame are applied alone already, and that did not help
             shared -= unknown.labels
     return {}
 
