@@ -202,6 +202,14 @@ class Answers:
         text = re.sub(r"field\(command, (\d), \w+\)", r"#\1", listed(sorted(found), "; "))
         return text.replace("#1", "k").replace("#2", "v")
 
+    def shares(self) -> str:
+        """Return the kinds of commands that share ticks, as the plan lists them."""
+        return listed(label for one in self.made.plan.insertions for label in one.together)
+
+    def calls(self, role: str) -> str:
+        """Return the Python functions that a role needs."""
+        return listed(one.name for one in role_of(self.made.deployed, role).program.functions)
+
     def waits(self) -> str:
         """Return whether the log waits for late effects of a command."""
         return "yes" if any(rule.head == "order.busy" for rule in self._rules()) else "no"
