@@ -323,7 +323,7 @@ def _implicit_cells(system: System, node: str) -> dict[int, ir.Lattice | None] |
         lattice = RISING.get(aggregate.name)
         rises = lattice is not None and aggregate_rises(aggregate, lattice, typing)
         if lattice is not None and aggregate.name in ("max", "min"):
-            lattice = replace(lattice, args=(declared.columns[number].type,))  # such as a text
+            lattice = replace(lattice, args=(declared.columns[number].type,))  # it may be a text
         cells[number] = lattice if rises else None
     return cells
 

@@ -82,7 +82,7 @@ class Lineage:
         return bool(self.pulse(use.node)) and not self.reads_number(use)
 
     def timers(self, unit: Unit) -> frozenset[str]:
-        """Return the timers that must all fire in a tick in which a rule does."""
+        """Return the timers that a rule reads. It holds only in a tick in which they all fire."""
         return frozenset(self.pulse(use.node) for use in unit.positives) - {""}
 
     def _pulse(self, node: str) -> str:
@@ -213,7 +213,7 @@ class Lineage:
     def _at_cursor(self, unit: Unit, cursor: Use) -> bool:
         """Return whether the rule reads the log only at the slot of the cursor.
 
-        The cursor must wait for this log, by the same column. The log must keep its slots.
+        The cursor's step must join this log on the same column. The log must keep its slots.
         Otherwise the cursor misses a slot that arrives early.
         """
         steps = [step for step in self.system.producers[cursor.node] if step.op != "<-"]
@@ -486,7 +486,7 @@ class Lineage:
 
 
 def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:
-    """Return the pairs of columns in which the atoms of a cursor and a log share a variable."""
+    """Return each pair of a cursor's column and a log's column that share a variable."""
     return {
         (i, j)
         for i, slot in enumerate(cursor.atom.args)
@@ -496,7 +496,7 @@ def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:
 
 
 def _waits_at(step: Unit, log: str) -> set[tuple[int, int]]:
-    """Return the pairs of columns by which the rule that moves a cursor joins it with a log."""
+    """Return the pairs of columns that join a cursor with a log in the cursor's own step."""
     cursors = [use for use in step.positives if use.node == step.head]
     entries = [use for use in step.positives if use.node == log]
     return {pair for cursor in cursors for entry in entries for pair in _joins(cursor, entry)}

@@ -271,7 +271,7 @@ class Memory:
         names = variables_of(guard.atom)
         fixed = self.dependencies.closure(unit, names, Level.NODE)
         found = self.dependencies.closure(only_atoms(unit, needed), names, Level.NODE)
-        # Other rows may satisfy these atoms, but not the tests, or find no partner in a constant.
+        # Other rows may satisfy these atoms and still fail a test, or a join with a constant.
         same = (fixed - read) | found
         return all(
             variables_of(part) & read <= found

@@ -133,7 +133,7 @@ def _excuse_kept_out(case: Case) -> None:
         if len(reasons) != 1 or case.modes[reasons[0].node] not in LASTING:
             continue
         names = dict(zip(deletion.rule.args, case.unit.rule.args, strict=True))
-        rename = cast(transform.Change, names.get)  # an aggregate equals no argument of a guard
+        rename = cast(transform.Change, names.get)  # an aggregate simply matches no guard
         wanted = tuple(transform.expr(argument, rename) for argument in reasons[0].atom.args)
         for use in case.unit.negatives:
             if (use.node, use.atom.args) == (reasons[0].node, wanted):

@@ -426,7 +426,7 @@ class ClientRequests:
     def congestion_changed(self) -> None:
         """Look at the postponed requests at the end of the event loop's turn.
 
-        The node may be in a tick now.  Its end would answer an insert whose rows it has not taken.
+        The node may be in a tick now.  That tick would acknowledge an insert without its rows.
         """
         if self._postponed:
             asyncio.get_running_loop().call_soon(self._take_postponed)

@@ -388,6 +388,12 @@ def _comparison(holds: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]
     return compare
 
 
+COMPARISONS = {
+    "<": _comparison(operator.lt),
+    "<=": _comparison(operator.le),
+    ">": _comparison(operator.gt),
+    ">=": _comparison(operator.ge),
+}
 _BINARY: dict[str, Callable[[Any, Any], Any]] = {
     "+": _plus,
     "-": _arithmetic("-", operator.sub),
@@ -398,10 +404,7 @@ _BINARY: dict[str, Callable[[Any, Any], Any]] = {
     "div": _arithmetic("div", _truncate),
     "==": equal,
     "!=": lambda a, b: not equal(a, b),
-    "<": _comparison(operator.lt),
-    "<=": _comparison(operator.le),
-    ">": _comparison(operator.gt),
-    ">=": _comparison(operator.ge),
+    **COMPARISONS,
 }
 
 # ----------------------------------------------------------------- aggregates

@@ -104,7 +104,7 @@ class Store:
     ) -> None:
         """Take the files for this process alone, and write what is in the journals to SQLite.
 
-        `before` is the last commit before those in the journals.
+        The commits in the journals follow the commit `before`.
         """
         make_private(self.path)
         self._database.connect()

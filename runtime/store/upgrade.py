@@ -110,13 +110,13 @@ def replace_store(
         new.set_note(name, text)
     new.close()
     if set(path.parent.glob(f"{path.stem}.new.*")) != {fresh, new.marker_path}:
-        # Some rows are still in a journal or in the log of SQLite, and these keep their names.
+        # Some rows are still in a journal or in SQLite's log.  A rename would leave them behind.
         raise StoreError(
             f"{fresh}: not all rows could be written to it, so {path.name} stays as it was\n"
             "  help: if the disk is full, free some space.  Then try again"
         )
     if not number:
-        # A file that is lost or damaged leaves its log and journals.  They might fit the new one.
+        # A file that is lost or damaged leaves its log and journals.  A start might replay them.
         for pattern in (f"{path.name}-*", f"{path.stem}.[12].journal"):
             for leftover in path.parent.glob(pattern):
                 leftover.unlink()
@@ -218,7 +218,7 @@ def _old_name(table: ir.Collection, before: Collection[str]) -> str:
 
 
 def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
-    """Return the old column from which each new one gets its values, or None."""
+    """Return the old column that fills each new column, or None if there is none."""
     columns = {column.name: column for column in old.columns}
     # Later versions may still declare a new name, but the column must not be renamed again.
     done = {(column.name, column.was) for column in old.columns}
@@ -227,7 +227,8 @@ def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
         for column in new.columns
         if column.was in columns and (column.name, column.was) not in done
     }
-    return [(columns | renamed).get(column.name) for column in new.columns]
+    columns |= renamed
+    return [columns.get(column.name) for column in new.columns]
 
 
 def _keeps_key(old: ir.Collection, new: ir.Collection) -> bool:

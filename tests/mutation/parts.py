@@ -10,6 +10,10 @@ ANALYSIS, SIMULATION, RUNTIME, PROGRAMS = (
 )
 QUICK = ("-mnot slow",)
 """Leaves out the slow tests.  Each survivor would have to pass them all."""
+VERDICTS = (
+    "test_edges.py", "test_judgements.py", "test_rules.py", "test_counterexamples.py",
+    "test_contracts.py", "test_conditions.py",
+)  # fmt: skip
 LOG = (
     "test_multipaxos_scripts.py", "test_multipaxos_store.py", "test_images.py", "test_versions.py",
     "test_multipaxos.py",
@@ -30,18 +34,9 @@ EVERY = {
 """The default of `--every` for large folders, whose samples would take too long."""
 
 TESTS: dict[str, tuple[str, ...]] = {
-    "analysis/rules": _in(
-        ANALYSIS, "test_judgements.py", "test_rules.py", "test_counterexamples.py",
-        "test_contracts.py", "test_conditions.py", "test_edges.py",
-    ),
-    "analysis/properties": _in(
-        ANALYSIS, "test_edges.py", "test_judgements.py", "test_rules.py", "test_counterexamples.py",
-        "test_contracts.py", "test_conditions.py", "test_unfolding.py",
-    ),
-    "analysis/monotonicity": _in(
-        ANALYSIS, "test_edges.py", "test_judgements.py", "test_rules.py", "test_counterexamples.py",
-        "test_conditions.py",
-    ),
+    "analysis/rules": _in(ANALYSIS, *VERDICTS),
+    "analysis/properties": _in(ANALYSIS, *VERDICTS, "test_unfolding.py"),
+    "analysis/monotonicity": _in(ANALYSIS, *VERDICTS),
     "analysis/coordination": (
         *_in(ANALYSIS, "coordination", "test_deliveries.py"), "-m", "not slow",
     ),

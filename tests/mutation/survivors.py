@@ -54,7 +54,7 @@ class Equivalent:
     becomes: str | None = None
     """Without it, no change of these lines can be noticed."""
     rule: str = ""
-    """How the rule or the function's name begins. Without it, all with this text are meant."""
+    """The start of the rule, or of the function's name. If empty, it may be anywhere."""
 
     def covers(self, one: Mutant) -> bool:
         """Return whether this mutant is meant."""

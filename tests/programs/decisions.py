@@ -21,7 +21,7 @@ GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt
 
 
 TOO_SLOW = "tests.programs.worlds.ordering"
-"""Its programs each contain a whole protocol. They take as long as a third of all others."""
+"""This module is left out. Each program in it contains a whole protocol, which is slow."""
 
 
 def modules() -> Iterator[str]:

@@ -172,7 +172,7 @@ class Effects:
     def _stored(self, rule: ir.Rule, columns: Collection[tuple[str, int]]) -> set[str]:
         """Return the variables of a rule whose values come from the node's state.
 
-        `columns` are those of views that hold such values.
+        `columns` lists the columns of views that also hold such values.
         """
         stored = {
             arg.name
@@ -267,9 +267,9 @@ class Effects:
         )
 
     def new_values(self, rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
-        """Return what a rule overwrites a row with, if other values in the tick are a conflict.
+        """Return the values that a rule writes over a row, or nothing if they cannot conflict.
 
-        They are not if an aggregate or a lattice on the way makes one row of all messages.
+        They cannot conflict if an aggregate or a lattice merges all messages into one row.
         """
         if rule.op != "<+-" or any(map(self._merges, self._with_rules_behind(rule))):
             return ()

@@ -122,7 +122,7 @@ class Effects:
         modes = {self.modes[use.node] for use in unit.uses}
         if not modes <= {SEQ, CONST}:
             return False  # something else prompts it
-        # Constant rows count only among rows of commands, because no command has their keys.
+        # A constant rule counts if commands also fill its head: no command has its rows' keys.
         return SEQ in modes or unit.head in self.kinds
 
     def _deciding(self, units: Sequence[Unit]) -> list[Unit]:

@@ -51,7 +51,7 @@ def spread(
 def _places(collection: ir.Collection) -> list[int]:
     """Return the columns that can hold the key.
 
-    Rows with one `Key` replace each other, or merge.  So they meet, whatever else they hold.
+    Rows with the same `Key` replace each other or merge, so no other column can separate them.
     """
     declared = [place for place, column in enumerate(collection.columns) if column.key]
     return declared or list(range(len(collection.columns)))

@@ -113,7 +113,7 @@ class OverwritesTwice(Transactions):
 
 
 class WritesConflict(Transactions):
-    """Nor may they give one row different values: the tick that takes them would fail for ever."""
+    """Two parts must not give one row different values: their tick would fail for ever."""
 
     written = scratch(ticket=Ticket, part=Any, key=Any, values=Any)
 
@@ -123,7 +123,7 @@ class WritesConflict(Transactions):
 
 
 class GuardsClash(Transactions):
-    """Nor may two parts with one lock both depend on more than the row that they overwrite."""
+    """Two parts with one lock must not both depend on more than the row that they overwrite."""
 
     guarded = scratch(ticket=Ticket, part=Any)
 

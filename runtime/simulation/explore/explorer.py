@@ -349,7 +349,10 @@ class Explorer:
         return best
 
     def _is_independent(self, state: GlobalState, node: int, available: Available) -> bool:
-        """Return whether the others cannot bring this node a message, nor lose one through it."""
+        """Return whether a node may go first.
+
+        It may if no other node can bring it a message, and it takes no message away from them.
+        """
         causes: list[Cause] = []
         active: set[int] = set()
         for other, messages in enumerate(available):
@@ -373,7 +376,7 @@ class Explorer:
     def _takes_away(
         self, state: GlobalState, index: int, available: tuple[int, ...], expected: Set[int]
     ) -> bool:
-        """Return whether some tick of a node lets another node get a message less often.
+        """Return whether some tick of a node can take a message away from another node.
 
         The tick may end a standing send.  Or it may send a message that is `expected` anyway, and
         then the two become one.

@@ -234,7 +234,7 @@ class EveryRun:
             yield from ((match.head, literal) for match, literal in matches)
 
     def _possible(self, rule: CompiledRule, tick: Tick) -> list[RuleMatch]:
-        """Return the matches among the possible rows, also those that a negated atom denies."""
+        """Return all matches among the possible rows.  Negated atoms exclude none of them."""
         try:
             return rule.find_possible(tick, self.nodes)
         except (ZeroDivisionError, TypeError) as failure:

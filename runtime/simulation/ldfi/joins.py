@@ -20,8 +20,8 @@ from typing import Any, NamedTuple, Protocol, assert_never
 from bloomish import ir
 from bloomish.ir.binding import Names, assigned, is_positive, order, ranges
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.order import order_key
 from bloomish.ir.walk import variables_of
+from bloomish.runtime.reference.expressions import COMPARISONS
 
 Row = tuple[Any, ...]
 
@@ -120,7 +120,7 @@ class _Writer:
             + self.lines
             + ["    return out"]
         )
-        scope: dict[str, Any] = {"Match": RuleMatch, "div": divide, "less": less}
+        scope: dict[str, Any] = {"Match": RuleMatch, "div": divide, "compare": COMPARISONS}
         exec(compile(source, f"<rule {self.rule.name}>", "exec"), scope)
         finder: Finder = scope["find"]
         return finder
@@ -265,10 +265,8 @@ class _Writer:
             left, right = self.code(expression.left), self.code(expression.right)
             if expression.op == "div":
                 return f"div({left}, {right})"
-            if expression.op in ("<", "<="):
-                return f"less({left}, {right}, {expression.op == '<='})"
-            if expression.op in (">", ">="):
-                return f"less({right}, {left}, {expression.op == '>='})"
+            if expression.op in COMPARISONS:
+                return f"compare[{expression.op!r}]({left}, {right})"
             return f"({left} {expression.op} {right})"
         if isinstance(expression, ir.Unary):
             return f"({expression.op} {self.code(expression.operand)})"
@@ -294,15 +292,3 @@ def divide(left: int, right: int) -> int:
     """Divide integers and round towards zero, as Molly's evaluator C4 does."""
     quotient = abs(left) // abs(right)
     return quotient if (left < 0) == (right < 0) else -quotient
-
-
-def less(left: Any, right: Any, or_equal: bool) -> bool:
-    """Return whether `left` comes before `right`, as a comparison in a rule does.
-
-    No comparison with None holds.  Numbers compare by value, and all else by `order_key`.
-    """
-    if left is None or right is None:
-        return False
-    if not {type(left), type(right)} <= {int, float}:
-        left, right = order_key(left), order_key(right)
-    return bool(left <= right if or_equal else left < right)

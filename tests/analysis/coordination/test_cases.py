@@ -94,7 +94,7 @@ class Answers:
         return f"not at {cut.uncut}" if cut.uncut else listed(cut.entries)
 
     def split(self, *entries: str) -> str:
-        """Return the columns by which messages can go to different logs or locks."""
+        """Return the columns that can spread the messages over several logs or locks."""
         keys = key_columns(self.program, entries)
         return listed(c.columns[keys[c.name]].name for c in self.channels if c.name in keys)
 
