@@ -1,13 +1,20 @@
-"""Builds the engine, a Rust extension.  pyproject.toml cannot say that an extension is optional.
+"""What pyproject.toml cannot say: which packages there are, and that the engine is optional.
 
 Without a Rust toolchain, the package is installed without the engine and uses the reference
 evaluator.  `bloomish --version` and every run say so.
 """
 
-from setuptools import setup
+from setuptools import find_packages, setup
 from setuptools_rust import Binding, RustExtension
 
+# All packages have names below `bloomish`, so an installation takes only this name.
+# These folders are beside `bloomish`, which has a link to each.
+BESIDE = ("analysis", "runtime", "programs")
+INSIDE = find_packages("bloomish", exclude=[f"{folder}*" for folder in BESIDE])
+INSIDE += [f"{folder}.{name}" for folder in BESIDE for name in find_packages(folder)]
+
 setup(
+    packages=["bloomish", *(f"bloomish.{name}" for name in (*BESIDE, *INSIDE))],
     rust_extensions=[
         RustExtension(
             "bloomish._engine",

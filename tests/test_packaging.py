@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
+import runpy
 import shutil
 import subprocess
 import sys
 import sysconfig
 import tarfile
-import tomllib
 import zipfile
 from pathlib import Path
 
@@ -31,9 +31,12 @@ def folders_with_modules() -> set[str]:
     return found
 
 
-def test_every_package_is_listed() -> None:
-    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
-    assert set(settings["tool"]["setuptools"]["packages"]) == folders_with_modules()
+def test_every_folder_with_modules_is_packaged(monkeypatch: pytest.MonkeyPatch) -> None:
+    given = {}
+    monkeypatch.chdir(ROOT)
+    monkeypatch.setattr("setuptools.setup", given.update)
+    runpy.run_path("setup.py")
+    assert sorted(given["packages"]) == sorted(folders_with_modules())
 
 
 def run(*command: str | Path, cwd: Path, **env: str) -> str:
