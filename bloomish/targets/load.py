@@ -20,7 +20,8 @@ from bloomish.notation.cluster import Cluster, CompiledCluster
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.program import Program, ProgramMeta, Replicated
-from bloomish.targets.modules import import_module, read_text, run_file
+from bloomish.readers.text import read_text
+from bloomish.targets.modules import import_module, run_file
 from bloomish.targets.spec import TargetSpec
 
 
@@ -71,7 +72,7 @@ READERS: dict[str, Reader] = {
 def load(target: str) -> Target:
     """Find and compile what a TARGET names; raise BloomishError if something is wrong with it."""
     where, name = _split(target)
-    suffix = Path(where).suffix
+    suffix = Path(where).suffix.lower()
     if suffix in READERS:
         if name:
             raise BloomishError(f"{target}: a {suffix} file is one program and takes no `:{name}`")

@@ -16,17 +16,7 @@ from typing import NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
-
-
-def read_text(path: Path) -> str:
-    """Return the text of a file; raise BloomishError if it cannot be read."""
-    try:
-        return path.read_text(encoding="utf-8")
-    except UnicodeDecodeError as error:
-        raise BloomishError(f"{path}: not UTF-8 text: {error}") from None
-    except OSError as error:
-        raise BloomishError(f"{path}: {error.strerror}") from None
-
+from bloomish.readers.text import read_text as read_text
 
 _RELATIVE = re.compile(r"^\s*from\s+\.", re.MULTILINE)
 
@@ -47,7 +37,10 @@ def run_file(path: Path) -> types.ModuleType:
     known_file = getattr(known, "__file__", None)
     if known is not None and (known_file is None or Path(known_file).resolve() != path.resolve()):
         name = f"{name}_at_{zlib.crc32(bytes(path.resolve())):x}"
-    linecache.checkcache(str(path))
+    # Rules quote their source, and linecache cannot decode every file that `read_text` can.
+    stat = path.stat()
+    source = [f"{line}\n" for line in text.removesuffix("\n").split("\n")]
+    linecache.cache[str(path)] = (stat.st_size, stat.st_mtime, source, str(path))
     module = types.ModuleType(name)
     module.__file__ = str(path)
     sys.modules[name] = module

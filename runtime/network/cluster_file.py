@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
+from bloomish.readers.text import BadText, read_text
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.directory import (
     Directory,
@@ -84,11 +85,13 @@ class ClusterFile:
         """Read a cluster file, or raise BadClusterFile."""
         file = Path(path)
         try:
-            data = tomllib.loads(file.read_text(encoding="utf-8"))
+            data = tomllib.loads(read_text(path))
             return _parse(data, file.absolute())
-        except OSError as fault:
-            raise BadClusterFile(f"{path}: {fault.strerror}") from fault
-        except ValueError as fault:  # also for bad TOML and text that is not UTF-8
+        except BadText as fault:
+            raise BadClusterFile(str(fault)) from None
+        except RecursionError:
+            raise BadClusterFile(f"{path}: a value is nested too deeply") from None
+        except ValueError as fault:  # also for bad TOML
             raise BadClusterFile(f"{path}: {fault}") from fault
 
     def write(self, path: str | Path) -> None:

@@ -138,7 +138,7 @@ def test_a_file_may_have_the_name_of_a_module(folder: Path) -> None:
         ("folder", "is a folder; name a file in it, such as folder/inside.py"),
         ("empty.py", "no Program class and no Cluster in it"),
         ("notes.txt", "not a program file"),
-        ("latin.py", "not UTF-8"),
+        ("latin.py", "no Program class"),
         ("exits.py", "ends the process while it is loaded"),
         ("file.py:not-a-name", "is not a target"),
         ("prog.ded:Name", "takes no `:Name`"),

@@ -13,6 +13,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.readers.dedalus.parser import Include, parse
 from bloomish.readers.places import dedalus_refusal as refusal
+from bloomish.readers.text import BadText, read_text
 
 _LEVELS_UP = 3
 
@@ -47,10 +48,10 @@ class Sources:
             return
         self._seen.add(path.resolve())
         try:
-            text = path.read_text(encoding="utf-8")
-        except (OSError, UnicodeDecodeError) as failure:
-            what = f"cannot read {path}: {failure}"
-            raise refusal(span, what, "name a readable UTF-8 file") from None
+            text = read_text(path)
+        except BadText as failure:
+            what, _, fix = str(failure).partition("\n  help: ")
+            raise refusal(span, f"cannot read {what}", fix or "name a readable file") from None
         self.text(text, str(path))
 
     def text(self, text: str, filename: str) -> None:

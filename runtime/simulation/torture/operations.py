@@ -44,6 +44,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.readers.text import read_text
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.simulation.linearizability.models import MODELS
 from bloomish.targets.roles import Role, Roles
@@ -158,11 +159,7 @@ class InvalidOperations(BloomishError):
 
 def read_operations(path: Path, declared: Roles) -> tuple[OperationsSection, ...]:
     """Read the sections of a file, for a cluster that has the inputs and outputs."""
-    try:
-        text = path.read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError) as fault:
-        raise BloomishError(f"{path}: {fault}") from None
-    return parse_operations(text, declared, str(path))
+    return parse_operations(read_text(path), declared, str(path))
 
 
 def parse_operations(

@@ -1,0 +1,187 @@
+"""Turns the bytes of a user's file into text.  Every reader of files starts here.
+
+The text has no byte order mark, and its lines end in `\\n`.  The bytes may be UTF-8, UTF-16 or
+UTF-32.  Windows-1252 is read with a note.  Anything else is refused, with the line and the fix.
+"""
+
+from __future__ import annotations
+
+import codecs
+import io
+import logging
+import re
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
+from itertools import chain
+from pathlib import Path
+from typing import IO
+
+from bloomish.ir import limits
+from bloomish.ir.errors import BloomishError
+
+STANDARD_INPUT = "standard input"
+
+_CHUNK = 2**16
+_ENCODINGS = (
+    (re.compile(rb"\xff\xfe\0\0|\0\0\xfe\xff"), "utf-32"),
+    (re.compile(rb"\xff\xfe|\xfe\xff"), "utf-16"),
+    (re.compile(rb"[^\0]\0[^\0]\0"), "utf-16-le"),
+    (re.compile(rb"\0[^\0]\0[^\0]"), "utf-16-be"),
+)
+_NOT_TEXT = {
+    b"PK\x03\x04": ("a workbook or a zip archive", "save the sheet as CSV, or unpack the archive"),
+    b"\xd0\xcf\x11\xe0": ("an Excel workbook", "save the sheet as CSV"),
+    b"\x1f\x8b": ("compressed with gzip", "unpack it with `gunzip`"),
+    b"PAR1\x15": ("a Parquet file", "export it as CSV or JSON"),
+    b"SQLite format 3\0": ("an SQLite database", "export it as text"),
+}
+_UNDECODED = re.compile("[\udc80-\udcff]")
+_DECODED = re.compile("[^\0-\x7f\udc80-\udcff]{2}")
+_OTHER_SCRIPT = re.compile(rb"[\xa1-\xff]{4}|(?:[\x81-\x9f][\x40-\xfc]){3}")
+"""Western words have few letters beyond ASCII in a row.  Cyrillic and Asian words have no other."""
+_SAVE = "save the file as UTF-8"
+
+codecs.register_error("bloomish.mark", lambda fault: ("\udcff", getattr(fault, "end", 0)))
+
+
+class BadText(BloomishError):
+    """A file cannot be read, or is not text.  The message names the file."""
+
+
+Report = Callable[[BloomishError], object]
+
+
+def suffix(path: str | Path) -> str:
+    """Return the suffix of a file in lower case: `.sql` for `MODEL.SQL`."""
+    return Path(path).suffix.lower()
+
+
+def read_text(path: str | Path) -> str:
+    """Return the text of a file, or raise BadText."""
+    return _whole(file_lines(path), str(path))
+
+
+def read_standard_input() -> str:
+    """Return the text of the standard input, or raise BadText."""
+    return _whole(input_lines(), STANDARD_INPUT)
+
+
+def file_lines(path: str | Path) -> Iterator[str]:
+    """Yield the lines of a file, or raise BadText."""
+    try:
+        stream = open(path, "rb")  # noqa: SIM115
+    except (OSError, ValueError) as fault:  # ValueError: a NUL in the name
+        raise BadText(f"{path}: {getattr(fault, 'strerror', fault)}") from None
+    with stream:
+        yield from lines(stream, str(path))
+
+
+def input_lines() -> Iterator[str]:
+    """Yield the lines of the standard input, or raise BadText."""
+    stream = getattr(sys.stdin, "buffer", None)  # a notebook's input has none
+    return lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT)
+
+
+def lines(stream: IO[bytes], name: str, report: Report | None = None) -> Iterator[str]:
+    """Yield each line of a stream as soon as it has arrived, or raise BadText.
+
+    With `report`, call it for a line that cannot be decoded, and yield an empty line instead.
+    """
+    chunks = iter(partial(getattr(stream, "read1", stream.read), _CHUNK), b"")
+    head = b""
+    while len(head) < 4 and b"\n" not in head and (chunk := next(chunks, b"")):
+        head += chunk
+    for magic, (kind, fix) in _NOT_TEXT.items():
+        if head.startswith(magic):
+            raise BadText(f"{name}: this is not text: it is {kind}\n  help: {fix}")
+    encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
+    legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
+    for number, line in enumerate(_split(chain([head], chunks), encoding, name), start=1):
+        try:
+            if "\0" in line:
+                raise BadText(f"{name}:{number}: this is not text: it has a NUL\n  help: {_SAVE}")
+            yield line if line.isascii() else legacy.decoded(line, number)
+        except BadText as fault:
+            if report is None:
+                raise
+            report(fault)
+            yield "\n"
+
+
+def _split(chunks: Iterable[bytes], encoding: str, name: str) -> Iterator[str]:
+    """Yield lines in which bytes that the encoding does not allow are lone surrogates."""
+    errors = "surrogateescape" if encoding == "utf-8" else "bloomish.mark"
+    decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(errors), True)
+    begun = io.StringIO()
+    number = 1
+    for chunk in chain(chunks, [b""]):
+        first, *others = decoder.decode(chunk, final=not chunk).split("\n")
+        begun.write(first)
+        if begun.tell() > limits.LINE:
+            raise BadText(
+                f"{name}:{number}: the line is longer than the limit of {limits.LINE:,} characters"
+                "\n  help: write one row or statement per line"
+            )
+        if others:
+            yield begun.getvalue() + "\n"
+            yield from (line + "\n" for line in others[:-1])
+            number += len(others)
+            begun = io.StringIO()
+            begun.write(others[-1])
+    if last := begun.getvalue().removesuffix("\x1a"):  # DOS ends a file with Ctrl-Z
+        yield last
+
+
+class _Legacy:
+    """Decides between Unicode and Windows-1252 at the first line that is not ASCII."""
+
+    def __init__(self, name: str, encoding: str) -> None:
+        self._name = name
+        self._encoding = encoding
+
+    def decoded(self, line: str, number: int) -> str:
+        """Return a line as text, or raise BadText."""
+        where = f"{self._name}:{number}"
+        if not _UNDECODED.search(line):
+            if self._encoding == "Windows-1252":
+                raise BadText(
+                    f"{where}: this line is UTF-8, but earlier ones are not\n  help: {_SAVE}"
+                )
+            self._encoding = self._encoding or "UTF-8"
+            return line.lstrip("\ufeff")  # `cat` leaves the mark of each file
+        if self._encoding in ("", "Windows-1252") and (western := _western(line)):
+            if not self._encoding:
+                _note(f"NOTE: {where}: this is not UTF-8, so the file is read as Windows-1252")
+            self._encoding = "Windows-1252"
+            return western
+        known = self._encoding or "UTF-8"
+        raise BadText(f"{where}: this line is not {known} text\n  help: {_SAVE}")
+
+
+def _western(line: str) -> str:
+    """Return a line decoded as Windows-1252, or "" if it does not look like that."""
+    data = line.encode("utf-8", "surrogateescape")
+    if line.startswith("\ufeff") or _DECODED.search(line) or _OTHER_SCRIPT.search(data):
+        return ""
+    try:
+        return data.decode("cp1252")
+    except UnicodeDecodeError:
+        return ""
+
+
+@cache  # some files are read several times
+def _note(text: str) -> None:
+    logging.getLogger("bloomish.text").warning("%s", text)
+
+
+def _whole(all_lines: Iterable[str], name: str) -> str:
+    text = io.StringIO()
+    for line in all_lines:
+        text.write(line)
+        if text.tell() > limits.FILE:
+            raise BadText(
+                f"{name}: the file is longer than the limit of {limits.FILE:,} characters\n"
+                "  help: split it, or leave out its data"
+            )
+    return text.getvalue()
