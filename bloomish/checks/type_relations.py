@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bloomish import ir
 from bloomish.lattices.structure import expand
 
@@ -28,7 +30,7 @@ def plain(type_: ir.Type) -> ir.Type:
 
 def meet(one: ir.Type, two: ir.Type) -> ir.Type | None:
     """Return the type of a variable that is used in columns of both types, or None."""
-    if one == two or two == ANY:
+    if two == ANY or (one == two and not isinstance(one, ir.TupleOf)):
         return one
     if one == ANY:
         return two
@@ -43,7 +45,7 @@ def meet(one: ir.Type, two: ir.Type) -> ir.Type | None:
             return None
         items = [meet(a, b) for a, b in zip(one.items, two.items, strict=True)]
         met = tuple(item for item in items if item is not None)
-        return ir.TupleOf(met) if len(met) == len(items) else None
+        return replace(one if one.record else two, items=met) if len(met) == len(items) else None
     if isinstance(one, ir.Lattice) and isinstance(two, ir.Lattice):
         left, right = expand(one), expand(two)
         if left.name == right.name and len(left.args) == len(right.args):

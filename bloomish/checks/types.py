@@ -43,8 +43,9 @@ class RuleChecker(ExpressionChecker):
                     f"in {where}",
                     _clash_fix(name, known, type_),
                 )
+            types[name] = met  # an equal type may add the names of a record
             if met != known:
-                types[name], source[name] = met, where
+                source[name] = where
 
         try:
             for literal in rule.body:

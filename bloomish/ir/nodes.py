@@ -41,9 +41,15 @@ class Plain:
 
 @dataclass(frozen=True, slots=True)
 class TupleOf:
-    """A tuple type, with a type for each item."""
+    """A tuple type, with a type for each item.
+
+    A record, which is a NamedTuple class, also has its name and those of its `fields`.  Names do
+    not change the values, so types that differ only in names are equal.
+    """
 
     items: tuple[Type, ...]
+    record: str = field(default="", compare=False, repr=False)
+    fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,6 +313,9 @@ class Column:
 
     `default` and `was` are for data of an older version of the program: the value that its rows
     get if they lack the column, and the name that the column had.
+
+    `nullable` is for a column of SQL that may be NULL.  Its `type` is `Any`, and `nullable` is the
+    declared type of its other values, by which a feed reads its cells.
     """
 
     name: str
@@ -314,6 +323,7 @@ class Column:
     key: bool = False
     default: tuple[object, ...] = field(default=(), compare=False)
     was: str = field(default="", compare=False)
+    nullable: Plain | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -68,6 +68,8 @@ class Writer:
                 return self._binary(expr)
             case ir.Call(function, args):
                 return self._call(function, self._list(args))
+            case ir.Method(name, receiver) if name[0] == ".":  # see `notation/fields.py`
+                return f"{self._term(receiver, _PRIMARY)}{name}", _PRIMARY
             case ir.Method(name, receiver, args):
                 return f"{self._term(receiver, _PRIMARY)}.{name}({self._list(args)})", _PRIMARY
             case ir.Size(of):
@@ -89,6 +91,8 @@ class Writer:
             case ir.MapExpr(items):
                 inside = ", ".join(f"{self._hashed(k)}: {self.expr(v)}" for k, v in items)
                 return "{" + inside + "}", _PRIMARY
+            case ir.Field(ir.TupleExpr((value,)), 0, ir.TupleOf() as type_) if type_.record:
+                return self._call("as_record", self.expr(value), self.type(type_))
             case ir.Field(of, place, type_):
                 return self._call("field", self.expr(of), str(place), self.type(type_))
             case ir.Aggregate(name, value, by):
@@ -235,7 +239,7 @@ def type_text(type_: ir.Type) -> str:
         return type_.name
     if isinstance(type_, ir.TupleOf):
         inside = ", ".join(map(type_text, type_.items))
-        return f"({inside},)" if len(type_.items) == 1 else f"({inside})"
+        return type_.record or (f"({inside},)" if len(type_.items) == 1 else f"({inside})")
     return f"{type_.name}({', '.join(map(type_text, type_.args))})"
 
 

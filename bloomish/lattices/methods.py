@@ -24,6 +24,7 @@ from typing import Any, Literal, Protocol
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.lattices.operations import Operations, above, sorted_pairs
+from bloomish.lattices.records import with_records
 from bloomish.lattices.structure import ADDRESS, ANY, ARITY, BOOL, FLOAT, INT, expand, lattice
 
 Polarity = Literal["+", "-", "0"]
@@ -120,7 +121,7 @@ def _declared_methods(decl: ir.LatticeDecl) -> dict[str, LatticeMethod]:
     def method(name: str, kind: ir.MethodClass) -> LatticeMethod:
         def bind(domain: Domain, type_: ir.Lattice) -> Function:
             function: Function = getattr(domain.lattice_class(type_.name), name)
-            return function
+            return with_records(function, (type_, *parameters.get(name, ())), {decl.name: decl})
 
         return LatticeMethod(
             name,

@@ -13,6 +13,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.text import type_text
 from bloomish.lattices.operations import Operations, primitive
+from bloomish.lattices.records import with_records
 from bloomish.lattices.structure import ARITY, expand
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
@@ -65,10 +66,11 @@ class Values:
         self.declaration(type_)
         cls = self.lattice_class(type_.name)
         conform = self.conform(type_)
+        merged = with_records(cls.merge, (type_, type_), self.declared)
 
         def merge(a: Any, b: Any) -> Any:
             try:
-                return conform(cls.merge(a, b))
+                return conform(merged(a, b))
             except Exception as error:
                 what = f"{type_.name}.merge({a!r}, {b!r})"
                 raise Misfit(f"{what}: {type(error).__name__}: {error}") from error

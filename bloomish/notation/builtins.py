@@ -8,7 +8,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.text import expr_text
 from bloomish.notation.collections import Collection
-from bloomish.notation.columns import column_type, lattice_classes
+from bloomish.notation.columns import column_type, is_record, lattice_classes
 from bloomish.notation.literals import Atom, Body, as_body
 from bloomish.notation.recorded import Reference
 from bloomish.notation.source import fail, place, user_frame
@@ -117,6 +117,19 @@ def field(value: Any, place: int, type: Any) -> Term:
     return Expression(expr, term._uses | ({Lattices(lattices)} if lattices else NOTHING))
 
 
+def as_record(value: Any, record: Any) -> Term:
+    """Read a value of an `Any` column as a record: `as_record(command, Call).sender`."""
+    if not is_record(record):
+        shown = getattr(record, "__name__", repr(record))
+        fail(
+            "TYP17",
+            f"`as_record` takes a NamedTuple class, not {shown}",
+            "write `as_record(x, Line)`",
+        )
+    term = operand(value, "`as_record()`")
+    return field(Expression(ir.TupleExpr((term._expr,)), term._uses), 0, record)
+
+
 # ------------------------------------------------------------------- literals
 
 
@@ -156,7 +169,12 @@ def each(*items_and_source: Any) -> Body:
         )
     *items, source = items_and_source
     first = items[0]
-    if len(items) == 1 and isinstance(first, tuple) and len(first) == 2:
+    if (
+        len(items) == 1
+        and isinstance(first, tuple)
+        and len(first) == 2
+        and not is_record(type(first))
+    ):
         items = list(first)  # each((k, v), counts)
     values = operand(source, "`each`")
     terms = [

@@ -6,10 +6,12 @@ import keyword
 import types
 import typing
 from dataclasses import replace
+from functools import cache
 from typing import Any, Generic, TypeVar
 
 from bloomish import ir
 from bloomish.ir.text import type_text
+from bloomish.lattices import records
 from bloomish.lattices.values import Misfit, Values
 from bloomish.notation.source import fail
 
@@ -94,6 +96,8 @@ def column_type(written: Any) -> ir.Type:
         if len(items) == 2 and items[1] is Ellipsis:
             return ir.Plain("Any")
         return ir.TupleOf(tuple(column_type(item) for item in items))
+    if is_record(written):
+        return _record(written)
     lattice = getattr(written, "__ir_type__", None)
     if lattice is not None:
         type_ = lattice() if callable(lattice) else lattice
@@ -128,6 +132,47 @@ def column_type(written: Any) -> ir.Type:
         f"{shown} is not a column type",
         "use int, float, str, bytes, bool, Address, Any, a tuple of these, or a lattice",
     )
+
+
+def annotated_type(written: Any) -> ir.Type:
+    """Return an annotation as a column type; Python's sets stand for `SetUnion`."""
+    if typing.get_origin(written) is typing.Annotated:
+        written = written.__metadata__[0]
+    if typing.get_origin(written) in (frozenset, set) and len(typing.get_args(written)) == 1:
+        return ir.Lattice("SetUnion", (annotated_type(typing.get_args(written)[0]),))
+    if written in (frozenset, set):
+        return ir.Lattice("SetUnion", (ir.Plain("Any"),))
+    return column_type(written)
+
+
+def is_record(written: Any) -> bool:
+    """Return whether this is a NamedTuple class."""
+    return isinstance(written, type) and issubclass(written, tuple) and hasattr(written, "_fields")
+
+
+@cache  # each `Line(...)` in a rule asks
+def _field_types(cls: Any) -> tuple[Any, ...]:
+    """Return the annotations of a NamedTuple class; a field without one is `Any`."""
+    try:
+        hints = typing.get_type_hints(cls)
+    except Exception as error:
+        fail(
+            "COL07",
+            f"the annotations of {cls.__name__} cannot be read: {error}",
+            "declare the classes that they name at the top level of the module",
+        )
+    return tuple(hints.get(name, Any) for name in cls._fields)
+
+
+def _record(cls: Any) -> ir.TupleOf:
+    if not cls._fields:
+        fail("COL07", f"{cls.__name__} has no fields", "declare one: `item: str`")
+    try:
+        items = tuple(map(annotated_type, _field_types(cls)))
+    except RecursionError:
+        fail("COL07", f"{cls.__name__} contains itself", "declare that field as `Any`")
+    records.declare(cls)
+    return ir.TupleOf(items, cls.__name__, cls._fields)
 
 
 def column(name: str, written: Any) -> ir.Column:
@@ -215,4 +260,6 @@ def lattice_classes(written: Any) -> frozenset[type[Any]]:
     inside = written if isinstance(written, tuple) else getattr(written, "__ir_args__", ())
     if isinstance(written, types.GenericAlias):
         inside = written.__args__
+    elif is_record(written):
+        inside = _field_types(written)
     return frozenset().union(*(lattice_classes(item) for item in inside))

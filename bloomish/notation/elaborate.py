@@ -19,11 +19,14 @@ from bloomish.lattices.structure import expand
 from bloomish.lattices.values import Misfit, Values
 from bloomish.notation.builtins import Lattices
 from bloomish.notation.collections import Collection
+from bloomish.notation.columns import lattice_classes
 from bloomish.notation.embedding import Embedding
+from bloomish.notation.fields import names_fields, with_places
 from bloomish.notation.functions import Function
 from bloomish.notation.patterns import without_patterns
 from bloomish.notation.recorded import Boundary, Given, Reference, Stated
 from bloomish.notation.scope import Scope
+from bloomish.notation.terms import Built
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,6 +195,8 @@ class _Builder:
                 self.classes_used(used._lattices, used._decl.span)
             elif isinstance(used, Lattices):
                 self.classes_used(used.classes, span)
+            elif isinstance(used, Built):
+                self.classes_used(lattice_classes(used.cls), span)
             elif isinstance(used, Collection) and used._root not in self.scopes:
                 raise _foreign(span, used, self.cls)
 
@@ -213,7 +218,19 @@ class _Builder:
             for arg, column in zip(stated.args, stated.head.columns, strict=True)
         )
         rule = ir.Rule("", stated.head.name, args, stated.op, stated.body, span=stated.span)
-        return without_patterns(rule, self.collections)
+        built = (used for used in stated.uses if isinstance(used, Built))
+        records = {one.expr: one.cls for one in sorted(built, key=lambda one: one.cls.__name__)}
+        rule = without_patterns(rule, self.collections, records)
+        if not names_fields(rule):
+            return rule
+        declarations = ir.Program(
+            "",
+            tuple(self.collections.values()),
+            (),
+            lattices=tuple(decl for decl, _ in self.lattices.values()),
+            functions=tuple(decl for decl, _ in self.functions.values()),
+        )
+        return with_places(rule, declarations, records)
 
     def bound(self, boundary: Boundary) -> None:
         self.refer(boundary.span, boundary.uses)

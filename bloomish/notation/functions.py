@@ -14,7 +14,7 @@ from typing import Any, NoReturn, overload
 from bloomish import ir
 from bloomish.ir.errors import ProgramError, counted
 from bloomish.notation import mistakes, scope
-from bloomish.notation.columns import column_type, lattice_classes
+from bloomish.notation.columns import annotated_type, lattice_classes
 from bloomish.notation.literals import Operand
 from bloomish.notation.recorded import Reference
 from bloomish.notation.source import definition, fail
@@ -143,14 +143,8 @@ def _declaration(
 
 
 def _annotation(written: Any, name: str, span: ir.Span) -> ir.Type:
-    """Return an annotation as a column type; Python's sets stand for `SetUnion`."""
-    if typing.get_origin(written) is typing.Annotated:
-        written = written.__metadata__[0]
-    if typing.get_origin(written) in (frozenset, set) and len(typing.get_args(written)) == 1:
-        return ir.Lattice("SetUnion", (_annotation(typing.get_args(written)[0], name, span),))
-    if written in (frozenset, set):
-        return ir.Lattice("SetUnion", (ir.Plain("Any"),))
+    """Return an annotation as a column type; an error names the function."""
     try:
-        return column_type(written)
+        return annotated_type(written)
     except ProgramError as error:
         raise ProgramError(span, f"`{name}`: {error.what}", error.fix, code=error.code) from None

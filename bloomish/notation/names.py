@@ -30,6 +30,8 @@ class Names(Writer):
         """Module -> name there -> name in this file."""
         self.attributes: dict[str, str] = {}
         """Collection that Python cannot name -> the attribute that it is assigned to."""
+        self.records: dict[tuple[str, str], str] = {}
+        """Name and fields of a record -> its class in this file."""
         self.sources = sources
         """Function or lattice -> where it is found."""
         self.taken = {name for layout in layouts for name in _names(layout)} | sources.keys()
@@ -82,11 +84,37 @@ class Names(Writer):
         """Return the text of a column's type; import what it names."""
         if isinstance(type_, ir.Plain):
             return self.word(type_.name) if type_.name in ("Address", "Any") else type_.name
+        if isinstance(type_, ir.TupleOf) and type_.record:
+            return self._record(type_)
         if isinstance(type_, ir.TupleOf):
             inside = ", ".join(map(self.type, type_.items))
             return f"({inside}{',' if len(type_.items) == 1 else ''})"
         name = self.word(type_.name)
         return f"{name}({', '.join(map(self.type, type_.args))})" if type_.args else name
+
+    def _record(self, type_: ir.TupleOf) -> str:
+        """Name the NamedTuple class of a record; write it, unless the same is there already."""
+        fields = zip(type_.fields, map(self._annotation, type_.items), strict=True)
+        body = "".join(f"\n    {name}: {written}" for name, written in fields)
+        if (type_.record, body) not in self.records:
+            known = _identifier(type_.record)
+            while known in self.taken:
+                known += "_"
+            self.taken.add(known)
+            self.records[type_.record, body] = known
+        return self.records[type_.record, body]
+
+    def _annotation(self, type_: ir.Type) -> str:
+        if isinstance(type_, ir.TupleOf) and not type_.record:
+            return f"tuple[{', '.join(map(self._annotation, type_.items))}]"
+        return self.type(type_)
+
+    def declared_records(self) -> list[str]:
+        """Return the classes of the records that the file has named, inner ones first."""
+        return [
+            f"class {name}({self.imported('typing', 'NamedTuple')}):{body}"
+            for (_, body), name in self.records.items()
+        ]
 
     def declared_variables(self) -> list[str]:
         """Return the lines that declare the variables."""

@@ -2,6 +2,9 @@
 
 The program as data has no patterns.  A variable takes the whole tuple, and conditions its items:
 `letter(item_1) & (n == field(item_1, 0, int)) & (who == field(item_1, 1, str))`.
+
+A record, `Line(item=i, qty=n)`, brings its own type.  So it is also a pattern in an `Any` column,
+in `each`, and on one side of `==`.
 """
 
 from __future__ import annotations
@@ -11,14 +14,21 @@ from dataclasses import replace
 from itertools import count
 
 from bloomish import ir
+from bloomish.checks.type_relations import meet
 from bloomish.ir import transform
 from bloomish.ir.binding import UnboundVariables, is_positive, order
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.text import expr_text
+from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.walk import variables_of, walk
+from bloomish.notation.columns import column_type
+
+Records = dict[ir.Expr, type]
+"""The tuples of a rule that are written as records, and their NamedTuple classes."""
 
 
-def without_patterns(rule: ir.Rule, collections: Mapping[str, ir.Collection]) -> ir.Rule:
+def without_patterns(
+    rule: ir.Rule, collections: Mapping[str, ir.Collection], records: Records
+) -> ir.Rule:
     """Return the rule with a variable and conditions in place of each pattern.
 
     A tuple whose variables are all bound elsewhere is a value, and stays.
@@ -27,8 +37,8 @@ def without_patterns(rule: ir.Rule, collections: Mapping[str, ir.Collection]) ->
         return rule
     names = (ir.Var(f"item_{number}") for number in count(1))
     fresh = (name for name in names if name.name not in variables_of(rule))
-    rule = replace(rule, body=tuple(_named(literal, fresh) for literal in rule.body))
-    while (found := _pattern(rule, collections)) is not None:
+    rule = replace(rule, body=tuple(_named(literal, fresh, records) for literal in rule.body))
+    while (found := _pattern(rule, collections, records)) is not None:
         pattern, type_ = found
         whole = next(fresh)
 
@@ -37,12 +47,15 @@ def without_patterns(rule: ir.Rule, collections: Mapping[str, ir.Collection]) ->
         ) -> ir.Var | None:
             return whole if expr == pattern else None
 
+        records |= {
+            transform.expr(expr, change): cls for expr, cls in records.items() if expr != pattern
+        }
         rule = replace(
             rule,
             args=tuple(transform.head_arg(arg, change) for arg in rule.args),
             body=(
                 *(transform.literal(literal, change) for literal in rule.body),
-                *_items(pattern, type_, whole, rule.span),
+                *_items(pattern, type_, whole, rule.span, records),
             ),
         )
     for part in walk(rule):
@@ -57,20 +70,34 @@ def without_patterns(rule: ir.Rule, collections: Mapping[str, ir.Collection]) ->
     return rule
 
 
-def _named(literal: ir.Literal, fresh: Iterator[ir.Var]) -> ir.Literal:
+def _named(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir.Literal:
     """Return the literal with a variable for each `_` in its tuples."""
 
     def change(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.TupleExpr):
             items = (next(fresh) if item == ir.Wild() else item for item in expr.items)
-            return ir.TupleExpr(tuple(transform.expr(item, change) for item in items))
+            named = ir.TupleExpr(tuple(transform.expr(item, change) for item in items))
+            if expr in records:
+                records[named] = records[expr]
+            return named
         return None
 
-    return transform.literal(literal, change) if is_positive(literal) else literal
+    binds = is_positive(literal) or any(expr in records for expr in _matched(literal))
+    return transform.literal(literal, change) if binds else literal
+
+
+def _matched(literal: ir.Literal) -> tuple[ir.Expr, ...]:
+    """Return the expressions that a literal matches with values."""
+    match literal:
+        case ir.Atom(_, items, False) | ir.Each(items):
+            return items
+        case ir.Condition(ir.Binary("==", left, right)):
+            return (left, right)
+    return ()
 
 
 def _pattern(
-    rule: ir.Rule, collections: Mapping[str, ir.Collection]
+    rule: ir.Rule, collections: Mapping[str, ir.Collection], records: Records
 ) -> tuple[ir.TupleExpr, ir.TupleOf] | None:
     """Return the first tuple that has to bind variables, with the type of its column."""
     try:
@@ -82,7 +109,9 @@ def _pattern(
         declared = collections[literal.collection]
         for arg, column in zip(literal.args, declared.columns, strict=True):
             if isinstance(arg, ir.TupleExpr) and not variables_of(arg) <= bound:
-                if _fits(arg, column.type):
+                if arg in records:
+                    return arg, _type_in(column, records[arg], rule.span)
+                if _fits(arg, column.type, records):
                     assert isinstance(column.type, ir.TupleOf)
                     return arg, column.type
                 raise ProgramError(
@@ -92,16 +121,44 @@ def _pattern(
                     f"declare the items of the tuple: `{column.name}=(int, str)`",
                     code="VAR08",
                 )
+    for literal in waiting:
+        for arg in _matched(literal):
+            if isinstance(arg, ir.TupleExpr) and arg in records:
+                own = variables_of(arg)
+                rest = [other for other in _matched(literal) if other != arg]
+                if isinstance(literal, ir.Each):
+                    rest = [literal.source]
+                if not own <= bound and all(variables_of(other) <= bound for other in rest):
+                    return arg, _type_of(records[arg])
     return None
 
 
-def _fits(pattern: ir.TupleExpr, type_: ir.Type) -> bool:
+def _type_of(record: type) -> ir.TupleOf:
+    type_ = column_type(record)
+    assert isinstance(type_, ir.TupleOf)
+    return type_
+
+
+def _type_in(column: ir.Column, record: type, span: ir.Span) -> ir.TupleOf:
+    """Return the type of a record that is matched with a column."""
+    type_ = _type_of(record)
+    if meet(type_, column.type) is None:
+        raise ProgramError(
+            span,
+            f"the column `{column.name}` is {type_text(column.type)}, not {type_.record}",
+            f"match it with a value of type {type_text(column.type)}",
+            code="TYP02",
+        )
+    return type_
+
+
+def _fits(pattern: ir.TupleExpr, type_: ir.Type, records: Records) -> bool:
     """Return whether every value of the type has the items that the pattern names."""
     return (
         isinstance(type_, ir.TupleOf)
         and len(type_.items) == len(pattern.items)
         and all(
-            _fits(item, part)
+            item in records or _fits(item, part, records)
             for item, part in zip(pattern.items, type_.items, strict=True)
             if isinstance(item, ir.TupleExpr)
         )
@@ -109,12 +166,14 @@ def _fits(pattern: ir.TupleExpr, type_: ir.Type) -> bool:
 
 
 def _items(
-    pattern: ir.TupleExpr, type_: ir.TupleOf, value: ir.Expr, span: ir.Span
+    pattern: ir.TupleExpr, type_: ir.TupleOf, value: ir.Expr, span: ir.Span, records: Records
 ) -> Iterator[ir.Condition]:
     """Yield a condition for each item of the pattern: it equals that item of the value."""
     for place, (item, part) in enumerate(zip(pattern.items, type_.items, strict=True)):
         found = ir.Field(value, place, part)
-        if isinstance(item, ir.TupleExpr) and isinstance(part, ir.TupleOf):
-            yield from _items(item, part, found, span)
+        if isinstance(item, ir.TupleExpr) and item in records:
+            yield from _items(item, _type_of(records[item]), found, span, records)
+        elif isinstance(item, ir.TupleExpr) and isinstance(part, ir.TupleOf):
+            yield from _items(item, part, found, span, records)
         else:
             yield ir.Condition(ir.Binary("==", item, found), span)

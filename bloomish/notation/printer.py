@@ -99,7 +99,7 @@ class _File(Names):
 
     def text(self) -> str:
         """Return the file."""
-        declared = self.declared_variables()
+        declared, records = self.declared_variables(), self.declared_records()
         blocks = ["\n".join(_import(*one) for one in sorted(self.imports.items()))]
         if folders := _folders(self.imports):
             lines = (f"sys.path.insert(0, {folder!r})" for folder in folders)
@@ -107,7 +107,7 @@ class _File(Names):
         if docs := {_module_doc(name) for name in self.own} - {""}:
             blocks.insert(0, "\n".join(_docstring("\n\n".join(sorted(docs)))))
         blocks += ["\n".join(declared)] if declared else []
-        return "\n\n\n".join(["\n\n".join(blocks), *self.blocks]) + "\n"
+        return "\n\n\n".join(["\n\n".join(blocks), *records, *self.blocks]) + "\n"
 
     def add(self, program: ir.Program) -> str:
         """Write the classes of a program; return how to refer to its own."""
@@ -343,7 +343,7 @@ def _folders(modules: Iterable[str]) -> list[str]:
 
     With these on its path, the printed program works in any folder.
     """
-    plain = (name for name in modules if "." not in name and name != "bloomish")
+    plain = (name for name in modules if "." not in name and name not in ("bloomish", "typing"))
     files = [getattr(sys.modules.get(name), "__file__", None) for name in plain]
     return sorted({str(Path(file).resolve().parent) for file in files if file is not None})
 

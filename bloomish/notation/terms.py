@@ -11,6 +11,7 @@ from typing import Any, NoReturn
 from bloomish import ir
 from bloomish.ir.text import expr_text
 from bloomish.notation import mistakes, scope
+from bloomish.notation.columns import is_record
 from bloomish.notation.literals import Body, Operand, as_body
 from bloomish.notation.recorded import Reference
 from bloomish.notation.source import fail, place, user_frame
@@ -299,22 +300,21 @@ class Conditions(Body):
 
 
 class MethodRef(Term):
-    """`voters.contains`, before it is called."""
+    """`voters.contains` before it is called, or a field of a record: `line.qty`."""
 
     __slots__ = ("_name", "_receiver")
 
     def __init__(self, receiver: Term, name: str) -> None:
-        super().__init__(ir.Method(name, receiver._expr), receiver._uses)
+        super().__init__(ir.Method(f".{name}", receiver._expr), receiver._uses)
         self._receiver = receiver
         self._name = name
 
     def __repr__(self) -> str:
         return f"{self._receiver!r}.{self._name}"
 
-    def _as_value(self) -> NoReturn:
-        mistakes.not_called(repr(self), f"{self!r}(...)")
-
-    _as_body = _as_value
+    def _as_value(self) -> Term:
+        operand(self._receiver, f"`.{self._name}`")
+        return self
 
     def __call__(self, *args: Any, **kwargs: Any) -> Term:  # type: ignore[override]
         if kwargs:
@@ -346,6 +346,16 @@ class Aggregate(Term):
 # ------------------------------------------------------------- Python values
 
 
+class Built(Reference):
+    """`Line(item=i, qty=n)`: a tuple in a rule, and the NamedTuple class that it is written as."""
+
+    __slots__ = ("cls", "expr")
+
+    def __init__(self, expr: ir.Expr, cls: type[Any]) -> None:
+        self.expr = expr
+        self.cls = cls
+
+
 def lift(value: Any) -> Term:
     """Return a Python value as a term; refuse one that the language does not have."""
     if isinstance(value, Operand):
@@ -361,7 +371,10 @@ def lift(value: Any) -> Term:
             f'name each of them: `{names} = variables("{" ".join(map(repr, value))}")`',
         )
     if isinstance(value, tuple):
-        return _gather(value, ir.TupleExpr, tuple)
+        term = _gather(value, ir.TupleExpr, tuple)
+        if is_record(type(value)):
+            return Expression(term._expr, term._uses | {Built(term._expr, type(value))})
+        return term
     if isinstance(value, (set, frozenset)):
         return _set(value)
     if isinstance(value, dict):

@@ -11,8 +11,9 @@ from functools import cached_property
 from typing import Any
 
 from bloomish import ir
+from bloomish.lattices.records import naming
 from bloomish.lattices.structure import structure
-from bloomish.lattices.values import Values
+from bloomish.lattices.values import Conform, Values
 from bloomish.runtime.evaluator import Row
 
 
@@ -40,10 +41,12 @@ class CollectionInfo:
     @cached_property
     def _forms(self) -> tuple[Any, ...]:
         """For each column: what turns a received value into one of its type.  Empty if nothing."""
-        if not any(_holds(column.type, "SetUnion", "Antichain") for column in self.columns):
+        types = [column.type for column in self.columns]
+        if not any(
+            _holds(type_, "SetUnion", "Antichain") or naming(type_, {}, {}) for type_ in types
+        ):
             return ()
-        values = Values()
-        return tuple(values.conform(column.type) for column in self.columns)
+        return tuple(map(_form, types))
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:
         """Return the rows with dicts as lists of pairs, because maps travel as pairs."""
@@ -61,7 +64,7 @@ class CollectionInfo:
         ]
 
     def received(self, rows: list[Row]) -> list[Row]:
-        """Return received rows with sets where they belong."""
+        """Return received rows with sets and named tuples where they belong."""
         forms = self._forms
         if not forms:
             return rows
@@ -76,8 +79,17 @@ def _type(plain: Any) -> ir.Type:
     if isinstance(plain, str):
         return ir.Plain(plain)  # type: ignore[arg-type]
     name, *args = plain
+    if name == "record":
+        record, fields, *items = args
+        return ir.TupleOf(tuple(map(_type, items)), record, tuple(fields.split()))
     parts = tuple(_type(arg) for arg in args)
     return ir.TupleOf(parts) if name == "tuple" else ir.Lattice(name, parts)
+
+
+def _form(type_: ir.Type) -> Conform:
+    """Return the function that turns a received value into one of its type."""
+    conform, named = Values().conform(type_), naming(type_, {}, {})
+    return conform if named is None else lambda value: named(conform(value))
 
 
 def _holds(type_: ir.Type, *lattices: str) -> bool:

@@ -1,0 +1,90 @@
+"""Fields by name: `line.qty` becomes `field(line, 1, int)`, once the type of `line` is known.
+
+Until then it is a method whose name begins with a dot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.expression_types import Clash
+from bloomish.checks.safety import order_body
+from bloomish.checks.type_relations import ANY, plain
+from bloomish.checks.types import RuleChecker
+from bloomish.ir import transform
+from bloomish.ir.schema import Schema
+from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.walk import walk
+from bloomish.notation.columns import column_type
+from bloomish.notation.patterns import Records
+
+
+def names_fields(rule: ir.Rule) -> bool:
+    """Return whether a rule reads a field by its name."""
+    return any(isinstance(part, ir.Method) and part.name[0] == "." for part in walk(rule))
+
+
+def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir.Rule:
+    """Return the rule with a place and a type for each name of a field."""
+    order_body(rule)  # only bound variables have types
+    checker = _Checker(Schema(declarations), records)
+    types = checker.rule(rule)
+
+    def change(expr: ir.Expr) -> ir.Expr | None:
+        if isinstance(expr, ir.Method) and expr.name[0] == ".":
+            found = checker.named(expr, types)
+            return replace(found, of=transform.expr(found.of, change))
+        return None
+
+    try:
+        return replace(
+            rule,
+            args=tuple(transform.head_arg(arg, change) for arg in rule.args),
+            body=tuple(transform.literal(literal, change) for literal in rule.body),
+        )
+    except Clash as clash:
+        raise clash.at(rule.span) from None
+
+
+class _Checker(RuleChecker):
+    """The types of a rule that still has names of fields."""
+
+    def __init__(self, schema: Schema, records: Records) -> None:
+        super().__init__(schema)
+        self.records = records
+
+    def expr(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
+        if isinstance(expr, ir.Method) and expr.name[0] == ".":
+            return self.named(expr, variables).type
+        if expr in self.records:
+            return column_type(self.records[expr])
+        return super().expr(expr, variables)
+
+    def named(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Field:
+        """Return the field that `x.name` means; raise Clash."""
+        name, of, text = expr.name[1:], expr.receiver, expr_text(expr)
+        written = self.expr(of, variables)
+        type_ = plain(written)
+        if isinstance(type_, ir.TupleOf) and type_.record:
+            if name not in type_.fields:
+                raise Clash(
+                    "TYP17",
+                    f"`{text}`: {type_.record} has no field `{name}`",
+                    f"its fields are {', '.join(type_.fields)}",
+                )
+            place = type_.fields.index(name)
+            match of:
+                case ir.Field(ir.TupleExpr((value,)), 0):  # `as_record(value, Line)`
+                    of = value
+            return ir.Field(of, place, type_.items[place])
+        if isinstance(written, ir.Lattice):
+            raise Clash("FUN01", f"`{text}` is not called", f"write `{text}(...)`")
+        raise Clash(
+            "TYP17",
+            f"`{text}`: `{expr_text(of)}` is {type_text(type_)}, and only records have fields",
+            f"say which NamedTuple class it is: `as_record({expr_text(of)}, Record).{name}`"
+            if type_ == ANY or isinstance(type_, ir.TupleOf)
+            else "declare its column with a NamedTuple class",
+        )
