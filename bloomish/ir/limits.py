@@ -1,6 +1,51 @@
 """How large input may be.  docs/reference/limits.md states these numbers."""
 
+import os
+
+from bloomish.ir.errors import BloomishError
+
 LINE = 64 * 2**20
 """Characters in one line of a file."""
 FILE = 256 * 2**20
 """Characters in a file that is read whole, such as a program."""
+ROUNDS = 1_000_000
+"""Rounds of a recursion that computes new values, in one tick."""
+TICK_VALUES = 32_000_000
+"""Values in the rows that one tick derives."""
+TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
+"""Environment variable that replaces TICK_VALUES."""
+
+TOO_MANY_ROWS = "it derives too much in one tick"
+"""How the message of a tick begins that exceeds a limit of size."""
+
+
+def tick_values() -> int:
+    """Return how many values one tick may derive."""
+    text = os.environ.get(TICK_VARIABLE) or str(TICK_VALUES)
+    if not (text.isdecimal() and len(text) < 16 and int(text) > 0):
+        raise BloomishError(f"{TICK_VARIABLE}={text}: this is not a positive whole number")
+    return int(text)
+
+
+def tick_matches() -> int:
+    """Return how many matches a rule may have in Python, where each needs more memory."""
+    return tick_values() // 8
+
+
+def too_many_rows(limit: int, what: str = "values") -> str:
+    """Return the message for a rule that exceeds the limit of a tick."""
+    return (
+        f"{TOO_MANY_ROWS}: the limit is {limit:,} {what}\n"
+        "  help: look for a join without a shared variable, and for a value that grows in a "
+        f"recursion. If the rule is right, set {TICK_VARIABLE} above {tick_values()}"
+    )
+
+
+def too_many_rounds() -> str:
+    """Return the message for a rule that exceeds the limit of a recursion."""
+    return (
+        f"its rows derive further rows without end, or for more than the limit of {ROUNDS:,} "
+        "rounds\n"
+        "  help: bound the new value with a condition, or write `<+` or `<+-` instead of `<=`, so "
+        "that the new row comes in the next tick"
+    )

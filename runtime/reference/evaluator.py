@@ -21,10 +21,12 @@ from itertools import count
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.endless import endless_rules
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
+from bloomish.ir import limits
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import LEAVES, walk
@@ -42,20 +44,13 @@ from bloomish.runtime.evaluator import (
 from bloomish.runtime.reference.expressions import Expressions, Moment, pack
 from bloomish.runtime.reference.frames import decode, encode
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation, difference
-from bloomish.runtime.reference.rules import RuleEvaluator
+from bloomish.runtime.reference.rules import RuleEvaluator, too_many_matches
 from bloomish.runtime.reference.series import series
 
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")
-ENDLESS = 1_000
-"""After this many rounds, rules that compute new values count as endless.
-
-The engine waits for a thousand times as many.  Here, each round takes longer than the last one.
-"""
-WITHOUT_END = (
-    "its rows derive further rows without end\n"
-    "  help: write `<+` or `<+-` instead of `<=`, so that the new row comes in the next tick"
-)
+NAIVE_ROUNDS = 50
+"""After this many rounds, a recursion reads only new rows.  Else its cost would be quadratic."""
 TESTING = (*COMPARISONS, "and", "or")
 
 
@@ -487,14 +482,33 @@ class TickRun:
         return there or Relation(self._node._schemas[atom.collection])
 
     def _fixpoint(self, rules: list[RuleEvaluator], recursive: bool) -> None:
-        for rounds in count(1):
+        for _ in range(NAIVE_ROUNDS):
             changed = False
             for rule, rows in self._fire(rules):
-                added = self._put(rule.head, rows, rule.name, rule.span)
-                if added and rounds > ENDLESS and computes(rule):
-                    raise TickFailed(rule.name, message=WITHOUT_END, span=rule.span)
-                changed |= added
+                changed |= self._put(rule.head, rows, rule.name, rule.span)
             if not (changed and recursive):
+                return
+        self._long_fixpoint(rules)
+
+    def _long_fixpoint(self, rules: list[RuleEvaluator]) -> None:
+        """Go on semi-naively: each match of a round has a row that the last round added."""
+        endless = {rule.name for rule in endless_rules(self._node.program)}
+        room = limits.tick_matches()
+        news = {one.rule.head: self._changing(one.rule.head) for one in rules}
+        for rounds in count(NAIVE_ROUNDS):
+            derived = [(one.rule, one.derive_from(news, self._lookup)) for one in rules]
+            news = {head: Relation(relation.schema) for head, relation in news.items()}
+            for rule, rows in derived:
+                relation = self._db[rule.head]
+                for row in rows:
+                    if not self._insert(relation, (row,), rule.name, rule.span):
+                        continue
+                    if rule.name in endless or (rounds >= limits.ROUNDS and computes(rule)):
+                        raise TickFailed(rule.name, (), limits.too_many_rounds(), rule.span)
+                    if (room := room - 1) < 0:
+                        raise too_many_matches(rule)
+                    news[rule.head].insert(relation.rows[relation.schema.key(row)])
+            if not any(news.values()):
                 return
 
     def _fire(self, rules: Iterable[RuleEvaluator]) -> Iterator[tuple[ir.Rule, list[Row]]]:

@@ -16,6 +16,7 @@ from typing import Any, assert_never
 
 from bloomish import ir
 from bloomish.checks.expression_types import Clash, ExpressionChecker
+from bloomish.ir import limits
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
@@ -334,6 +335,8 @@ def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any
 
 def _plus(a: Any, b: Any) -> Any:
     if type(a) is type(b) and isinstance(a, (str, bytes, tuple)):
+        if len(a) + len(b) > 1024 and len(a) + len(b) > (most := limits.tick_values()):
+            raise Failure(limits.too_many_rows(most))
         return a + b
     return _ADD(a, b)
 

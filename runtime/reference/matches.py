@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir import limits
 from bloomish.ir.binding import Names, assigned, firmness, is_positive, order, ranged
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import mentions, variables_of
@@ -31,6 +32,10 @@ from bloomish.runtime.reference.relation import CollectionSchema, Relation, has_
 
 Lookup = Callable[[ir.Atom], Relation]
 Step = Callable[[list[Match], Lookup], list[Match]]
+
+
+class TooManyMatches(Exception):
+    """A step would give more matches than the limit of a tick allows."""
 
 
 @dataclass(slots=True)
@@ -71,6 +76,7 @@ class BodyPlan:
         self._types = types
         self._expressions = expressions
         self._quick = quick
+        self._most = limits.tick_matches()
         self._ranged = frozenset().union(*map(ranged, rule.body))
         self.layout = MatchLayout()
         self._deferred: list[Step] = []
@@ -264,11 +270,17 @@ class BodyPlan:
         values = tuple((compiled, identity) for _, compiled, identity in keys)
 
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
-            index = lookup(atom).index(places, identities)
+            relation = lookup(atom)
+            index = relation.index(places, identities)
+            partners = [
+                index.get(tuple(identity(compiled(match)) for compiled, identity in values), ())
+                for match in matches
+            ]
+            if sum(map(len, partners)) > self._most + len(relation) + len(matches):
+                raise TooManyMatches
             joined = []
-            for match in matches:
-                at = tuple(identity(compiled(match)) for compiled, identity in values)
-                for row in index.get(at, ()):
+            for match, rows in zip(matches, partners, strict=True):
+                for row in rows:
                     more = match + row
                     if all(order_key(more[a]) == order_key(more[b]) for a, b in repeated):
                         if all(self._tested(test, more) is not None for test in tests):
@@ -340,6 +352,8 @@ class BodyPlan:
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
             joined = []
             for match in matches:
+                if len(joined) > self._most + len(matches):
+                    raise TooManyMatches
                 for items in ranged(match):
                     first = items[0]
                     if type(first) is Unknown:

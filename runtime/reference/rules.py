@@ -16,6 +16,7 @@ from functools import partial
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir import limits
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import mentions
 from bloomish.lattices.values import Misfit
@@ -29,12 +30,18 @@ from bloomish.runtime.reference.expressions import (
     distinct,
     keyed,
 )
-from bloomish.runtime.reference.matches import BodyPlan, Lookup
-from bloomish.runtime.reference.relation import CollectionSchema
+from bloomish.runtime.reference.matches import BodyPlan, Lookup, TooManyMatches
+from bloomish.runtime.reference.relation import CollectionSchema, Relation
 
 ANY = ir.Plain("Any")
 MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
 """What differs from tick to tick, even if no row does."""
+
+
+def too_many_matches(rule: ir.Rule) -> TickFailed:
+    """Return the failure of a rule that exceeds the limit of a tick."""
+    message = limits.too_many_rows(limits.tick_matches(), "matches in the reference evaluator")
+    return TickFailed(rule.name, (), message, rule.span)
 
 
 class RuleEvaluator:
@@ -83,7 +90,24 @@ class RuleEvaluator:
             self.fired |= bool(self._last[1])
         return self._last[1]
 
+    def derive_from(self, news: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
+        """Return at least the head rows of the matches that have one of these new rows."""
+        drivers = [atom for atom in self._atoms if news.get(atom.collection) and not atom.negated]
+        if drivers and (self.aggregates or any(atom.at is not None for atom in drivers)):
+            return self.derive(lookup)
+
+        def driven(driver: ir.Atom, atom: ir.Atom) -> Relation:
+            return news[atom.collection] if atom is driver else lookup(atom)
+
+        return [row for driver in drivers for row in self.derive(partial(driven, driver))]
+
     def _derive(self, lookup: Lookup) -> list[Row]:
+        try:
+            return self._rows(lookup)
+        except TooManyMatches:
+            raise too_many_matches(self.rule) from None
+
+    def _rows(self, lookup: Lookup) -> list[Row]:
         plan = self._quick
         try:
             matches = plan.matches(lookup)
@@ -197,6 +221,8 @@ class RuleEvaluator:
 
     def failed(self, message: str, plan: BodyPlan, match: Match) -> TickFailed:
         """Return the failure of the tick, with the body rows of the match."""
+        if message.startswith(limits.TOO_MANY_ROWS):
+            return TickFailed(self.rule.name, (), message, self.rule.span)
         rows = []
         for literal, (start, end) in sorted(plan.layout.places.items()):
             atom = self.rule.body[literal]

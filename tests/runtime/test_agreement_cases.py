@@ -377,7 +377,7 @@ def test_a_rule_that_derives_rows_without_end_fails_its_tick(
         total <= [(0,)]
         total(x + 1) <= total(x) & bump(_)
 
-    monkeypatch.setattr("bloomish.runtime.reference.evaluator.ENDLESS", 20)
+    monkeypatch.setattr("bloomish.ir.limits.ROUNDS", 60)
     assert differs(Counter, {"bump": [(1,)]}) == ""
     counter = compile(Counter)
     for which in ("engine", "reference"):
@@ -394,8 +394,8 @@ def test_a_long_chain_of_rows_is_no_endless_one(monkeypatch: pytest.MonkeyPatch)
         reached(0, here) <= link(0, _)
         reached(y, here) <= reached(x, _) & link(x, y) & (y > x)
 
-    monkeypatch.setattr("bloomish.runtime.reference.evaluator.ENDLESS", 20)
-    assert differs(Chain, {"link": [(n, n + 1) for n in range(50)]}) == ""
+    monkeypatch.setattr("bloomish.ir.limits.ROUNDS", 60)
+    assert differs(Chain, {"link": [(n, n + 1) for n in range(80)]}) == ""
 
 
 def test_a_view_of_a_table_that_it_feeds_follows_deletions() -> None:

@@ -19,6 +19,9 @@ use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+/// Rules may copy what arrives this many times before it counts towards the limit of a tick.
+const STAGES: usize = 4;
+
 /// Everything that a node holds between ticks, and the plan that it runs.
 pub struct Engine {
     pub plan: Arc<Plan>,
@@ -330,6 +333,13 @@ impl Engine {
             }
         }
         let number = self.number + 1;
+        // The first tick of a restart derives at once what earlier ticks have derived in parts.
+        let allowed = match self.loaded && number == 1 {
+            true => usize::MAX,
+            false => {
+                externals.limits.values + STAGES * arrivals.iter().map(Vec::len).sum::<usize>()
+            }
+        };
         let mut run = Fixpoint {
             plan: &plan,
             relations: &mut self.relations,
@@ -342,6 +352,8 @@ impl Engine {
                 now,
                 tick: number,
                 last_union: [NONE; 3],
+                derived: 0,
+                allowed,
             },
             first: number == 1,
             round: self.round,

@@ -2,10 +2,15 @@
 
 use crate::interner::Interner;
 use crate::lattice::{self, Callbacks, Lattice, Type};
+use crate::limits::Limits;
 use crate::python::{from_python, to_python, Converted};
+use crate::relation::Relation;
 use crate::values::{Value, Word};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
+
+/// A value of more bytes than this counts by its length towards the limit of a tick.
+const LONG: usize = 1 << 10;
 
 /// The Python functions that a program calls, by number. They report errors as exceptions.
 pub struct Externals {
@@ -16,6 +21,7 @@ pub struct Externals {
     /// `priority(rule number, group values, value) -> bytes`: the order in which `choose` prefers
     /// values.
     pub priority: Py<PyAny>,
+    pub limits: Limits,
 }
 
 pub struct Env<'a> {
@@ -28,6 +34,9 @@ pub struct Env<'a> {
     pub tick: i64,
     /// Two sets and their union. One voter is often added to the same voters in many rows.
     pub last_union: [Word; 3],
+    /// How many values this tick has derived, and how many it may derive on an empty node.
+    pub derived: usize,
+    pub allowed: usize,
 }
 
 struct Merges<'a> {
@@ -53,6 +62,39 @@ impl Callbacks for Merges<'_> {
 }
 
 impl Env<'_> {
+    /// Does the limit of a tick allow this many values? A node that holds many values may derive as
+    /// many more, so that it can always scan its tables and rebuild its views.
+    #[inline(always)]
+    pub fn allows(&self, values: usize, relations: &[Relation]) -> bool {
+        let held = |relation: &Relation| relation.start() as usize * relation.arity.max(2);
+        values <= self.allowed || values - self.allowed <= relations.iter().map(held).sum::<usize>()
+    }
+
+    /// Count a text or a tuple of this many bytes that `+` is about to make, if it is long.
+    pub fn spend(&mut self, bytes: usize) -> Result<(), String> {
+        if bytes > LONG {
+            self.derived += bytes / size_of::<Word>();
+            if self.derived > self.allowed {
+                return Err(self.externals.limits.too_many_rows.clone());
+            }
+        }
+        Ok(())
+    }
+
+    pub fn is_shallow(&self, word: Word) -> bool {
+        self.interner.depth(word) <= self.externals.limits.depth
+    }
+
+    /// Return a new tuple or set, unless it is nested too deeply.
+    #[inline(always)]
+    pub fn shallow(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> Result<Word, String> {
+        let word = make(self.interner);
+        match self.is_shallow(word) {
+            true => Ok(word),
+            false => Err(format!("a value is nested deeper than {}", self.externals.limits.depth)),
+        }
+    }
+
     pub fn repr(&self, word: Word) -> String {
         to_python(self.py, self.interner, word)
             .and_then(|value| Ok(value.repr()?.to_string()))

@@ -15,6 +15,9 @@ use crate::relation::Relation;
 use crate::steps::Steps;
 use crate::values::{Value, Word, NONE};
 
+/// A failure leaves out rows with deeper values: their text can double with each level.
+const SHOWN_DEPTH: u8 = 16;
+
 /// The reason why a tick failed.
 #[derive(Debug)]
 pub struct Fail {
@@ -22,6 +25,15 @@ pub struct Fail {
     pub origins: Vec<u32>,
     pub rows: Vec<(usize, Vec<Word>)>,
     pub message: String,
+}
+
+impl Fail {
+    /// Blame a rule for exceeding a limit. No single row is at fault.
+    #[cold]
+    pub fn beyond(rule: usize, message: &str) -> Box<Fail> {
+        let origins = vec![RULES + rule as u32];
+        Box::new(Fail { origins, rows: Vec::new(), message: message.into() })
+    }
 }
 
 pub type Run<T> = Result<T, Box<Fail>>;
@@ -289,7 +301,11 @@ impl Exec<'_, '_> {
             self.compute(column, &mut batch)?;
         }
         let (start, width) = (self.out.len(), head.len());
-        self.out.resize(start + batch.lanes.size() * width, 0);
+        let end = start + batch.lanes.size() * width;
+        if end > self.out.capacity() {
+            self.make_room(end)?;
+        }
+        self.out.resize(end, 0);
         for (place, &reg) in head.regs.iter().enumerate() {
             let column = &batch.columns[usize::from(reg)];
             for (row, lane) in self.out[start..].chunks_exact_mut(width).zip(batch.lanes) {
@@ -297,6 +313,16 @@ impl Exec<'_, '_> {
             }
         }
         Ok(false)
+    }
+
+    /// Make room for this many values of matches, if the limit of a tick and the memory allow it.
+    #[cold]
+    fn make_room(&mut self, values: usize) -> Run<()> {
+        let more = (values + values / 2).max(1 << 6) - self.out.len();
+        if self.env.allows(values, self.relations) && self.out.try_reserve_exact(more).is_ok() {
+            return Ok(());
+        }
+        Err(Fail::beyond(self.job.rule, &self.env.externals.limits.too_many_rows))
     }
 
     /// Compute a column of the head. Drop the matches that derive no row.
@@ -402,15 +428,21 @@ impl Exec<'_, '_> {
         if self.job.mode == Mode::Lost {
             return Ok(());
         }
+        if message == self.env.externals.limits.too_many_rows {
+            return Err(Fail::beyond(self.job.rule, message));
+        }
         let mut rows = Vec::new();
         batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
         rows.sort_by_key(|(atom, _)| atom.literal);
         let shown = |(atom, id): (&Atom, u32)| {
             (atom.relation, self.relations[atom.relation].row(id).to_vec())
         };
+        let is_small = |(_, row): &(usize, Vec<Word>)| {
+            row.iter().all(|&word| self.env.interner.depth(word) <= SHOWN_DEPTH)
+        };
         Err(Box::new(Fail {
             origins: vec![RULES + self.job.rule as u32],
-            rows: rows.into_iter().map(shown).collect(),
+            rows: rows.into_iter().map(shown).filter(is_small).collect(),
             message: message.into(),
         }))
     }

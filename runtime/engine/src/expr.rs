@@ -139,6 +139,9 @@ impl Expr {
             Expr::Field(field) => return field.all_at_sight(reg, batch, env.interner),
             Expr::Tuple(_) if batch.lanes.size() > 1 && self.only_gathers() => {
                 let words = self.gathered(batch, env);
+                if !words.iter().all(|&word| env.is_shallow(word)) {
+                    return batch.lanes;
+                }
                 batch.lanes.zip(words).for_each(|(lane, word)| batch.set(reg, lane, word));
                 return Lanes::default();
             }
@@ -271,20 +274,20 @@ impl Expr {
                 let mut few = [NONE; 8];
                 let Some(words) = few.get_mut(..items.len()) else {
                     let words = list(items, regs, env)?;
-                    return Ok(env.interner.tuple(&words));
+                    return env.shallow(|all| all.tuple(&words));
                 };
                 for (word, item) in words.iter_mut().zip(items) {
                     *word = item.eval(regs, env)?;
                 }
-                Ok(env.interner.tuple(words))
+                env.shallow(|all| all.tuple(words))
             }
             Expr::Set(items) if items.len() == 1 => {
                 let word = items[0].eval(regs, env)?;
-                Ok(env.interner.sorted_set(&[word]))
+                env.shallow(|all| all.sorted_set(&[word]))
             }
             Expr::Set(items) => {
                 let words = list(items, regs, env)?;
-                Ok(env.interner.set(words))
+                env.shallow(|all| all.set(words))
             }
             Expr::Map(pairs) => {
                 let mut words = Vec::with_capacity(pairs.len());
@@ -293,7 +296,7 @@ impl Expr {
                     words.push(env.interner.tuple(&pair));
                 }
                 words.sort_by(|&a, &b| env.interner.cmp(a, b));
-                Ok(env.interner.tuple(&words))
+                env.shallow(|all| all.tuple(&words))
             }
             Expr::Field(field) => field.eval(regs, env),
             Expr::Conform(type_, misfit, inner) => {
@@ -351,14 +354,17 @@ fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     match (env.interner.value(a), env.interner.value(b)) {
         (Value::Str(x), Value::Str(y)) if op == Arith::Add => {
             let joined = [x.bytes(&mut [0; 9]), y.bytes(&mut [0; 9])].concat();
+            env.spend(joined.len())?;
             Ok(env.interner.text(&joined).expect("two strings make a string"))
         }
         (Value::Bytes(x), Value::Bytes(y)) if op == Arith::Add => {
             let joined = [x, y].concat();
+            env.spend(joined.len())?;
             Ok(env.interner.bytes(&joined))
         }
         (Value::Tuple(x), Value::Tuple(y)) if op == Arith::Add => {
             let joined = [x, y].concat();
+            env.spend(size_of_val(&joined[..]))?;
             Ok(env.interner.tuple(&joined))
         }
         (Value::None, _) | (_, Value::None) => Ok(NONE),

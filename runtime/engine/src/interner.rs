@@ -20,16 +20,17 @@ pub enum Obj {
     Float(f64),
     Str(Box<str>),
     Bytes(Box<[u8]>),
-    Tuple(Box<[Word]>),
-    /// The elements in value order, each once.
-    Set(Box<[Word]>),
+    /// The items, and how deeply tuples and sets are nested in it, counting itself.
+    Tuple(Box<[Word]>, u8),
+    /// The elements in value order, each once, and the depth.
+    Set(Box<[Word]>, u8),
 }
 
 impl Obj {
     /// Return how many small values take about as much memory as this one.
     fn weight(&self) -> usize {
         1 + match self {
-            Obj::Tuple(items) | Obj::Set(items) => items.len() / WORDS_PER_VALUE,
+            Obj::Tuple(items, _) | Obj::Set(items, _) => items.len() / WORDS_PER_VALUE,
             Obj::Str(text) => text.len() / (8 * WORDS_PER_VALUE),
             Obj::Bytes(bytes) => bytes.len() / (8 * WORDS_PER_VALUE),
             _ => 0,
@@ -103,6 +104,18 @@ impl Interner {
         }
     }
 
+    /// Return how deeply tuples and sets are nested in a value.
+    pub fn depth(&self, word: Word) -> u8 {
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Tuple(_, depth) | Obj::Set(_, depth)) => *depth,
+            _ => 0,
+        }
+    }
+
+    fn depth_around(&self, items: &[Word]) -> u8 {
+        items.iter().map(|&item| self.depth(item)).max().unwrap_or(0).saturating_add(1)
+    }
+
     fn hash_tuple(&self, items: &[Word]) -> u64 {
         let add = |hash, &item: &Word| mix(hash ^ self.content_hash(item));
         items.iter().fold(mix(5 ^ items.len() as u64), add)
@@ -113,7 +126,7 @@ impl Interner {
         &mut self,
         hash: u64,
         same: impl Fn(&Obj) -> bool,
-        make: impl FnOnce() -> Obj,
+        make: impl FnOnce(&Interner) -> Obj,
     ) -> Word {
         let entries = &self.entries;
         if let Some(&handle) = self.table.find(hash, |&handle| {
@@ -126,10 +139,11 @@ impl Interner {
             self.entries.push(Entry { obj: Obj::Free, hash });
             (self.entries.len() - 1) as u32
         });
+        let obj = make(self);
         let entry = &mut self.entries[handle as usize];
         entry.hash = hash;
         // A free entry owns nothing, so skip its drop. That saves a copy of the new value.
-        std::mem::forget(std::mem::replace(&mut entry.obj, make()));
+        std::mem::forget(std::mem::replace(&mut entry.obj, obj));
         self.fresh += entry.obj.weight();
         self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
         // A sweep that is under way must keep it.
@@ -143,7 +157,7 @@ impl Interner {
     pub fn int(&mut self, value: i64) -> Word {
         small_int(value).unwrap_or_else(|| {
             let hash = mix(mix(value as u64) ^ 1);
-            self.intern(hash, |obj| *obj == Obj::Int(value), || Obj::Int(value))
+            self.intern(hash, |obj| *obj == Obj::Int(value), |_| Obj::Int(value))
         })
     }
 
@@ -152,7 +166,7 @@ impl Interner {
         let value = value + 0.0;
         small_float(value).unwrap_or_else(|| {
             let hash = mix(mix(value.to_bits()) ^ 2);
-            self.intern(hash, |obj| *obj == Obj::Float(value), || Obj::Float(value))
+            self.intern(hash, |obj| *obj == Obj::Float(value), |_| Obj::Float(value))
         })
     }
 
@@ -162,7 +176,7 @@ impl Interner {
             self.intern(
                 hash,
                 |obj| matches!(obj, Obj::Str(text) if **text == *value),
-                || Obj::Str(value.into()),
+                |_| Obj::Str(value.into()),
             )
         })
     }
@@ -182,7 +196,7 @@ impl Interner {
         self.intern(
             hash,
             |obj| matches!(obj, Obj::Bytes(bytes) if **bytes == *value),
-            || Obj::Bytes(value.into()),
+            |_| Obj::Bytes(value.into()),
         )
     }
 
@@ -205,8 +219,8 @@ impl Interner {
     fn intern_tuple(&mut self, hash: u64, items: &[Word]) -> Word {
         self.intern(
             hash,
-            |obj| matches!(obj, Obj::Tuple(known) if same_words(known, items)),
-            || Obj::Tuple(items.into()),
+            |obj| matches!(obj, Obj::Tuple(known, _) if same_words(known, items)),
+            |all| Obj::Tuple(items.into(), all.depth_around(items)),
         )
     }
 
@@ -226,7 +240,7 @@ impl Interner {
     pub fn sorted_set(&mut self, items: &[Word]) -> Word {
         let hash =
             items.iter().fold(mix(6), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, items)
+        self.intern_set(hash, items, self.depth_around(items))
     }
 
     /// Intern a set with more elements. `places` says where each new element belongs among the old
@@ -244,14 +258,14 @@ impl Interner {
         let hash = more
             .iter()
             .fold(self.content_hash(set), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, &grown)
+        self.intern_set(hash, &grown, self.depth(set).max(self.depth_around(more)))
     }
 
-    fn intern_set(&mut self, hash: u64, items: &[Word]) -> Word {
+    fn intern_set(&mut self, hash: u64, items: &[Word], depth: u8) -> Word {
         self.intern(
             hash,
-            |obj| matches!(obj, Obj::Set(known) if **known == *items),
-            || Obj::Set(items.into()),
+            |obj| matches!(obj, Obj::Set(known, _) if **known == *items),
+            |_| Obj::Set(items.into(), depth),
         )
     }
 
@@ -288,7 +302,7 @@ impl Interner {
                 }
                 let obj = &self.entries[handle as usize].obj;
                 self.kept += obj.weight();
-                if let Obj::Tuple(items) | Obj::Set(items) = obj {
+                if let Obj::Tuple(items, _) | Obj::Set(items, _) = obj {
                     open.extend(items.iter().filter_map(|&item| handle_of(item)));
                 }
             }
@@ -340,8 +354,8 @@ impl Interner {
                 Obj::Float(value) => Value::Float(*value),
                 Obj::Str(text) => Value::Str(Text::Long(text)),
                 Obj::Bytes(bytes) => Value::Bytes(bytes),
-                Obj::Tuple(items) => Value::Tuple(items),
-                Obj::Set(items) => Value::Set(items),
+                Obj::Tuple(items, _) => Value::Tuple(items),
+                Obj::Set(items, _) => Value::Set(items),
                 Obj::Free => Value::None,
             },
             _ => match word {
@@ -355,7 +369,7 @@ impl Interner {
     #[inline(always)]
     pub fn tuple_items(&self, word: Word) -> &[Word] {
         match handle_of(word).map(|handle| self.object(handle)) {
-            Some(Obj::Tuple(items)) => items,
+            Some(Obj::Tuple(items, _)) => items,
             _ => &[],
         }
     }

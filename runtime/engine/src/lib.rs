@@ -11,7 +11,8 @@
 //! 7. `tick` and `stage`: how a tick begins and ends. `engine` puts them together.
 //! 8. `wire` and `snapshot`, and `node`, the Python class.
 //!
-//! `digest` and `allocator` stand alone: one checks stored rows, the other one finds memory.
+//! `digest`, `allocator` and `limits` stand alone: they check stored rows, find memory, and say how
+//! much a tick may derive.
 
 mod agenda;
 mod aggregate;
@@ -26,6 +27,7 @@ mod expr;
 mod index;
 mod interner;
 mod lattice;
+mod limits;
 mod maintain;
 mod node;
 mod plan;

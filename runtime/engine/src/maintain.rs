@@ -37,9 +37,6 @@ const AT_ONCE: usize = 1 << 8;
 /// How many delta rows are processed at once.
 const CHUNK: u32 = 1 << 10;
 
-/// After this many rounds, rules that compute new values count as endless.
-const ENDLESS: u32 = 1_000_000;
-
 pub struct Fixpoint<'a, 'e> {
     pub plan: &'a Plan,
     pub relations: &'a mut [Relation],
@@ -132,7 +129,7 @@ impl Fixpoint<'_, '_> {
         let mut rounds = 0;
         while stratum.recursive && self.round_of(stratum)? {
             rounds += 1;
-            if rounds == ENDLESS {
+            if rounds == self.env.externals.limits.rounds {
                 self.refuse_endless(stratum)?;
             }
         }
@@ -230,13 +227,7 @@ impl Fixpoint<'_, '_> {
     fn refuse_endless(&self, stratum: &StratumPlan) -> Run<()> {
         let computes = |&&rule: &&usize| self.plan.rules[rule].full.computes;
         match stratum.rules.iter().find(computes) {
-            Some(&rule) => Err(Box::new(Fail {
-                origins: vec![RULES + rule as u32],
-                rows: Vec::new(),
-                message: "its rows derive further rows without end\n  help: write `<+` or `<+-` \
-                          instead of `<=`, so that the new row comes in the next tick"
-                    .into(),
-            })),
+            Some(&rule) => Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rounds)),
             None => Ok(()),
         }
     }
@@ -356,7 +347,12 @@ impl Fixpoint<'_, '_> {
         if let ([], [(_, Lattice::Set(_))]) = (&spec.plain[..], &spec.merges[..]) {
             gather_sets(&mut self.env, buffer, spec.arity);
         }
+        let before = self.relations[head].len();
         self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?;
+        self.env.derived += (self.relations[head].len() - before) as usize * spec.arity.max(2);
+        if !self.env.allows(self.env.derived, self.relations) {
+            return Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rows));
+        }
         buffer.clear();
         Ok(())
     }

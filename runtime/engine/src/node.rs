@@ -9,6 +9,7 @@ use crate::env::Externals;
 use crate::exec::Fail;
 use crate::interner::Interner;
 use crate::lattice::Type;
+use crate::limits::Limits;
 use crate::python::{from_python, quick, row_to_python, to_python};
 use crate::read::read_plan;
 use crate::relation::Relation;
@@ -314,13 +315,14 @@ impl Node {
         received_class: Py<PyAny>,
         failed: Py<PyAny>,
     ) -> PyResult<Node> {
+        let limits = Limits::read(plan.py())?;
         let mut interner = Interner::default();
         let plan = read_plan(plan, &mut interner)?;
         let here = interner.str(&address);
         interner.pin(here);
         let mut wires: Vec<usize> = (0..plan.sends.len()).collect();
         wires.sort_by(|&a, &b| plan.sends[a].wire.cmp(&plan.sends[b].wire));
-        let externals = Externals { functions, merges, misfit, priority };
+        let externals = Externals { functions, merges, misfit, priority, limits };
         Ok(Node {
             engine: Engine::new(plan, interner, externals, here),
             address,

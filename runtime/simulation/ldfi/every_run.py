@@ -27,6 +27,7 @@ import networkx as nx
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
+from bloomish.runtime.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, Stratum, head_of
 from bloomish.runtime.simulation.ldfi.content import TickContent
 from bloomish.runtime.simulation.ldfi.execution import LOST, arithmetic_error
@@ -41,7 +42,8 @@ from bloomish.runtime.simulation.ldfi.faults import (
     no_progress,
 )
 from bloomish.runtime.simulation.ldfi.gates import FALSE, TRUE, Gates
-from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Row, RuleMatch
+from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Content, Row, RuleMatch
+from bloomish.runtime.simulation.ldfi.recursion import finish_recursion
 
 Fact = tuple[str, Row]
 Tick = TickContent[int]
@@ -233,10 +235,12 @@ class EveryRun:
         else:
             yield from ((match.head, literal) for match, literal in matches)
 
-    def _possible(self, rule: CompiledRule, tick: Tick) -> list[RuleMatch]:
+    def _possible(
+        self, rule: CompiledRule, tick: Tick, content: Content | None = None
+    ) -> list[RuleMatch]:
         """Return all matches among the possible rows.  Negated atoms exclude none of them."""
         try:
-            return rule.find_possible(tick, self.nodes)
+            return rule.find_possible(content or tick, self.nodes)
         except (ZeroDivisionError, TypeError) as failure:
             fix = "keep such values out with a comparison, since the search looks past `notin`"
             raise arithmetic_error(rule, tick.time, failure, fix) from None
@@ -309,7 +313,15 @@ class EveryRun:
                 for row, literal in self._derived(rule, tick):
                     fact = (rule.rule.head, row)
                     known[fact] = self.gates.any_of((known.get(fact, FALSE), literal))
+
+        def rows(rule: CompiledRule, content: Content) -> list[Row]:
+            matches = self._possible(rule, tick, content)
+            return [one.head for one in matches if self._matched(rule, one, tick, heads) != FALSE]
+
+        rounds = 0
         while True:
+            if (rounds := rounds + 1) == NAIVE_ROUNDS:
+                finish_recursion(self.code.program, stratum, tick, rows, FALSE)
             found: defaultdict[Fact, list[tuple[int, tuple[Fact, ...]]]] = defaultdict(list)
             for fact, literal in known.items():
                 found[fact].append((literal, ()))

@@ -13,12 +13,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import count
 from math import fsum
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.order import order_key
+from bloomish.runtime.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, head_of
 from bloomish.runtime.simulation.ldfi.content import TickContent
 from bloomish.runtime.simulation.ldfi.faults import (
@@ -31,7 +33,8 @@ from bloomish.runtime.simulation.ldfi.faults import (
     crash_times,
     losses,
 )
-from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Row, RuleMatch
+from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Content, Row, RuleMatch
+from bloomish.runtime.simulation.ldfi.recursion import finish_recursion
 
 Rows = dict[Row, None]
 """A set of rows that keeps the order in which they were derived, for equal results in each run."""
@@ -134,8 +137,14 @@ class _Execution:
             if fired.rule.rule.op != "<=" and fired.delivered:
                 tick.content[head_of(fired.rule.rule)][fired.row] = None
         running = self.running(time)
+
+        def heads(rule: CompiledRule, content: Content) -> list[Row]:
+            return [match.head for match in _find_matches(rule, content, running, time)]
+
         for stratum in self.code.strata:
-            while True:
+            for rounds in count(1):
+                if rounds == NAIVE_ROUNDS:
+                    finish_recursion(self.code.program, stratum, tick, heads, None)
                 derived = [
                     fired for rule in stratum.rules for fired in self.fire(rule, tick, running)
                 ]
@@ -201,7 +210,7 @@ class _Execution:
         self, rule: CompiledRule, tick: RecordedTick, running: frozenset[str]
     ) -> list[FiredRule]:
         """Return the rows that a rule derives for the same node."""
-        matches = _find_matches(rule, tick, running)
+        matches = _find_matches(rule, tick, running, tick.time)
         if not rule.aggregates:
             return [FiredRule(rule, match.head, (match,)) for match in matches]
         return [FiredRule(rule, row, members) for row, members in _aggregate(rule, matches)]
@@ -210,7 +219,7 @@ class _Execution:
         self, rule: CompiledRule, tick: RecordedTick, running: frozenset[str]
     ) -> list[FiredRule]:
         """Return the rows that a rule sends; rows for unknown nodes are dropped."""
-        matches = _find_matches(rule, tick, running)
+        matches = _find_matches(rule, tick, running, tick.time)
         if not rule.aggregates:
             return [
                 FiredRule(
@@ -240,12 +249,12 @@ class _Execution:
 
 
 def _find_matches(
-    rule: CompiledRule, tick: RecordedTick, running: frozenset[str]
+    rule: CompiledRule, content: Content, running: frozenset[str], time: int
 ) -> list[RuleMatch]:
     try:
-        return rule.find(tick, running)
+        return rule.find(content, running)
     except (ZeroDivisionError, TypeError) as failure:
-        raise arithmetic_error(rule, tick.time, failure) from None
+        raise arithmetic_error(rule, time, failure) from None
 
 
 def arithmetic_error(

@@ -13,14 +13,18 @@ all its variables are known.
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, NamedTuple, Protocol, assert_never
 
 from bloomish import ir
+from bloomish.ir import limits
 from bloomish.ir.binding import Names, assigned, is_positive, order, ranges
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import variables_of
+from bloomish.lattices.values import INT_MAX, INT_MIN
 from bloomish.runtime.reference.expressions import COMPARISONS
 
 Row = tuple[Any, ...]
@@ -114,14 +118,28 @@ class _Writer:
         denied = [self.denied[id(part)] for part in self.rule.body if id(part) in self.denied]
         match = ", ".join((self.head(), self.used(), self.node(node), _tuple(denied)))
         self.write(f"out.append(Match({match}))")
+        self.write(f"if len(out) > {most_matches()}: raise too_many()")
         source = "\n".join(
             ["def find(content, running):", "    out = []"]
             + [f"    {line}" for line in self.setup]
             + self.lines
             + ["    return out"]
         )
-        scope: dict[str, Any] = {"Match": RuleMatch, "div": divide, "compare": COMPARISONS}
-        exec(compile(source, f"<rule {self.rule.name}>", "exec"), scope)
+        scope: dict[str, Any] = {
+            "Match": RuleMatch,
+            "div": divide,
+            "compare": COMPARISONS,
+            "arithmetic": partial(_arithmetic, self.rule),
+            "too_many": partial(too_many_matches, self.rule),
+        }
+        try:
+            exec(compile(source, f"<rule {self.rule.name}>", "exec"), scope)
+        except (SyntaxError, MemoryError):  # Python limits how deeply blocks and brackets nest
+            raise ProgramError(
+                self.rule.span,
+                "this rule exceeds the limit of fault injection: 20 joined atoms, 90 literals",
+                "split it into several rules",
+            ) from None
         finder: Finder = scope["find"]
         return finder
 
@@ -267,12 +285,45 @@ class _Writer:
                 return f"div({left}, {right})"
             if expression.op in COMPARISONS:
                 return f"compare[{expression.op!r}]({left}, {right})"
+            if expression.op in _GROWING:
+                return f"arithmetic({expression.op!r}, {left}, {right})"
             return f"({left} {expression.op} {right})"
         if isinstance(expression, ir.Unary):
             return f"({expression.op} {self.code(expression.operand)})"
         raise ProgramError(
             self.rule.span, f"fault injection cannot follow {type(expression).__name__}"
         )
+
+
+def most_matches() -> int:
+    """Return how many matches a rule may have.  Each keeps the rows that it used."""
+    return limits.tick_matches() // 4
+
+
+def beyond_limit(rule: ir.Rule, message: str) -> ProgramError:
+    """Return the error for a rule that exceeds a limit of a tick."""
+    what, _, fix = message.partition("\n  help: ")
+    return ProgramError(rule.span, f"{rule.name}: {what}", fix)
+
+
+def too_many_matches(rule: ir.Rule) -> ProgramError:
+    """Return the error for a rule that derives too much."""
+    return beyond_limit(rule, limits.too_many_rows(most_matches(), "matches in fault injection"))
+
+
+_GROWING = {"+": operator.add, "*": operator.mul}
+
+
+def _arithmetic(rule: ir.Rule, op: str, left: Any, right: Any) -> Any:
+    """Compute a value, within the range that the evaluators have."""
+    if op == "*" and str in (type(left), type(right)):
+        raise TypeError("text cannot be multiplied")
+    value = _GROWING[op](left, right)
+    if type(value) is int and not INT_MIN <= value <= INT_MAX:
+        raise ProgramError(rule.span, f"int overflow: {value} does not fit 64 bits")
+    if type(value) is str and len(value) > (most := limits.tick_values()):
+        raise beyond_limit(rule, limits.too_many_rows(most))
+    return value
 
 
 def location(rule: ir.Rule) -> ir.Expr:

@@ -1,0 +1,169 @@
+"""Finds rules that derive rows without end, once they have derived one: `n(x + 1) <= n(x)`.
+
+Each rule of a cycle passes columns on, and may add a constant to them.  The cycle is endless if one
+column moves in each round, and nothing that the rules test does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.binding import assigned, is_positive
+from bloomish.ir.errors import where
+from bloomish.ir.walk import conjuncts, mentions, variables_of
+
+_PATHS = 200
+"""The most chains of rules that are followed from one rule."""
+_MAY_END = (ir.Aggregate, ir.Random, ir.Call, ir.Method, ir.Field)
+"""What can give another value or no row in a later round."""
+_BELOW = {">": 1, ">=": 1, "<": -1, "<=": -1}
+"""For `x op constant`: the direction in which x can move without making it false."""
+
+
+class _Moved(NamedTuple):
+    """The value of a column of the previous round, plus a constant."""
+
+    column: int
+    by: float
+
+
+_Row = Sequence[_Moved | None]
+"""None is any other value."""
+
+
+def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
+    """Return the rules that fail every tick in which they derive a row."""
+    sets = {
+        one.name
+        for one in program.collections
+        if not any(isinstance(column.type, ir.Lattice) for column in one.columns)
+    }
+    rules = [
+        rule
+        for rule in program.rules
+        if rule.op == "<=" and rule.head in sets and not mentions(rule, *_MAY_END)
+    ]
+    copies: dict[str, list[ir.Rule]] = {}
+    for rule in rules:
+        if (atom := _only_atom(rule)) is not None:
+            copies.setdefault(atom.collection, []).append(rule)
+    return tuple(
+        rule
+        for rule in rules
+        if mentions(rule, ir.Binary) and (_repeats(rule) or _goes_round(rule, copies))
+    )
+
+
+def endless_warnings(program: ir.Program) -> Iterator[str]:
+    """Yield a warning for each endless rule."""
+    for rule in endless_rules(program):
+        place = where(rule.span)
+        yield (
+            f"{place + ': ' if place else ''}{rule.name} derives further rows without end, so "
+            "every tick in which it derives a row fails\n"
+            "  help: bound the new value with a condition, or derive it for the next tick"
+        )
+
+
+def _only_atom(rule: ir.Rule) -> ir.Atom | None:
+    """Return the body of a rule if it is one atom that matches every row."""
+    match rule.body:
+        case (ir.Atom(negated=False, at=None) as atom,):
+            names = [arg for arg in atom.args if not isinstance(arg, ir.Wild)]
+            if all(isinstance(arg, ir.Var) for arg in names) and len(set(names)) == len(names):
+                return atom
+    return None
+
+
+def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool:
+    """Return whether rules without conditions lead back to this one, and move a column."""
+    start = _only_atom(first)
+    if start is None:
+        return False
+
+    def paths() -> Iterator[bool]:
+        columns: _Row = [_Moved(place, 0) for place in range(len(start.args))]
+        pending = [(first, columns, frozenset([start.collection]))]
+        while pending:
+            rule, row, seen = pending.pop()
+            atom = _only_atom(rule)
+            assert atom is not None
+            values = _bound(atom, row)
+            row = [_value(arg, values) for arg in rule.args]
+            yield rule.head == start.collection and any(_steps(row))
+            if rule.head not in seen:
+                pending += [(one, row, seen | {rule.head}) for one in copies.get(rule.head, ())]
+
+    return any(islice(paths(), _PATHS))
+
+
+def _repeats(rule: ir.Rule) -> bool:
+    """Return whether each row of a rule matches its body again, and gives a new row."""
+    atoms = [one for one in rule.body if is_positive(one) and one.collection == rule.head]
+    if len(atoms) != 1 or atoms[0].at is not None:
+        return False
+    (atom,) = atoms
+    values = _bound(atom, [_Moved(place, 0) for place in range(len(atom.args))])
+    others = [one for one in rule.body if one is not atom]
+    for literal in list(others):
+        pair = assigned(literal, values.keys())
+        if pair is not None and (value := _value(pair[1], values)) is not None:
+            values[pair[0]] = value
+            others.remove(literal)
+    row = [_value(arg, values) for arg in rule.args]
+    steps = _steps(row)
+    tested: set[str] = set()
+    for literal in others:
+        tests = conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal]
+        for test in tests:
+            if not _stays_true(test, values, steps):
+                tested |= variables_of(test)
+    if any(value and steps[value.column] != 0 for value in map(values.get, tested)):
+        return False
+    for place, arg in enumerate(atom.args):
+        free = isinstance(arg, ir.Wild) or (isinstance(arg, ir.Var) and atom.args.count(arg) == 1)
+        same = arg == rule.args[place] and (isinstance(arg, ir.Const) or steps[place] == 0)
+        if not (free or same):
+            return False
+    return any(steps)
+
+
+def _stays_true(
+    test: ir.Expr | ir.Literal, values: Mapping[str, _Moved | None], steps: Sequence[float | None]
+) -> bool:
+    """Return whether a test is a bound from which its variable moves away."""
+    match test:
+        case ir.Binary(op, left, ir.Const(int() | float())) if op in _BELOW:
+            value = _value(left, values)
+            return value is not None and (steps[value.column] or 0) * _BELOW[op] > 0
+    return False
+
+
+def _steps(row: _Row) -> list[float | None]:
+    """Return how far each column moves in a round; None if it gets another value."""
+    return [value.by if value and value.column == at else None for at, value in enumerate(row)]
+
+
+def _bound(atom: ir.Atom, row: _Row) -> dict[str, _Moved | None]:
+    pairs = zip(atom.args, row, strict=True)
+    return {arg.name: value for arg, value in pairs if isinstance(arg, ir.Var)}
+
+
+def _value(expr: ir.HeadArg, values: Mapping[str, _Moved | None]) -> _Moved | None:
+    match expr:
+        case ir.Var(name):
+            return values.get(name)
+        case ir.Binary("+", ir.Const(step), other) | ir.Binary("+", other, ir.Const(step)):
+            sign = 1
+        case ir.Binary("-", other, ir.Const(step)):
+            sign = -1
+        case _:
+            return None
+    value = _value(other, values)
+    by = len(step) if isinstance(step, (str, bytes, tuple)) else step
+    if value is None or not isinstance(by, (int, float)):
+        return None
+    return _Moved(value.column, value.by + sign * by)
