@@ -21,6 +21,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
 from bloomish.lattices.methods import method_of
+from bloomish.lattices.records import with_records
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit, Values, shortened
 
 Match = tuple[Any, ...]
@@ -211,7 +212,8 @@ class Expressions:
     # ------------------------------------------------------ functions, chance
 
     def _function(self, name: str) -> Callable[..., Any]:
-        function = self.externals.functions[name]
+        params = self._functions[name].params
+        function = with_records(self.externals.functions[name], params, self.values.declared)
         result = self.values.conform(self._functions[name].result)
 
         def call(*args: Any) -> Any:
