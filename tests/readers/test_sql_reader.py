@@ -158,3 +158,10 @@ def test_refused_statements(statement: str, what: str) -> None:
 def test_other_dialects_get_verdicts_only() -> None:
     with pytest.raises(ProgramError, match="the dialect mysql cannot run"):
         read_sql("SELECT 1", "v.sql", "mysql")
+
+
+def test_a_column_that_may_be_null_keeps_its_declared_type() -> None:
+    program = read_sql("CREATE TABLE t (id INT PRIMARY KEY, zip TEXT, vip BOOLEAN)").program
+    for collection in program.collections:
+        declared = [one.nullable and one.nullable.name for one in collection.columns]
+        assert declared == [None, "str", "bool"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import keyword
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from sqlglot import exp
@@ -121,14 +121,18 @@ class Builder:
     # ------------------------------------------------------------------- rules
 
     def declare(
-        self, name: str, columns: Columns, kind: ir.Kind = "scratch", key: Sequence[str] = ()
-    ) -> str:
-        """Add a collection, and return its name."""
+        self, name: str, columns: Columns, kind: ir.Kind = "scratch", key: Sequence[str] = (),
+        nullable: Mapping[str, ir.Plain] | None = None,
+    ) -> str:  # fmt: skip
+        """Add a collection, and return its name. `nullable` has types of columns with NULL."""
         taken: set[str] = set()
         made = [
-            ir.Column(unique(_identifier(column), taken), ir.Plain(type_), column in key)
+            ir.Column(
+                unique(_identifier(column), taken), ir.Plain(type_), column in key,
+                nullable=(nullable or {}).get(column),
+            )
             for column, type_ in columns
-        ]
+        ]  # fmt: skip
         self.collections.append(ir.Collection(name, kind, tuple(made), span=self.span))
         return name
 

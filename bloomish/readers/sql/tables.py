@@ -39,13 +39,14 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
     typed += [(ROWID, "Any")] if exact and not key else []
     variables = (*(v.expr for v in values), *([builder.var(ROWID)] if exact and not key else ()))
     kind: ir.Kind = "const" if declared.said == "const" else "table"
-    name = builder.declare(builder.name(declared.name), typed, kind, key if exact else ())
+    nullable = {c.name: ir.Plain(v.type) for c, v in zip(columns, values, strict=True) if v.null}
+    name = builder.declare(builder.name(declared.name), typed, kind, key if exact else (), nullable)
     atom = ir.Atom(name, variables)
     body: list[ir.Literal] = [atom]
 
     def fed(verb: str, target: str, op: ir.Operator) -> None:
         name = builder.name(f"{verb}_{declared.name}")
-        feed = builder.declare(name, typed, "input", key if exact and op == "<=" else ())
+        feed = builder.declare(name, typed, "input", key if exact and op == "<=" else (), nullable)
         builder.rule(target, variables, [ir.Atom(feed, variables)], op)
 
     if kind == "table":
