@@ -1,0 +1,474 @@
+"""Rules as clauses, and collections as relations.
+
+A relation is a predicate on the plain columns of a collection.  Each lattice column, a *cell*, is
+a function of them.  A client says in a `Moment` which relation each atom reads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.logic.expressions import Scope
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    TRUE,
+    Function,
+    Sort,
+    Term,
+    Theory,
+    and_,
+    compare,
+    equal,
+    exists,
+    forall,
+    implies,
+    let,
+    not_,
+    number,
+    or_,
+)
+from bloomish.analysis.logic.values import (
+    Unsupported,
+    Value,
+    Values,
+    carrier,
+    is_chain,
+    is_ordered,
+    parts,
+)
+from bloomish.checks.type_relations import ANY, BOOL, INT
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import assigned, firmness, is_positive, ranged
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.walk import mentions, variables_of
+
+PICKING = ("min", "max", "argmin", "argmax", "choose")
+"""Aggregates whose result is the value of one match."""
+
+
+class Relation(NamedTuple):
+    """The rows of a collection: `has(*plain)`, and `cells[place](*plain)` for each lattice column.
+
+    A cell that `cells` lacks may have any value.
+    """
+
+    has: Function
+    cells: Mapping[int, Callable[..., Value]] = {}
+
+
+EMPTY = Relation(lambda *plain: FALSE)
+
+
+class Clause(NamedTuple):
+    """For all values of `variables` for which `condition` holds, there is this row."""
+
+    variables: Sequence[Term]
+    condition: Term
+    row: Sequence[Value] = ()
+
+    def where(self, condition: Term) -> Clause:
+        return self._replace(condition=and_(self.condition, condition))
+
+    def some(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
+        """Return that there is a match in which the clause's `own` terms equal the `given` ones.
+
+        The given terms must not contain variables of this clause.
+        """
+        free, pairs, tests = list(self.variables), [], []
+        for mine, theirs in zip(own, given, strict=True):
+            if mine in free:
+                free.remove(mine)
+                pairs.append((mine, theirs))
+            else:
+                tests.append(equal(mine, theirs))
+        return exists(free, let(pairs, and_(self.condition, *tests)))
+
+
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """What the rules of a program see: the relation behind each atom, the node, and the clocks.
+
+    Moments with one `tick` share `now()`, the tick's number and random numbers.  Without a `tick`,
+    clocks and aggregates may have any value: a clause then says what a rule can ever derive.
+    """
+
+    checker: RuleChecker
+    read: Callable[[ir.Atom], Relation]
+    here: Term
+    tick: int | str | None
+
+
+class Match(NamedTuple):
+    """The matches of a body.  `holds` has the formula of each literal, by its place."""
+
+    variables: list[Term]
+    holds: dict[int, Term]
+    scope: Scope
+
+
+def plain_places(collection: ir.Collection) -> list[int]:
+    return [i for i, c in enumerate(collection.columns) if not isinstance(c.type, ir.Lattice)]
+
+
+def cell_places(collection: ir.Collection) -> list[int]:
+    return [i for i, c in enumerate(collection.columns) if isinstance(c.type, ir.Lattice)]
+
+
+class Encoder:
+    """Translates rules into one theory.  `nodes` has the nodes of the roles that are known."""
+
+    def __init__(self, integers: bool = False, nodes: Mapping[str, Sequence[str]] = {}) -> None:
+        self.theory = Theory()
+        self.values = Values(self.theory, integers)
+        self.nodes = nodes
+
+    def sorts(self, collection: ir.Collection) -> list[Sort]:
+        """Return the sorts of the plain columns."""
+        return [self.values.sort(collection.columns[i].type) for i in plain_places(collection)]
+
+    def clock(self, expr: ir.Now | ir.TickNumber, tick: int | str) -> Term:
+        """Return `now()` or the tick's number, in the moments that have this `tick`."""
+        return self.theory.unknown((expr, tick), (), self._clock_sort(expr))
+
+    def _clock_sort(self, expr: ir.Expr) -> Sort:
+        return self.values.whole if isinstance(expr, ir.TickNumber) else "Real"
+
+    def is_node(self, role: str, address: Term) -> Term:
+        if role in self.nodes:
+            return or_(*(equal(address, self.theory.text(node)) for node in self.nodes[role]))
+        return self.theory.unknown("in", [self._roster(role), address], "Bool")
+
+    def _roster(self, role: str) -> Term:
+        return self.theory.unknown(("roster", role), (), "Real")
+
+    def _size(self, role: str) -> Term:
+        """Return the size of a roster.  It is a set, so that its subsets are no larger."""
+        size = self.values.total("size", self._roster(role), ["Real"])
+        if role in self.nodes and self.theory.first_time(("roster", role)):
+            x = self.theory.variable()
+            member = self.theory.unknown("in", [self._roster(role), x], "Bool")
+            self.theory.assume(forall([x], equal(member, self.is_node(role, x))))
+            self.theory.assume(equal(size, number(len(self.nodes[role]), self.values.whole)))
+        return size
+
+    # --------------------------------------------------------------- relations
+
+    def rows(self, collection: ir.Collection, relation: Relation) -> Clause:
+        """Return the clause that has the rows of a relation."""
+        variables = self.theory.variables(self.sorts(collection))
+        plain, row = [*variables], []
+
+        def fresh(sort: Sort) -> Term:
+            variables.append(self.theory.variable(sort))
+            return variables[-1]
+
+        at = dict(zip(plain_places(collection), plain, strict=True))
+        for place, column in enumerate(collection.columns):
+            if place in at:
+                row.append(Value(at[place], carrier(column.type)))
+            elif place in relation.cells:
+                row.append(relation.cells[place](*plain))
+            else:
+                row.append(self.values.of_type(column.type, fresh))
+        return Clause(variables, relation.has(*plain), row)
+
+    def fact(self, collection: ir.Collection, row: Sequence[object]) -> Clause:
+        """Return the clause that has one row of constants."""
+        types = (column.type for column in collection.columns)
+        return Clause((), TRUE, [*map(self.values.constant, row, types)])
+
+    def union(self, collection: ir.Collection, clauses: Sequence[Clause]) -> Relation:
+        """Return the relation with the rows of all clauses, in which cells are merged."""
+        clauses = [clause for clause in clauses if clause.condition != FALSE]
+        keys = [[clause.row[i].term for i in plain_places(collection)] for clause in clauses]
+        xs = self.theory.variables(self.sorts(collection))
+        has = or_(*(clause.some(key, xs) for clause, key in zip(clauses, keys, strict=True)))
+        cells = {
+            place: self._cell(collection.columns[place].type, place, clauses, keys, xs)
+            for place in cell_places(collection)
+        }
+        return Relation(self.theory.define(xs, has), cells)
+
+    def _cell(
+        self,
+        type_: ir.Type,
+        place: int,
+        clauses: Sequence[Clause],
+        keys: Sequence[Sequence[Term]],
+        xs: Sequence[Term],
+        total: bool = False,
+    ) -> Callable[..., Value]:
+        """Return the merged cell of each key.  With `total`, a key without a row has the bottom."""
+        theory, values, plain = self.theory, self.values, carrier(type_)
+        cells = [clause.row[place] for clause in clauses]
+
+        def somewhere(test: Callable[[Value], Term]) -> Term:
+            both = zip(clauses, cells, keys, strict=True)
+            return or_(*(clause.where(test(cell)).some(key, xs) for clause, cell, key in both))
+
+        bottom = theory.define((), FALSE)
+        copied = len(clauses) == 1 and keys[0] == [*clauses[0].variables] and not total
+        if copied and cells[0].atoms is None:
+            term, bottom = (theory.define(keys[0], x) for x in (cells[0].term, cells[0].bottom))
+        elif type_ == ir.Lattice("Bool"):
+            term = theory.define(xs, somewhere(lambda cell: cell.term))
+        elif is_chain(type_) and isinstance(type_, ir.Lattice):
+            known = [c.where(not_(cell.bottom)) for c, cell in zip(clauses, cells, strict=True)]
+            matches = [*zip(known, keys, (cell.term for cell in cells), strict=True)]
+            term = self._best(matches, xs, values.sort(type_), least=type_.name == "Min")
+            if total or any(cell.bottom != FALSE for cell in cells):
+                bottom = theory.define(xs, not_(somewhere(lambda cell: not_(cell.bottom))))
+        elif entry := parts(plain, "MapUnion"):  # a map merges as a table of its entries does
+            term = theory.function((x.sort for x in xs), "Real")
+            entries, longer = [], []
+            for clause, cell, key in zip(clauses, cells, keys, strict=True):
+                for one in self._entries(cell):
+                    variables = [*clause.variables, *one.variables]
+                    entries.append(Clause(variables, clause.condition, one.row))
+                    longer.append([*key, one.row[0].term])
+            ys = [*xs, theory.variable(values.sort(entry[0]))]
+            inner = self._cell(entry[1], 1, entries, longer, ys, total=True)(*ys)
+            found = values.entry(Value(term(*xs), plain), ys[-1])
+            theory.assume(forall(ys, values.same(found, inner)))
+        else:
+            term = theory.function((x.sort for x in xs), "Real")
+            atom = theory.variables(values.atom_sorts(type_))
+            merged = values.has_atom(Value(term(*xs), plain), type_, atom)
+            given = somewhere(lambda cell: values.has_atom(cell, type_, atom))
+            theory.assume(forall([*xs, *atom], equal(merged, given)))
+        return lambda *key: Value(term(*key), plain, bottom(*key))
+
+    def _entries(self, whole: Value) -> list[Clause]:
+        """Return the pairs of a map, among which may be some whose value is the bottom."""
+        if whole.items is not None:
+            return [Clause((), TRUE, whole.items[i : i + 2]) for i in range(0, len(whole.items), 2)]
+        type_ = parts(whole.type, "MapUnion")[0]
+        key = self.theory.variable(self.values.sort(type_))
+        return [Clause([key], TRUE, [Value(key, type_), self.values.entry(whole, key)])]
+
+    def _best(
+        self,
+        matches: Sequence[tuple[Clause, Sequence[Term], Term]],
+        xs: Sequence[Term],
+        sort: Sort,
+        least: bool,
+    ) -> Function:
+        """Return the best value of each group: it bounds each match, and some match has it."""
+        best = self.theory.function((x.sort for x in xs), sort)
+        for clause, group, value in matches:
+            bounds = compare("<=" if least else ">=", best(*group), value)
+            self.theory.assume(forall(clause.variables, implies(clause.condition, bounds)))
+        there = or_(*(clause.some(group, xs) for clause, group, _ in matches))
+        has = or_(*(c.some([*group, value], [*xs, best(*xs)]) for c, group, value in matches))
+        self.theory.assume(forall(xs, implies(there, has)))
+        return best
+
+    # ------------------------------------------------------------------- rules
+
+    def match(self, rule: ir.Rule, moment: Moment) -> Match:
+        """Return the matches of a rule's body; raise Unsupported."""
+        if any(isinstance(literal, ir.Atom) and literal.at is not None for literal in rule.body):
+            raise Unsupported("it reads a collection at a tick")
+        if mentions(rule, ir.Random) and any(isinstance(one, ir.Each) for one in rule.body):
+            raise Unsupported("it has both `random()` and `each`")
+        try:
+            types = moment.checker.rule(rule)
+        except ProgramError:
+            raise Unsupported("its variables have no types") from None
+        collections = moment.checker.schema.collections
+        variables: list[Term] = []
+        clocks: dict[ir.Expr, Term] = {}
+
+        def outside(expr: ir.Expr) -> Term:
+            if isinstance(expr, ir.Here):
+                return moment.here
+            if isinstance(expr, ir.Size):
+                return self._size(collections[str(expr.of)].role)
+            if moment.tick is None:
+                if expr not in clocks:
+                    clocks[expr] = self.theory.variable(self._clock_sort(expr))
+                    variables.append(clocks[expr])
+                return clocks[expr]
+            if isinstance(expr, (ir.Now, ir.TickNumber)):
+                return self.clock(expr, moment.tick)
+            return self.theory.unknown((expr, moment.tick, rule.name), variables, "Real")
+
+        scope = Scope(self.values, moment.checker, types, outside)
+        holds: dict[int, Term] = {}
+        given: list[tuple[int, ir.Expr, Value, ir.Type]] = []
+        for place, literal in enumerate(rule.body):
+            if is_positive(literal):
+                collection = collections[literal.collection]
+                rows = self.rows(collection, moment.read(literal))
+                variables += rows.variables
+                holds[place] = rows.condition
+                found = zip(literal.args, rows.row, collection.columns, strict=True)
+                given += ((place, arg, value, column.type) for arg, value, column in found)
+        # A variable gets the value about which most is known.
+        for _, arg, value, _ in sorted(
+            given, key=lambda g: (g[2].type == ANY, g[2].bottom != FALSE)
+        ):
+            if isinstance(arg, ir.Var):
+                scope.bound.setdefault(arg.name, value)
+        self._bind(rule, Match(variables, holds, scope), given)
+        for place, arg, value, type_ in given:
+            holds[place] = and_(holds[place], self._agrees(scope, arg, value, type_))
+        for place, literal in enumerate(rule.body):
+            if isinstance(literal, ir.Condition) and place not in holds:
+                holds[place] = scope.truth(literal.test)
+            elif isinstance(literal, ir.Atom) and literal.negated:
+                collection = collections[literal.collection]
+                holds[place] = not_(self._found(scope, literal, collection, moment.read(literal)))
+        return Match(variables, holds, scope)
+
+    def _bind(
+        self, rule: ir.Rule, match: Match, given: list[tuple[int, ir.Expr, Value, ir.Type]]
+    ) -> None:
+        """Bind the variables of `each` and of `x == value`, in the order of the evaluators."""
+        variables, holds, scope = match
+        ranging = frozenset().union(*map(ranged, rule.body))
+        while True:
+            waiting = [(i, literal) for i, literal in enumerate(rule.body) if i not in holds]
+            pairs = [(i, assigned(literal, scope.bound.keys())) for i, literal in waiting]
+            ready = [(i, *pair) for i, pair in pairs if pair and pair[0] not in ranging]
+            each = [
+                (i, literal)
+                for i, literal in waiting
+                if isinstance(literal, ir.Each)
+                and variables_of(literal.source) <= scope.bound.keys()
+            ]
+            if ready:
+                place, name, expr = max(ready, key=lambda one: firmness(one[2]))
+                scope.bound[name], holds[place] = scope.value(expr), TRUE
+            elif each:
+                place, literal = each[0]
+                elements = self._elements(scope.value(literal.source), len(literal.items))
+                variables += elements.variables
+                holds[place] = elements.condition
+                for item, value in zip(literal.items, elements.row, strict=True):
+                    if isinstance(item, ir.Var):
+                        scope.bound.setdefault(item.name, value)
+                    elif not isinstance(item, ir.Wild):
+                        raise Unsupported("`each` has an item that is no variable")
+                    given.append((place, item, value, value.type))
+            elif variables_of(rule) <= scope.bound.keys():
+                return
+            else:
+                raise Unsupported("its variables depend on each other")
+
+    def _elements(self, source: Value, count: int) -> Clause:
+        values = self.values
+        element, entry = parts(source.type, "SetUnion"), parts(source.type, "MapUnion")
+        if not element and not entry:
+            row = [Value(self.theory.variable(), ANY) for _ in range(count)]
+            there = values.unknown("each", [source, *row], BOOL).term
+            return Clause([one.term for one in row], there, row)
+        type_ = (element or entry)[0]
+        x = Value(self.theory.variable(values.sort(type_)), type_)
+        if element:
+            return Clause([x.term], values.has_atom(source, source.type, [x.term]), [x])
+        found = values.entry(source, x.term)
+        there = not_(values.is_bottom(found, entry[1]))
+        return Clause([x.term], there, [x, found._replace(bottom=FALSE)])
+
+    def _agrees(self, scope: Scope, arg: ir.Expr, value: Value, type_: ir.Type) -> Term:
+        """Return that a column with this value matches an argument of an atom."""
+        if isinstance(arg, ir.Wild):
+            return TRUE
+        if isinstance(arg, ir.Const):
+            return self.values.same(scope.column(arg, type_), value)
+        mine = scope.value(arg)
+        if isinstance(arg, ir.Var) or value.type in (mine.type, ANY):
+            return self.values.same(mine, value)
+        return self.values.unknown("matches", [mine, value], BOOL).term
+
+    def _found(
+        self, scope: Scope, atom: ir.Atom, collection: ir.Collection, relation: Relation
+    ) -> Term:
+        rows = self.rows(collection, relation)
+        own, given = [], []
+        for arg, value, column in zip(atom.args, rows.row, collection.columns, strict=True):
+            mine = None if isinstance(arg, ir.Wild) else scope.value(arg)
+            if mine and (mine.type, mine.bottom) == (value.type, FALSE) and value.term in rows[0]:
+                own.append(value.term)
+                given.append(mine.term)
+                rows = rows.where(not_(value.bottom))
+            else:
+                rows = rows.where(self._agrees(scope, arg, value, column.type))
+        return rows.some(own, given)
+
+    def clause(self, rule: ir.Rule, moment: Moment) -> Clause:
+        """Return the rows that a rule derives; raise Unsupported."""
+        variables, holds, scope = self.match(rule, moment)
+        head = moment.checker.schema.collections[rule.head]
+        aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
+        if moment.tick is not None and FALSE in holds.values():
+            row = [self.values.of_type(c.type, self.theory.constant) for c in head.columns]
+            return Clause((), FALSE, row)
+
+        def fresh(sort: Sort) -> Term:
+            variables.append(self.theory.variable(sort))
+            return variables[-1]
+
+        matches, row = Clause(variables, and_(*holds.values())), []
+        for place, (arg, column) in enumerate(zip(rule.args, head.columns, strict=True)):
+            if not isinstance(arg, ir.Aggregate):
+                row.append(scope.column(arg, column.type))
+            elif moment.tick is not None:
+                value = self._aggregate(rule, place, matches, scope)
+                row.append(self.values.cast(value, column.type))
+            elif len(aggregates) == 1 and arg.name in PICKING and arg.value is not None:
+                row.append(scope.column(arg.value, column.type))
+            else:
+                row.append(self.values.of_type(column.type, fresh))
+        # A row whose plain column would be None is left out.
+        known = and_(*(not_(row[place].bottom) for place in plain_places(head)))
+        for place in plain_places(head):
+            row[place] = row[place]._replace(bottom=FALSE)
+        return Clause(variables, and_(matches.condition, known), row)
+
+    def _aggregate(self, rule: ir.Rule, place: int, matches: Clause, scope: Scope) -> Value:
+        theory, values, arg = self.theory, self.values, rule.args[place]
+        assert isinstance(arg, ir.Aggregate)
+        if arg.name == "index":
+            raise Unsupported("it uses `index`")
+        plain = [scope.value(one) for one in rule.args if not isinstance(one, ir.Aggregate)]
+        group = [term for value in plain for term in values.terms(value)]
+        xs = theory.variables(term.sort for term in group)
+        operands = [scope.value(one) for one in (arg.value, arg.by) if one is not None]
+        exact = all(is_ordered(one.type) and one.bottom == FALSE for one in operands)
+        if exact and arg.name in ("min", "max", "argmin", "argmax"):
+            for one in reversed(operands):  # first the best `by`, then the best value among these
+                least = arg.name.endswith("min")
+                best = self._best([(matches, group, one.term)], xs, one.term.sort, least)(*group)
+                matches = matches.where(equal(best, one.term))
+            return Value(best, operands[0].type)
+        element = [term for value in operands for term in values.terms(value)]
+        if not operands or arg.name in ("sum", "avg"):
+            element = [*matches.variables, *element]
+        element = element or [TRUE]
+        bag, ws = (
+            theory.function((x.sort for x in xs), "Real"),
+            theory.variables(term.sort for term in element),
+        )
+        member = theory.unknown("in", [bag(*xs), *ws], "Bool")
+        theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
+        sorts = [w.sort for w in ws]
+        if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):
+            name = "size" if arg.name == "count" else "sum"
+            return Value(values.total(name, bag(*group), sorts), INT)
+        type_ = operands[0].type if exact and arg.name in ("choose", "sum") else ANY
+        key = (scope.checker.schema.program.name, rule, place, *(one.type for one in operands))
+        result = theory.function(["Real", *(x.sort for x in xs)], values.sort(type_), key)
+        if theory.first_time((key, *sorts)):
+            i, j = theory.variables(["Real", "Real"])
+            differ = not_(equal(*(theory.unknown("in", [one, *ws], "Bool") for one in (i, j))))
+            trigger = [result(i, *xs), result(j, *xs)]
+            theory.assume(forall([i, j, *xs], or_(equal(i, j), exists(ws, differ)), trigger))
+        if arg.name == "choose" and exact:
+            chosen = matches.some(group + element, [*xs, result(bag(*xs), *xs)])
+            theory.assume(forall(xs, implies(matches.some(group, xs), chosen)))
+        return Value(result(bag(*group), *group), type_)

@@ -1,0 +1,209 @@
+"""Expressions as values.  Whatever is not listed here is an unknown function of its operands."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import assert_never
+
+from bloomish import ir
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    TRUE,
+    Term,
+    and_,
+    apply,
+    compare,
+    equal,
+    if_,
+    not_,
+    number,
+    or_,
+)
+from bloomish.analysis.logic.values import Unsupported, Value, Values, carrier, is_ordered, parts
+from bloomish.checks.expression_types import COMPARISONS, Clash, ExpressionChecker
+from bloomish.checks.type_relations import ANY, BOOL, FLOAT, INT, NUMBERS, STR, constant
+from bloomish.ir.text import expr_text
+
+OPERATORS = {"gt": ">", "gt_eq": ">=", "lt": "<", "lt_eq": "<=", "plus": "+", "minus": "-"}
+"""Methods of `Max` and `Min` that mean an operator."""
+
+
+@dataclass(slots=True)
+class Scope:
+    """The variables of one match, and the values of expressions over them.
+
+    `types` are the variables' declared types.  `outside` gives the value of `here`, of a clock, and
+    of the size of a roster.
+    """
+
+    values: Values
+    checker: ExpressionChecker
+    types: Mapping[str, ir.Type]
+    outside: Callable[[ir.Expr], Term]
+    bound: dict[str, Value] = field(default_factory=dict)
+
+    def truth(self, expr: ir.Expr) -> Term:
+        return self.values.cast(self.value(expr), BOOL).term
+
+    def column(self, expr: ir.Expr, type_: ir.Type) -> Value:
+        """Return the value of an expression as a column of this type holds it."""
+        values, plain = self.values, carrier(type_)
+        if isinstance(expr, ir.Const):
+            return values.constant(expr.value, type_)
+        if isinstance(expr, ir.SetExpr) and (element := parts(plain, "SetUnion")):
+            return values.set_of([self.column(item, element[0]) for item in expr.items], plain)
+        if isinstance(expr, ir.MapExpr) and (entry := parts(plain, "MapUnion")):
+            pairs = [(self.column(k, entry[0]), self.column(v, entry[1])) for k, v in expr.items]
+
+            def atoms(key: Term, *atom: Term) -> Term:
+                has = (
+                    and_(equal(key, k.term), values.has_atom(v, entry[1], atom)) for k, v in pairs
+                )
+                return or_(*has)
+
+            flat = tuple(part for pair in pairs for part in pair)
+            return values.unknown("map", flat, plain)._replace(atoms=atoms, items=flat)
+        return values.cast(self.value(expr), type_)
+
+    def value(self, expr: ir.Expr) -> Value:
+        values = self.values
+        match expr:
+            case ir.Var(name):
+                return self.bound[name]
+            case ir.Const(value):
+                return values.constant(value, constant(value))
+            case ir.Here():
+                return Value(self.outside(expr), STR)
+            case ir.Now() | ir.Random():
+                return Value(self.outside(expr), FLOAT)
+            case ir.TickNumber() | ir.Size(str()):
+                return Value(self.outside(expr), INT)
+            case ir.Unary("not", operand):
+                return Value(not_(self.truth(operand)), BOOL)
+            case ir.Unary(_, operand):
+                return self.value(ir.Binary("-", ir.Const(0), operand))
+            case ir.Binary("and" | "or" as op, left, right):
+                return Value((and_ if op == "and" else or_)(*map(self.truth, (left, right))), BOOL)
+            case ir.Binary("|", left, right):
+                return self._merged(self._type(expr), left, right)
+            case ir.Binary(op, left, right):
+                return self._binary(op, self.value(left), self.value(right))
+            case ir.Size(of):
+                assert not isinstance(of, str)
+                return self._method("size", of, (), INT)
+            case ir.Method(name, receiver, args):
+                return self._method(name, receiver, args, self._type(expr))
+            case ir.Call(name, args):
+                declared = self.checker.schema.functions[name]
+                optional = isinstance(declared.result, ir.Lattice)
+                optional &= is_ordered(carrier(declared.result))
+                operands = [*map(self.value, args)]
+                return values.unknown((declared.path, name), operands, declared.result, optional)
+            case ir.Field(of, place, type_):
+                whole = self.value(of)
+                if isinstance(whole.type, ir.TupleOf) and is_ordered(whole.type):
+                    return values.cast(values.item(whole, place), type_)
+                key = ("field", place, self._type(of))
+                return values.unknown(key, [whole], type_, is_ordered(carrier(type_)))
+            case ir.TupleExpr(items):
+                return values.tuple_of([*map(self.value, items)])
+            case ir.SetExpr(items):
+                elements = [*map(self.value, items)]
+                kinds = {(one.type, one.bottom) for one in elements}
+                if len(kinds) == 1 and is_ordered(elements[0].type) and elements[0].bottom == FALSE:
+                    return values.set_of(elements, ir.Lattice("SetUnion", (elements[0].type,)))
+                return values.unknown("set", elements, ANY)
+            case ir.MapExpr(pairs):
+                return values.unknown("map", [self.value(x) for pair in pairs for x in pair], ANY)
+            case ir.Wild():
+                raise Unsupported("`_` inside an expression")
+            case _:
+                assert_never(expr)
+
+    def _type(self, expr: ir.Expr) -> ir.Type:
+        try:
+            return self.checker.expr(expr, self.types)
+        except Clash:
+            raise Unsupported(f"`{expr_text(expr)}` has no type") from None
+
+    def _merged(self, type_: ir.Type, left: ir.Expr, right: ir.Expr) -> Value:
+        values, plain = self.values, carrier(type_)
+        sides = [self.column(side, type_) for side in (left, right)]
+        merged = values.unknown(("|", type_), sides, type_, is_ordered(plain))
+        if not isinstance(plain, ir.Lattice):
+            return merged
+        return merged._replace(atoms=lambda *x: or_(*(values.has_atom(s, plain, x) for s in sides)))
+
+    def _binary(self, op: str, left: Value, right: Value) -> Value:
+        values, types = self.values, {left.type, right.type}
+        bottom, numbers = or_(left.bottom, right.bottom), types <= {*NUMBERS}
+        if op == "!=":
+            return Value(not_(self._binary("==", left, right).term), BOOL)
+        if op in COMPARISONS and not (numbers or (len(types) == 1 and is_ordered(left.type))):
+            unknown = values.unknown(op, [left, right], BOOL).term
+            return Value(or_(values.same(left, right), unknown) if op == "==" else unknown, BOOL)
+        if op == "==":
+            return Value(values.same(left, right._replace(type=left.type)), BOOL)
+        if op in COMPARISONS:
+            return Value(and_(not_(bottom), _order(op, left, right)), BOOL)
+        if types == {INT} and (exact := self._whole(op, left.term, right.term)):
+            return Value(exact, INT, bottom)
+        result = ANY if not numbers else FLOAT if op == "/" or FLOAT in types else INT
+        unknown_value = values.unknown(op, [left, right], STR if types == {STR} else result)
+        return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
+
+    def _whole(self, op: str, a: Term, b: Term) -> Term | None:
+        """Return arithmetic on ints as Python computes it, or None if it is unknown."""
+        sort = self.values.whole
+        if op in ("+", "-") or (op == "*" and sort == "Int"):
+            return apply(op, a, b, sort=sort)
+        if sort != "Int" or op == "/":
+            return None
+
+        def negative(term: Term) -> Term:
+            return apply("-", term, sort=sort)
+
+        zero = number(0, sort)
+        top, low = (if_(compare("<", b, zero), negative(x), x) for x in (a, b))
+        down = apply("div", top, low, sort=sort)
+        if op == "div":
+            up = negative(apply("div", negative(top), low, sort=sort))
+            return if_(compare("<", top, zero), up, down)
+        return down if op == "//" else apply("-", a, apply("*", b, down, sort=sort), sort=sort)
+
+    def _method(
+        self, name: str, receiver: ir.Expr, args: Sequence[ir.Expr], result: ir.Type
+    ) -> Value:
+        values, declared = self.values, self._type(receiver)
+        own, given = self.value(receiver), [*map(self.value, args)]
+        if own.type == carrier(declared) and isinstance(declared, ir.Lattice):
+            element, entry = parts(own.type, "SetUnion"), parts(own.type, "MapUnion")
+            first = own.type if is_ordered(own.type) else (*element, *entry, ANY)[0]
+            fits = [(one.type, one.bottom) for one in given] == [(first, FALSE)]
+            if is_ordered(own.type) and name in ("value", "when_true"):
+                return own
+            if is_ordered(own.type) and name in OPERATORS and fits:
+                return self._binary(OPERATORS[name], own, given[0])
+            if element and name == "contains" and fits:
+                return Value(values.has_atom(own, own.type, [given[0].term]), BOOL)
+            if element and name == "size":
+                return Value(values.total("size", own.term, values.atom_sorts(own.type)), INT)
+            if element and name == "is_empty":
+                return Value(values.is_bottom(own, own.type), BOOL)
+            if entry and name in ("at", "contains_key") and fits:
+                found = values.entry(own, given[0].term)
+                there = Value(not_(values.is_bottom(found, entry[1])), BOOL)
+                return found if name == "at" else there
+        optional = is_ordered(carrier(result))
+        return values.unknown((".", name, declared), [own, *given], result, optional)
+
+
+def _order(op: str, left: Value, right: Value) -> Term:
+    """Return a comparison of two values of an ordered type.  Tuples compare item by item."""
+    if left.items is None or right.items is None:
+        return compare(op, left.term, right.term)
+    holds = TRUE if op.endswith("=") else FALSE
+    for a, b in reversed([*zip(left.items, right.items, strict=True)]):
+        holds = or_(_order(op[0], a, b), and_(equal(a.term, b.term), holds))
+    return holds

@@ -1,0 +1,100 @@
+"""When a rule fails: a function raises, or a divisor is zero.  Overflow is left out.
+
+A match fails if one of its expressions raises, and no other literal excludes the match.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.analysis.logic.clauses import Encoder, Moment
+from bloomish.analysis.logic.expressions import OPERATORS, Scope
+from bloomish.analysis.logic.formulas import FALSE, Term, and_, equal, exists, not_, number, or_
+from bloomish.analysis.logic.values import is_ordered
+from bloomish.checks.expression_types import COMPARISONS
+from bloomish.checks.type_relations import BOOL, FLOAT, INT
+from bloomish.ir.binding import assignments, ranged
+from bloomish.ir.walk import parts
+
+TOTAL = (*OPERATORS, "value", "when_true", "contains", "size", "is_empty", "at", "contains_key")
+"""Methods of built-in lattices that never raise."""
+
+
+def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
+    """Return that a rule fails in a moment; raise Unsupported."""
+    variables, holds, scope = encoder.match(rule, moment)
+    sources: dict[str, ir.Expr] = {}
+    in_rows = {name for one in rule.body if isinstance(one, ir.Atom) for name in ranged(one)}
+    for place, literal in enumerate(rule.body):
+        if isinstance(literal, ir.Each):
+            sources |= dict.fromkeys(ranged(literal) - in_rows, literal.source)
+        elif isinstance(literal, ir.Condition) and holds[place].text == "true":
+            for name, value in assignments(literal.test):
+                if name not in in_rows:
+                    sources.setdefault(name, value)
+
+    def raises(node: ir.HeadArg | ir.Literal, path: frozenset[str] = frozenset()) -> Term:
+        if isinstance(node, ir.Var) and node.name in sources.keys() - path:
+            return raises(sources[node.name], path | {node.name})
+        inner = [raises(part, path) for part in parts(node)]
+        if isinstance(node, ir.Binary) and node.op in ("and", "or"):
+            first = scope.truth(node.left)
+            return or_(inner[0], and_(first if node.op == "and" else not_(first), inner[1]))
+        return or_(*inner, _itself(scope, node))
+
+    raised = {place: raises(literal) for place, literal in enumerate(rule.body)}
+    possible = []
+    for place, literal in enumerate(rule.body):
+        excused = raised[place]
+        if isinstance(literal, ir.Atom) and not literal.negated and excused != FALSE:
+            collection = moment.checker.schema.collections[literal.collection]
+            excused = and_(excused, encoder.rows(collection, moment.read(literal)).some())
+        possible.append(or_(holds[place], excused))
+    return exists(variables, and_(*possible, or_(*raised.values(), *map(raises, rule.args))))
+
+
+def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
+    """Return that an operation raises although its operands have values."""
+    if not isinstance(node, (ir.Binary, ir.Call, ir.Method, ir.Field)):
+        return FALSE
+    operands = [scope.value(part) for part in parts(node)]
+    types = {operand.type for operand in operands}
+    name: object
+    match node:
+        case ir.Binary(op):
+            if op in (*COMPARISONS, "|") or (op == "+" and FLOAT not in types and _ordered(types)):
+                return FALSE
+            if types == {INT}:
+                divisor = operands[1].term
+                known = not_(or_(*(operand.bottom for operand in operands)))
+                zero = and_(known, equal(divisor, number(0, divisor.sort)))
+                return FALSE if op in ("-", "*") else zero
+            # With a finite constant, only a divisor of zero can fail; `inf - inf` is no number.
+            if op in ("+", "-") and types <= {INT, FLOAT} and INT in types:
+                return FALSE
+            if op in ("+", "-") and types == {FLOAT} and any(map(_is_finite, parts(node))):
+                return FALSE
+            name = op
+        case ir.Method(method):
+            receiver = operands[0].type
+            declared = scope.checker.schema.lattices
+            if method in TOTAL and getattr(receiver, "name", "") not in declared:
+                return FALSE
+            name = (".", method)
+        case ir.Field(_, place, type_):
+            if _ordered(types):
+                return FALSE
+            name = (place, type_)
+        case ir.Call(function):
+            name = (scope.checker.schema.functions[function].path, function)
+    return scope.values.unknown(("raises", name), operands, BOOL).term
+
+
+def _ordered(types: set[ir.Type]) -> bool:
+    return all(map(is_ordered, types))
+
+
+def _is_finite(expr: ir.Expr) -> bool:
+    finite = (
+        isinstance(expr, ir.Const) and isinstance(expr.value, float) and abs(expr.value) < 1e308
+    )
+    return finite or isinstance(expr, ir.Now)

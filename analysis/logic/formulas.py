@@ -1,0 +1,193 @@
+"""Terms and formulas as SMT-LIB text, and the theory that declares their symbols.
+
+Symbols are named by a counter.  So equal questions have equal text, which is the key of the cache.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from fractions import Fraction
+from itertools import count
+from typing import Literal, NamedTuple
+
+Sort = Literal["Bool", "Int", "Real"]
+
+
+class Term(NamedTuple):
+    """A term; a formula is a term of the sort Bool."""
+
+    text: str
+    sort: Sort = "Bool"
+
+
+Function = Callable[..., Term]
+TRUE, FALSE = Term("true"), Term("false")
+
+
+def apply(symbol: str, *args: Term, sort: Sort = "Bool") -> Term:
+    """Return a symbol of SMT-LIB, or of a theory, applied to arguments."""
+    return Term(f"({symbol} {' '.join(a.text for a in args)})" if args else symbol, sort)
+
+
+def number(value: int | Fraction, sort: Sort = "Real") -> Term:
+    """Return a numeral."""
+    top, bottom = abs(value.numerator), value.denominator
+    text = str(top) if sort == "Int" else f"{top}.0" if bottom == 1 else f"(/ {top}.0 {bottom}.0)"
+    return Term(f"(- {text})" if value < 0 else text, sort)
+
+
+def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) -> Term:
+    kept = [part for part in dict.fromkeys(parts) if part != neutral]
+    if deciding in kept:
+        return deciding
+    return apply(symbol, *kept) if len(kept) > 1 else kept[0] if kept else neutral
+
+
+def and_(*parts: Term) -> Term:
+    return _connect("and", TRUE, FALSE, parts)
+
+
+def or_(*parts: Term) -> Term:
+    return _connect("or", FALSE, TRUE, parts)
+
+
+def not_(part: Term) -> Term:
+    return FALSE if part == TRUE else TRUE if part == FALSE else apply("not", part)
+
+
+def implies(premise: Term, conclusion: Term) -> Term:
+    return or_(not_(premise), conclusion)
+
+
+def if_(test: Term, then: Term, otherwise: Term) -> Term:
+    if test in (TRUE, FALSE):
+        return then if test == TRUE else otherwise
+    return apply("ite", test, then, otherwise, sort=then.sort)
+
+
+def compare(symbol: str, left: Term, right: Term) -> Term:
+    """Return `left < right`, or the same with `<=`, `>` or `>=`.  False is less than true."""
+    if left.sort == right.sort != "Bool":
+        return apply(symbol, left, right)
+    return apply(symbol, _real(left), _real(right))
+
+
+def equal(left: Term, right: Term) -> Term:
+    if left.sort != right.sort:
+        left, right = _real(left), _real(right)
+    return TRUE if left == right else apply("=", left, right)
+
+
+def all_equal(left: Sequence[Term], right: Sequence[Term]) -> Term:
+    return and_(*(equal(a, b) for a, b in zip(left, right, strict=True)))
+
+
+def _real(term: Term) -> Term:
+    if term.sort == "Bool":
+        return if_(term, number(1), number(0))
+    return apply("to_real", term, sort="Real") if term.sort == "Int" else term
+
+
+def _binders(variables: Sequence[Term]) -> str:
+    return " ".join(f"({variable.text} {variable.sort})" for variable in variables)
+
+
+def exists(variables: Sequence[Term], body: Term) -> Term:
+    if not variables or body in (TRUE, FALSE):
+        return body
+    return Term(f"(exists ({_binders(variables)}) {body.text})")
+
+
+def forall(variables: Sequence[Term], body: Term, trigger: Sequence[Term] = ()) -> Term:
+    """Return a universal formula.  The solver instantiates it where it meets all of `trigger`."""
+    if not variables or body in (TRUE, FALSE):
+        return body
+    pattern = " ".join(term.text for term in trigger)
+    text = f"(! {body.text} :pattern ({pattern}))" if trigger else body.text
+    return Term(f"(forall ({_binders(variables)}) {text})")
+
+
+def let(pairs: Sequence[tuple[Term, Term]], body: Term) -> Term:
+    """Return the body with each variable replaced by its term."""
+    if not pairs or body in (TRUE, FALSE):
+        return body
+    bound = " ".join(f"({variable.text} {term.text})" for variable, term in pairs)
+    return Term(f"(let ({bound}) {body.text})", body.sort)
+
+
+class Theory:
+    """The symbols and axioms of one question."""
+
+    def __init__(self) -> None:
+        self.axioms: list[Term] = []
+        self._declarations: list[str] = []
+        self._numbers = count()
+        self._shared: dict[Hashable, Function] = {}
+        self._texts: dict[str | bytes, Term] = {}
+        self._done: set[Hashable] = set()
+
+    def variable(self, sort: Sort = "Real") -> Term:
+        """Return a new variable.  The solver refuses a formula in which nothing binds it."""
+        return Term(f"v{next(self._numbers)}", sort)
+
+    def variables(self, sorts: Iterable[Sort]) -> list[Term]:
+        return [self.variable(sort) for sort in sorts]
+
+    def constant(self, sort: Sort = "Real") -> Term:
+        """Return a new unknown constant."""
+        return self.function((), sort)()
+
+    def function(self, sorts: Iterable[Sort], result: Sort, key: Hashable = None) -> Function:
+        """Return a new unknown function, or the one that has this `key` and these sorts."""
+        signature = f"({' '.join(sorts)}) {result}"
+        if (key, signature) in self._shared:
+            return self._shared[key, signature]
+        name = f"f{next(self._numbers)}"
+        self._declarations.append(f"(declare-fun {name} {signature})")
+
+        def function(*args: Term) -> Term:
+            return apply(name, *args, sort=result)
+
+        if key is not None:
+            self._shared[key, signature] = function
+        return function
+
+    def unknown(self, key: Hashable, args: Sequence[Term], result: Sort) -> Term:
+        """Return the unknown function that `key` names, applied to arguments."""
+        return self.function((arg.sort for arg in args), result, key)(*args)
+
+    def define(self, parameters: Sequence[Term], body: Term) -> Function:
+        """Return the function with this body.  The body is written only once."""
+        if body in (TRUE, FALSE):
+            return lambda *args: body
+        name = f"d{next(self._numbers)}"
+        head = f"{name} ({_binders(parameters)}) {body.sort}"
+        self._declarations.append(f"(define-fun {head} {body.text})")
+        return lambda *args: apply(name, *args, sort=body.sort)
+
+    def text(self, value: str | bytes) -> Term:
+        """Return a string as a number.  Strings keep their order."""
+        return self._texts.setdefault(value, Term(f"s{len(self._texts)}", "Real"))
+
+    def texts(self) -> list[str | bytes]:
+        """Return the strings of the theory.  The number of each is its place in this list."""
+        return sorted(self._texts, key=lambda value: (isinstance(value, bytes), value))
+
+    def assume(self, axiom: Term) -> None:
+        if axiom != TRUE:
+            self.axioms.append(axiom)
+
+    def first_time(self, key: Hashable) -> bool:
+        """Return whether this is the first call with a key, so that an axiom is stated once."""
+        new = key not in self._done
+        self._done.add(key)
+        return new
+
+    def script(self, formulas: Iterable[Term]) -> str:
+        """Return SMT-LIB text that declares all symbols and asserts these formulas."""
+        strings = (
+            f"(define-fun {self._texts[value].text} () Real {place}.0)"
+            for place, value in enumerate(self.texts())
+        )
+        asserted = (f"(assert {formula.text})" for formula in formulas)
+        return "\n".join((*strings, *self._declarations, *asserted))

@@ -1,0 +1,286 @@
+"""The values of rules as terms.
+
+A bool is a formula.  Every other value is a number: each type has its own one-to-one numbering,
+which keeps the order if the type is *ordered*.  Ints and floats are themselves.  A `Max`, `Min` or
+`Bool` of an ordered type is its plain value, with a flag for the bottom, None.
+
+Any other lattice value is the number of a set of *atoms*, and merging is the union of these sets.
+The atoms of a set are its elements.  Those of a map are its keys, each with an atom of its value.
+Every lattice has such atoms: take for a value all values that are not above it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Sequence
+from fractions import Fraction
+from math import isfinite
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    TRUE,
+    Sort,
+    Term,
+    Theory,
+    all_equal,
+    and_,
+    apply,
+    compare,
+    equal,
+    exists,
+    forall,
+    if_,
+    implies,
+    not_,
+    number,
+    or_,
+)
+from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
+from bloomish.checks.type_relations import constant as type_of
+from bloomish.lattices.structure import expand
+
+INFINITY = 10**400
+"""The number of the float `inf`: it is greater than every other float."""
+
+
+class Unsupported(Exception):
+    """A rule that has no translation.  Nothing is proved about it."""
+
+
+class Value(NamedTuple):
+    """A value of a type that `carrier` returns.  While `bottom` holds, the value is None.
+
+    A set or map that a rule builds knows its `atoms`, and such a tuple or map its `items`.
+    """
+
+    term: Term
+    type: ir.Type
+    bottom: Term = FALSE
+    atoms: Callable[..., Term] | None = None
+    items: tuple[Value, ...] | None = None
+
+
+def is_ordered(type_: ir.Type) -> bool:
+    """Return whether `==` and `<` on a type are those of its numbers.  On `Any`, 1 equals 1.0."""
+    if isinstance(type_, ir.TupleOf):
+        return all(map(is_ordered, type_.items))
+    return isinstance(type_, ir.Plain) and type_ != ANY
+
+
+def is_chain(type_: ir.Type) -> bool:
+    """Return whether a type is a lattice whose values are plain ordered values."""
+    named = isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min", "Bool")
+    return named and isinstance(type_, ir.Lattice) and all(map(is_ordered, type_.args))
+
+
+def carrier(type_: ir.Type) -> ir.Type:
+    """Return the type whose numbering the values of a column use."""
+    if isinstance(type_, ir.Plain):
+        return STR if type_ == ADDRESS else type_
+    if isinstance(type_, ir.TupleOf):
+        return ir.TupleOf(tuple(map(_inside, type_.items)))
+    if is_chain(type_):
+        return carrier(type_.args[0]) if type_.args else BOOL
+    core = expand(type_)
+    return ir.Lattice(core.name, tuple(map(_inside, core.args)))
+
+
+def _inside(type_: ir.Type) -> ir.Type:
+    if isinstance(type_, ir.Lattice) and is_chain(type_):
+        return ir.Lattice(type_.name, tuple(map(carrier, type_.args)))
+    return carrier(type_)
+
+
+def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
+    """Return the arguments of a `SetUnion` or `MapUnion` with ordered elements or keys, or ()."""
+    if isinstance(type_, ir.Lattice) and type_.name == name and is_ordered(type_.args[0]):
+        return type_.args
+    return ()
+
+
+class Values:
+    """Makes and compares values.  Ints are reals, unless `integers` is set."""
+
+    def __init__(self, theory: Theory, integers: bool = False) -> None:
+        self.theory = theory
+        self.whole: Sort = "Int" if integers else "Real"
+
+    def sort(self, type_: ir.Type) -> Sort:
+        plain = carrier(type_)
+        return "Bool" if plain == BOOL else self.whole if plain == INT else "Real"
+
+    def of_type(self, type_: ir.Type, make: Callable[[Sort], Term], bottom: bool = True) -> Value:
+        """Return any value of a column, made of terms from `make`; None only with `bottom`."""
+        optional = bottom and is_chain(type_) and type_ != ir.Lattice("Bool")
+        return Value(make(self.sort(type_)), carrier(type_), make("Bool") if optional else FALSE)
+
+    def constant(self, value: object, type_: ir.Type) -> Value:
+        """Return a constant as a value of a column."""
+        plain, kind = carrier(type_), type(value)
+        if value is None and is_chain(type_):
+            return Value(self._zero(self.sort(plain)), plain, TRUE)
+        if isinstance(value, (str, bytes)) and plain == (STR if kind is str else BYTES):
+            return Value(self.theory.text(value), plain)
+        if isinstance(value, bool) and plain == BOOL:
+            return Value(TRUE if value else FALSE, plain)
+        if isinstance(value, int) and kind is int and plain == INT:
+            return Value(number(value, self.whole), plain)
+        if isinstance(value, (int, float)) and kind is not bool and plain == FLOAT:
+            exact = Fraction(float(value)) if isfinite(value) else INFINITY * (2 * (value > 0) - 1)
+            return Value(number(exact), plain)
+        if isinstance(value, tuple) and isinstance(plain, ir.TupleOf) and is_ordered(plain):
+            if len(value) == len(plain.items):
+                return self.tuple_of([*map(self.constant, value, plain.items)])
+        if isinstance(value, frozenset) and (element := parts(plain, "SetUnion")):
+            return self.set_of([self.constant(x, element[0]) for x in sorted(value)], plain)
+        if plain == ANY and is_ordered(own := type_of(value)):
+            return self.cast(self.constant(value, own), ANY)
+        if is_ordered(plain):
+            raise Unsupported(f"{value!r} does not fit its column")
+        return Value(self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain)
+
+    def tuple_of(self, items: Sequence[Value]) -> Value:
+        if not all(is_ordered(item.type) and item.bottom == FALSE for item in items):
+            return self.unknown("tuple", items, ANY)
+        type_ = ir.TupleOf(tuple(item.type for item in items))
+        term = self._one_to_one(type_, [item.term for item in items])
+        return Value(term, type_, items=tuple(items))
+
+    def item(self, whole: Value, place: int) -> Value:
+        """Return an item of a tuple of an ordered type."""
+        assert isinstance(whole.type, ir.TupleOf)
+        if whole.items is not None:
+            return whole.items[place]
+        type_ = whole.type.items[place]
+        term = self.theory.unknown((whole.type, place), [whole.term], self.sort(type_))
+        return Value(term, type_, whole.bottom)
+
+    def _one_to_one(self, key: Hashable, args: Sequence[Term]) -> Term:
+        theory = self.theory
+        if theory.first_time(key):
+            xs = theory.variables(arg.sort for arg in args)
+            made = theory.unknown(key, xs, "Real")
+            back = [theory.unknown((key, place), [made], x.sort) for place, x in enumerate(xs)]
+            theory.assume(forall(xs, all_equal(back, xs), [made]))
+        return theory.unknown(key, args, "Real")
+
+    def _zero(self, sort: Sort) -> Term:
+        return FALSE if sort == "Bool" else number(0, sort)
+
+    def terms(self, value: Value) -> list[Term]:
+        """Return terms that are equal for equal values, and only for these."""
+        if value.bottom == FALSE:
+            return [value.term]
+        return [if_(value.bottom, self._zero(value.term.sort), value.term), value.bottom]
+
+    def unknown(
+        self, name: Hashable, args: Sequence[Value], type_: ir.Type, bottom: bool = False
+    ) -> Value:
+        """Return the result of an unknown function.  With `bottom`, the result may be None."""
+        key = (name, type_, *(arg.type for arg in args))
+        terms = [term for arg in args for term in self.terms(arg)]
+        # The flags of all arguments have fixed places, so that one key means one function.
+        key += tuple(arg.bottom == FALSE for arg in args)
+        for place, arg in enumerate(args):
+            if isinstance(arg.type, ir.Lattice) and self.theory.first_time((key, place)):
+                self._extensional(key, terms, terms.index(self.terms(arg)[0]), arg.type, type_)
+        none = self.theory.unknown((key, "bottom"), terms, "Bool") if bottom else FALSE
+        return Value(self.theory.unknown(key, terms, self.sort(type_)), carrier(type_), none)
+
+    def _extensional(
+        self, key: Hashable, args: Sequence[Term], place: int, lattice: ir.Type, result: ir.Type
+    ) -> None:
+        """State that two arguments of a function are one value if they have the same atoms."""
+        xs, ys = (self.theory.variables(arg.sort for arg in args) for _ in "xy")
+        alike = self.same(Value(xs[place], lattice), Value(ys[place], lattice))
+        trigger = [self.theory.unknown(key, zs, self.sort(result)) for zs in (xs, ys)]
+        self.theory.assume(forall(xs + ys, implies(alike, equal(xs[place], ys[place])), trigger))
+
+    def cast(self, value: Value, type_: ir.Type) -> Value:
+        """Return a value as a column of this type holds it."""
+        plain = carrier(type_)
+        if value.type == plain:
+            return value
+        certain = is_ordered(value.type) and value.bottom == FALSE
+        if plain == ANY and certain:
+            return Value(self._one_to_one(("any", value.type), [value.term]), ANY)
+        optional = plain != ANY and not isinstance(plain, ir.Lattice)
+        return self.unknown("cast", [value], plain, bottom=optional and not certain)
+
+    def same(self, left: Value, right: Value) -> Term:
+        """Return that two values are identical, as a join compares them."""
+        if left.type != right.type:
+            left, right = self.cast(left, ANY), self.cast(right, ANY)
+        if isinstance(left.type, ir.Lattice) and left.term != right.term:
+            atom = self.theory.variables(self.atom_sorts(left.type))
+            has = (self.has_atom(one, left.type, atom) for one in (left, right))
+            return forall(atom, equal(*has))
+        alike = equal(left.term, right.term)
+        if left.items is not None and right.items is not None and is_ordered(left.type):
+            alike = and_(*map(self.same, left.items, right.items))
+        return and_(equal(left.bottom, right.bottom), or_(left.bottom, alike))
+
+    # ------------------------------------------------------------------ lattices
+
+    def atom_sorts(self, type_: ir.Type) -> list[Sort]:
+        if is_chain(type_) and isinstance(type_, ir.Lattice):
+            return [self.sort(arg) for arg in type_.args]
+        if entry := parts(carrier(type_), "MapUnion"):
+            return [self.sort(entry[0]), *self.atom_sorts(entry[1])]
+        return [self.sort(part) for part in parts(carrier(type_), "SetUnion")] or ["Real"]
+
+    def has_atom(self, value: Value, type_: ir.Type, atom: Sequence[Term]) -> Term:
+        """Return that a value of a lattice has an atom.  A `Max` has all numbers up to its own."""
+        if value.atoms is not None:
+            return value.atoms(*atom)
+        if is_chain(type_) and isinstance(type_, ir.Lattice):
+            order = ">=" if type_.name == "Max" else "<="
+            return and_(
+                not_(value.bottom), compare(order, value.term, *atom) if atom else value.term
+            )
+        if entry := parts(value.type, "MapUnion"):
+            return self.has_atom(self.entry(value, atom[0]), entry[1], atom[1:])
+        key = "in" if parts(value.type, "SetUnion") else ("atom", value.type)
+        return self.theory.unknown(key, [value.term, *atom], "Bool")
+
+    def is_bottom(self, value: Value, type_: ir.Type) -> Term:
+        if is_chain(type_) and type_ != ir.Lattice("Bool"):
+            return value.bottom
+        atom = self.theory.variables(self.atom_sorts(type_))
+        return not_(exists(atom, self.has_atom(value, type_, atom)))
+
+    def entry(self, whole: Value, key: Term) -> Value:
+        """Return the value of a key in a map, which is the bottom if the key is missing."""
+        places = iter(range(2))
+        return self.of_type(
+            parts(whole.type, "MapUnion")[1],
+            lambda sort: self.theory.unknown(
+                ("at", whole.type, next(places)), [whole.term, key], sort
+            ),
+        )
+
+    def set_of(self, elements: Sequence[Value], type_: ir.Type) -> Value:
+        name = self.unknown("set", elements, type_)
+        return name._replace(atoms=lambda x: or_(*(equal(x, one.term) for one in elements)))
+
+    def total(self, name: str, bag: Term, sorts: Sequence[Sort]) -> Term:
+        """Return the "size" of a finite set of tuples, or the "sum" of their last items, ints."""
+        theory = self.theory
+        total = theory.function(["Real"], self.whole, (name, *sorts))
+        if theory.first_time((name, *sorts)):
+            (i, j), w = theory.variables(["Real", "Real"]), theory.variables(sorts)
+            in_i, in_j = (theory.unknown("in", [one, *w], "Bool") for one in (i, j))
+            zero, one = number(0, self.whole), number(1, self.whole)
+            lost, both = and_(in_i, not_(in_j)), [total(i), total(j)]
+            theory.assume(forall([i], or_(equal(total(i), zero), exists(w, in_i)), both[:1]))
+            if name == "size":
+                grown = compare("<=", apply("+", total(i), one, sort=self.whole), total(j))
+                theory.assume(forall([i, j], or_(equal(i, j), grown, exists(w, lost)), both))
+                theory.assume(forall([i, *w], implies(in_i, compare(">=", total(i), one))))
+            else:
+                falls = or_(lost, and_(in_j, not_(in_i), compare("<", w[-1], zero)))
+                theory.assume(forall([i, j], or_(compare("<=", *both), exists(w, falls)), both))
+                differ = exists(w, not_(equal(in_i, in_j)))
+                theory.assume(forall([i, j], or_(equal(i, j), differ), both))
+        return total(bag)
