@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from bloomish.analysis.findings import Finding, Origin, Step
 from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.modes import CONST, DET, EVENT, GROW, NONDET, Mode, worst
+from bloomish.analysis.modes import CONST, DET, EVENT, GROW, NONDET, SEQ, Mode, worst
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.rules.case import Case, Known
 from bloomish.analysis.watched import Read, Watched
@@ -71,7 +71,7 @@ def infer(system: System, verbose: bool = False, whole: Known | None = None) -> 
                 if case.findings:
                     first_case.setdefault(unit.id, case)
                 again |= _hold(known, case)
-                union = worst((modes[unit.head], case.mode))
+                union = _union(system, unit.head, modes[unit.head], case.mode)
                 if union is not modes[unit.head]:
                     modes[unit.head] = union
                     again = again or len(component) > 1 or _reads_itself(system, units)
@@ -95,6 +95,19 @@ def infer(system: System, verbose: bool = False, whole: Known | None = None) -> 
             )
         )
     return Inference(system, known, dict(modes), tuple(conclusions))
+
+
+def _union(system: System, id: str, before: Mode, new: Mode) -> Mode:
+    """Return the mode of a collection that one more rule fills.
+
+    Rules that follow a log may share an output of events with rules that need no order.  Their rows
+    never meet, unless a rule reads the output, or it has a key or a lattice column.
+    """
+    node = system.nodes[id]
+    if {before, new} == {SEQ, EVENT} and node.kind == "output" and id not in system.views:
+        if not (system.readers[id] or node.plain_values or node.lattices):
+            return SEQ
+    return worst((before, new))
 
 
 def _hold(known: Known, case: Case) -> bool:

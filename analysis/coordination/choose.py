@@ -6,8 +6,9 @@ The mechanism depends on what the rule asks:
 - Do two messages meet in one tick?  Nothing is inserted: the author must say
   how long one waits for the other.
 - Have I seen all of it (an absence, a total)?  A seal, if all producers are known and each can say
-  that it has finished.  Otherwise a log, unless the answer comes from a cycle of messages: then no
-  log can tell when it ends.
+  that it has finished.  Otherwise a log.  If the answer comes from a cycle of messages, no log can
+  tell when it ends, so a log is only the last resort of `search.py`.
+- The same, for a read with a parameter?  A log, if a seal would wait for all clients.
 - The same, for an output declared `final=True`?  Only a seal, because the next command of a log
   could take back rows that the output has shown.
 - Which of two rivals comes first, if more may always come?  A log.  If one trigger sends messages
@@ -22,6 +23,7 @@ from dataclasses import dataclass, field
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
 from bloomish.analysis.coordination.plan import Mechanism, Proposal, Refusal
+from bloomish.analysis.coordination.seal.reads import would_wait_for_ever
 from bloomish.analysis.coordination.seal.seal import sealable, too_fine
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.inference import Inference
@@ -108,17 +110,26 @@ def _mechanism(
     if transactions.needed_by(point):
         return "atomic commit"
     waits = _is_batch(point) and not _replaces(inference, point)
-    if may_seal and (point.kind in QUESTIONS or waits):
+    if (
+        may_seal
+        and (point.kind in QUESTIONS or waits)
+        and not would_wait_for_ever(inference, point)
+    ):
         why = sealable(inference, report, point)
         if not why:
             return "seal"
         if _is_cycle(point):
-            why += ". If an answer about the rows so far is enough, a log can order them: write "
-            return Refusal(point.id, point.rule, point.span, f"{why}`--with paxos`")
+            return Refusal(point.id, point.rule, point.span, why)
     for unit in inference.system.stated(point.role, point.rule):
         if apart := kept_apart(inference, unit):
             return Refusal(point.id, point.rule, point.span, only_by_chance(apart))
     return "consensus"
+
+
+def logs_would_do(inference: Inference, points: Sequence[Point]) -> bool:
+    """Return whether logs alone keep what the program asks for: no final view, no transaction."""
+    transactions = Transactions(inference.system)
+    return not any(_is_final_view(inference, p) or transactions.needed_by(p) for p in points)
 
 
 def _is_final_view(inference: Inference, point: Point) -> bool:

@@ -14,7 +14,7 @@ rows arrive in any order.  Its sinks are the flagged rules.  A minimum cut (Ford
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 import networkx as nx
@@ -23,7 +23,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.meeting import kept_apart
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference
-from bloomish.analysis.modes import NONDET, PART
+from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.verdicts.verdict import conclude
 
@@ -61,21 +61,42 @@ def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
     return Cut(tuple(dict.fromkeys(cut)), sum(rates.of(name) for name in cut))
 
 
-def still_open(inference: Inference, roles: Iterable[str]) -> list[tuple[str, str]]:
-    """Return what has to be cut as well, after a first insertion, as pairs (role, collection).
+def still_open(inference: Inference, roles: Iterable[str]) -> dict[tuple[str, str], str]:
+    """Return what has to be cut as well, after a first insertion: (role, collection) -> why.
 
     A rule may read ordered and unordered rows together.  Then the unordered ones need the log too.
     """
     unguarded = conclude(inference, inference.system.sizes).unguarded
-    more: list[tuple[str, str]] = []
+    more: dict[tuple[str, str], str] = {}
     for role in roles:
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
         goals = [unit for rule in rules for unit in inference.system.stated(role, rule)]
         goals = [unit for unit in goals if not kept_apart(inference, unit)]
         if goals:
-            cut = placement(inference, role, _with_rivals(inference.system, goals))
-            more += ((role, node) for node in cut.entries)
+            goals = _with_rivals(inference.system, goals)
+            for node in placement(inference, role, goals).entries:
+                more[role, node] = _mixed(inference, nearest(inference.system, node, goals))
     return more
+
+
+def nearest(system: System, entry: str, goals: Sequence[Unit]) -> Unit:
+    """Return the rule among `goals` that the rows of an entry reach first."""
+    steps = nx.single_source_shortest_path_length(system.digraph, entry)
+    far = len(system.nodes)
+    return min(
+        goals, key=lambda goal: min((steps.get(u.node, far) for u in goal.uses), default=far)
+    )
+
+
+def _mixed(inference: Inference, unit: Unit) -> str:
+    """Return how a rule brings unordered rows together with those of a log."""
+    nodes = inference.system.nodes
+    for use in unit.uses:
+        if inference.modes[use.node] is SEQ:
+            name = nodes[use.node].collection.name
+            return f"{unit.rule.name} reads it together with {name}, which depends on the log"
+    name = nodes[unit.head].collection.name
+    return f"{unit.rule.name} derives {name} from it, and {name} also depends on the log"
 
 
 def _with_rivals(system: System, goals: Iterable[Unit]) -> list[Unit]:

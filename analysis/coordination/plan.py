@@ -57,6 +57,8 @@ class Insertion:
     """Entries whose rows change some nodes of the role and not the others."""
     whole: bool = False
     """Shards were asked for, and the rules do not allow any."""
+    reasons: tuple[str, ...] = ()
+    """For each entry of a log: why its rows go through the log."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ after each.  An early choice can spoil a later one:
   so a daily total cannot be sealed any more.  Seals for whole days serve both.
 - One rule of a role waits for a seal, and another one needs a log.  A log cannot deliver what a
   seal holds back, so the second rule stays flagged.  A log for both rules serves both.
+- A cheap mechanism settles some rules of a role, and leaves others that a log alone would settle.
 
 So the search tries several strategies and keeps the attempt with the best score.
 """
@@ -14,11 +15,11 @@ So the search tries several strategies and keeps the attempt with the best score
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
 
-from bloomish.analysis.coordination.choose import choose
+from bloomish.analysis.coordination.choose import choose, logs_would_do
 from bloomish.analysis.coordination.commit.commit import insert_transactions
 from bloomish.analysis.coordination.delivery import insert_deliveries
 from bloomish.analysis.coordination.log.order import insert_logs
@@ -148,6 +149,10 @@ def best_attempt(start: Analysed, request: Request) -> Attempt:
         start = analysed(found[0])
         rewrites.append(found[1])
     best = _best_of_all(start, request)
+    points = start.report.unguarded
+    if request.mechanism is None and best.unguarded and logs_would_do(start.inference, points):
+        logs = attempt(start, replace(request, mechanism="consensus"), Strategy())
+        best = best if logs.unguarded else logs
     best.insertions[:0] = rewrites
     return best
 

@@ -7,8 +7,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import Any
 
+from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.graph import System
 from bloomish.analysis.result import Point
 from bloomish.ir.errors import counted, where
 
@@ -27,11 +29,18 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "before": {v.collection: v.word for v in coordinated.before.verdicts},
         "after": {v.collection: v.word for v in coordinated.after.verdicts},
         "status": coordinated.after.status,
+        "warnings": _warnings(coordinated),
     }
+
+
+def _warnings(coordinated: Coordinated) -> list[str]:
+    system = System(coordinated.deployed.deployment)
+    return list(local_inputs(system, system.sizes))
 
 
 def _lines(coordinated: Coordinated) -> Iterator[str]:
     plan = coordinated.plan
+    yield from (f"warning: {warning}" for warning in _warnings(coordinated))
     free = [v for v in coordinated.before.verdicts if v.word != "needs coordination"]
     for word in dict.fromkeys(verdict.word for verdict in free):
         names = ", ".join(verdict.collection for verdict in free if verdict.word == word)
@@ -70,6 +79,8 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
         rules = [rule for rule in insertion.rules if reasons.get(rule, "") == reason]
         yield from _field("settles", ", ".join(rules) + reason)
     yield from _field("cut at", ", ".join(insertion.entries))
+    for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
+        yield from _field("because", f"{entry}: {reason}")
     if insertion.gate:
         shards = f", in {insertion.shards} shards" if insertion.shards > 1 else ""
         yield from _field("gate", f"per ({', '.join(insertion.gate)}){shards}")

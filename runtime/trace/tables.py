@@ -56,16 +56,16 @@ def replicas(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:
     are compared, but not those of the modules that it uses: protocols keep different notes at each
     node.  Clients are not compared, because they hold what their own users want to know.
     """
-    roles: dict[str, list[str]] = {}
+    roles: dict[tuple[str, str], list[str]] = {}
     programs = {program.name: program for _, program in members}
-    for node, program in members:
-        roles.setdefault(program.name, []).append(node)
-    for role, nodes in roles.items():
-        own = [c for c in programs[role].collections if "." not in c.name]
-        names = {a.collection for a in programs[role].assumptions if a.kind == "converged"}
+    for node, program in members:  # two roles may run one program; west-0 is a node of west
+        roles.setdefault((program.name, node.rpartition("-")[0]), []).append(node)
+    for (name, _), nodes in roles.items():
+        own = [c for c in programs[name].collections if "." not in c.name]
+        names = {a.collection for a in programs[name].assumptions if a.kind == "converged"}
         stated = bool(names)
-        is_client = len(roles) > 1 and any(c.kind == "input" for c in own)
+        is_client = len(programs) > 1 and any(c.kind == "input" for c in own)
         if not stated and not is_client:
             names = {c.name for c in own if c.kind in ("table", "output")}
         if len(nodes) > 1:
-            yield from (Replicas(name, tuple(nodes), stated) for name in sorted(names))
+            yield from (Replicas(one, tuple(nodes), stated) for one in sorted(names))

@@ -23,7 +23,7 @@ from dataclasses import dataclass
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.coordination.cut import is_private, placement, still_open
+from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
 from bloomish.analysis.coordination.log.keys import Shard, key_of
 from bloomish.analysis.coordination.log.refusals import refused
 from bloomish.analysis.coordination.log.senders import (
@@ -239,6 +239,7 @@ def _order(
         return Inserted(before, (), tuple(refused(p, inference, goals, cut.uncut) for p in points))
     log = log_for(role_of(before, role).size, kind)
     entries = list(cut.entries)
+    reasons = [f"{nearest(system, e, goals).rule.name} depends on its order" for e in entries]
     while True:  # until no rule meets both ordered and unordered rows
         key = key_of(system, role, entries, goals[0].head, _shared_gate(points))
         paths = _paths(before, shards if key.names else 1)
@@ -247,10 +248,11 @@ def _order(
         waiting = settled(deployed, after, role, paths, ORIGIN)
         if waiting is not deployed:
             deployed, after = waiting, infer(System(waiting.deployment))
-        more = [node for _, node in still_open(after, [role]) if node not in entries]
+        more = {at[1]: why for at, why in still_open(after, [role]).items() if at[1] not in entries}
         if not more:
             break
         entries += more
+        reasons += more.values()
     if why := _breaks_a_join(inference, role, entries):
         return Inserted(before, (), tuple(Refusal(p.id, p.rule, p.span, why) for p in points))
     apart = _apart(after, role, paths[0], sending, entries)
@@ -273,6 +275,7 @@ def _order(
         together,
         apart,
         shards > 1 and not key.names,
+        tuple(reasons),
     )
     return Inserted(deployed, (insertion,))
 

@@ -67,6 +67,8 @@ def with_converged(cluster: SimulatedCluster, names: Sequence[str]) -> Simulated
 def replicated(cluster: SimulatedCluster) -> tuple[Replicated, ...]:
     """Return the collections that programs want to be the same at all nodes of a role."""
     nodes: dict[tuple[str, str], list[str]] = {}
+    declared = cluster.declared.roles if cluster.declared else ()
+    roles = {node: role.name for role in declared for node in role.nodes}
     for member in cluster.members:
         stated = dict.fromkeys(stated_as_converged(member.program))
         for name in stated:
@@ -75,7 +77,7 @@ def replicated(cluster: SimulatedCluster) -> tuple[Replicated, ...]:
                     f"converged({name}): `{name}` holds events, which are gone at rest\n"
                     "  help: name a table, or a view of tables"
                 )
-            nodes.setdefault((member.program.name, name), []).append(member.node)
+            nodes.setdefault((roles.get(member.node, ""), name), []).append(member.node)
     return tuple(Replicated(name, tuple(where)) for (_, name), where in nodes.items())
 
 

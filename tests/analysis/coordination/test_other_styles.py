@@ -673,11 +673,11 @@ class Basket(Claims):
     paid(topic, who) <= bill(_, topic) & items(topic, who) & notin(gone(topic, who))
 
 
-def test_a_cycle_that_never_ends_may_have_a_log_if_the_user_wants_one() -> None:
+def test_a_cycle_that_never_ends_gets_a_log_as_the_last_resort() -> None:
     cluster = Cluster(node=Basket * 2, claimant=Claimant)
-    (refusal,) = coordinate(cluster, log="contract").plan.refusals
-    assert refusal.rule == "paid_1" and refusal.why.endswith("order them: write `--with paxos`")
-    assert not coordinate(cluster, mechanism="paxos", log="contract").after.needs_coordination
+    made = coordinate(cluster, log="contract")
+    assert [one.mechanism for one in made.plan.insertions] == ["consensus"]
+    assert not made.after.needs_coordination
 
 
 # ------------------------------------------------- a total that limits its own input

@@ -1,0 +1,99 @@
+"""Inputs that change only the node that got them.
+
+Three nodes run a program that sells seats, and no rule sends anything.  Then each node sells each
+seat.  No order of arrival is to blame, so no log helps, and no verdict would mention it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from bloomish import ir
+from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.properties.contracts import within
+
+
+def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
+    """Yield a warning for each role of several nodes whose inputs change only one of them."""
+    for role in system.roles:
+        if replicas.get(role, 1) < 2:
+            continue
+        changed = {
+            node.collection.name: tables
+            for node in system.nodes.values()
+            if node.role == role and node.kind == "input" and not _in_protocol(system, node.id)
+            if (tables := _changed_here_alone(system, node.id))
+        }
+        if changed:
+            names = dict.fromkeys(table for tables in changed.values() for table in tables)
+            changes = "changes" if len(changed) == 1 else "change"
+            yield (
+                f"the replicas of {role} hold different rows in {', '.join(names)}: "
+                f"{', '.join(changed)} {changes} only the node that got the row\n"
+                "  help: for one state on all replicas, write a `Service`, or send the rows to "
+                "all nodes"
+            )
+
+
+def _changed_here_alone(system: System, input: str) -> list[str]:
+    """Return the tables that an input changes, or none if it changes one through a message."""
+    queue = [(id, False) for id in (input, *_delivered(system, input))]
+    for id, sent in queue:
+        for unit in system.readers[id]:
+            if id == input and _command(unit).endswith("@"):
+                continue  # the log only brings the row back
+            if _in_protocol(system, unit.head) and unit.rule.head.endswith(".part"):
+                continue  # a snapshot
+            step = (unit.head, sent or unit.op == "<~")
+            if step not in queue:
+                queue.append(step)
+    tables = [
+        (system.nodes[id], sent)
+        for id, sent in queue
+        if system.nodes[id].persisted and not _in_protocol(system, id)
+    ]
+    if any(sent for _, sent in tables):
+        return []
+    return [table.collection.name for table, _ in tables if not _empties_itself(system, table.id)]
+
+
+def _empties_itself(system: System, table: str) -> bool:
+    """Return whether a table only holds a request for one tick: `asked(x) <- asked(x)`."""
+    return any(
+        unit.op == "<-" and unit.body == (ir.Atom(unit.rule.head, unit.uses[0].atom.args),)
+        for unit in system.producers[table]
+        if unit.uses
+    )
+
+
+def _delivered(system: System, input: str) -> Iterator[str]:
+    """Yield the collections in which an inserted log delivers the rows of an input.
+
+    If it also delivers them to the other replicas, the whole log counts as their source.
+    """
+    node = system.nodes[input]
+    flat = node.collection.name.replace(".", "_")
+    for unit in system.readers[input]:
+        if _command(unit).endswith("@"):
+            path = unit.rule.head.rpartition(".")[0]
+            for other in system.nodes.values():
+                if other.role != node.role or other.kind != "scratch":
+                    continue
+                if other.collection.name.endswith(f".ordered_{flat}"):
+                    yield other.id
+                elif other.collection.name.endswith(f".at_{flat}"):
+                    yield system.id(node.role, f"{path}.submit")
+
+
+def _command(unit: Unit) -> str:
+    """Return the label of the command that a rule submits to a log, or ""."""
+    match unit.rule.args:
+        case (ir.TupleExpr((ir.Const(str(label)), *_)),) if unit.rule.head.endswith(".submit"):
+            return label
+    return ""
+
+
+def _in_protocol(system: System, id: str) -> bool:
+    node = system.nodes[id]
+    guards = system.program(node.role).guards if node.role else ()
+    return any(within(node.collection.name, guard.scope) for guard in guards)

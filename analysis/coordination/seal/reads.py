@@ -1,0 +1,35 @@
+"""Reads that a seal would leave without an answer.
+
+A client asks how many likes a post has.  A seal would answer when all clients have promised never
+to like again, and in a running application they never do.  So such a read goes through a log, which
+answers with the rows so far.  It gets a seal only if the program asks for the last word: by
+`final=True`, or by an input with which its clients say that they have finished.
+"""
+
+from __future__ import annotations
+
+import networkx as nx
+
+from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
+from bloomish.analysis.inference import Inference
+from bloomish.analysis.result import Point
+
+
+def would_wait_for_ever(inference: Inference, point: Point) -> bool:
+    """Return whether a point is a read with a parameter, whose seal would wait for all clients."""
+    system, survey = inference.system, Survey(inference)
+    try:
+        question = survey.question(point)
+        for node in question.streams:
+            survey.stream(node)
+    except Unsealable:
+        return False
+    head = question.unit.head
+    results = [system.nodes[id] for id in (head, *nx.descendants(system.digraph, head))]
+    if not question.passing or any(one.collection.final or one.persisted for one in results):
+        return False
+    return any(
+        end.inputs and not any(one.kind == "ends" for one in system.program(end.role).assumptions)
+        for stream in survey.streams.values()
+        for end in stream.ends
+    )

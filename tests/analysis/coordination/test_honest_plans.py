@@ -1,0 +1,104 @@
+"""A `Program` never pretends: its plan says what stays apart, and inserts no more than needed."""
+
+from __future__ import annotations
+
+import pytest
+
+from bloomish import Cluster, coordinate
+from bloomish.analysis.convergence.local_inputs import local_inputs
+from bloomish.analysis.coordinate import deployed_of
+from bloomish.analysis.graph import System
+from bloomish.analysis.report.plan import as_data, render
+from bloomish.runtime.simulation.world.agreement import replicated, with_converged
+from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.runtime.trace.tables import replicas
+from bloomish.targets.load import load
+from tests.analysis.coordination.case_files import Case
+
+LOCAL = "  server * 3:\n    value(k, v) <+- put(k, v)\n"
+SENT = "  server * 3:\n    a(x, k, v) <~ put(k, v) & servers(x)\n    value(k, v) <+- a(_, k, v)\n"
+FORWARDED = f"""{LOCAL}    a(x, k, v) <~ put(k, v) & servers(x) & (x != here)
+    value(k, v) <+- a(_, k, v)
+"""
+CLIENTS = """  server * 2:
+    value(k, v) <+- a(_, k, v)
+  client * 2:
+    seen(k, v) <= put(k, v)
+    a(x, k, v) <~ seen(k, v) & servers(x)
+"""
+READ = """  server * 2:
+    tally = scratch(k=int, v=int)
+    a(x, k, v) <~ put(k, v) & servers(x)
+    seen(k, v) <= a(_, k, v)
+    tally(k, count()) <= seen(k, _)
+    done(k, v) <= ask(k, _) & tally(k, v)
+"""
+SHARED = """  server * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    b(x, k, v) <~ drop(k, v) & servers(x)
+    value(k, v) <+- a(_, k, v)
+    done(k, v) <= a(_, k, v)
+    done(k, v) <= b(_, k, v)
+"""
+
+
+def cluster(text: str) -> Cluster:
+    return Case("", text, {}).cluster()
+
+
+def warnings(deployment) -> list[str]:
+    system = System(deployment)
+    return list(local_inputs(system, system.sizes))
+
+
+@pytest.mark.parametrize("log", ["contract", "paxos"])
+def test_inputs_that_stay_at_their_node_are_named_also_behind_a_log(log):
+    made = coordinate(cluster(LOCAL), log=log)
+    (before,) = warnings(deployed_of(cluster(LOCAL)).deployment)
+    assert "the replicas of server hold different rows in value: put changes only" in before
+    assert "`Service`" in before
+    assert as_data(made)["warnings"] == [before] and before in render(made)
+
+
+@pytest.mark.parametrize("text", [SENT, FORWARDED, CLIENTS, LOCAL.replace(" * 3", "")])
+def test_inputs_that_reach_other_nodes_get_no_warning(text):
+    assert not warnings(deployed_of(cluster(text)).deployment)
+    assert not warnings(coordinate(cluster(text), log="contract").deployed.deployment)
+
+
+def mechanisms(text: str, forced: str = "") -> set[str]:
+    made = coordinate(cluster(text), forced, log="contract")
+    assert not made.after.status
+    return {one.mechanism for one in made.plan.insertions} - {"delivery"}
+
+
+def test_a_read_waits_for_all_clients_only_on_request():
+    assert mechanisms(READ) == {"consensus"}
+    assert mechanisms(READ, "seal") == {"seal"}
+    assert mechanisms(READ.replace("done(", "total(")) == {"seal"}
+
+
+def test_a_shared_output_pulls_no_operation_into_the_log():
+    (log,) = coordinate(cluster(SHARED), log="contract").plan.insertions
+    assert log.entries == ("a",)
+
+
+def test_the_plan_says_why_each_entry_is_in_the_log():
+    text = SHARED.replace("<= b(_, k, v)", "<= b(_, k, _) & value(k, v)")
+    plan = " ".join(render(coordinate(cluster(text), log="contract")).split())
+    assert "because a: value_1 depends on its order" in plan
+    assert "because b: done_2 reads it together with value, which depends on the log" in plan
+
+
+def test_converged_compares_the_nodes_of_one_role(tmp_path):
+    file = tmp_path / "halves.py"
+    file.write_text(
+        "from bloomish import Cluster, Program, table\n"
+        "class Half(Program):\n    rows = table(n=int)\n    rows <= [(1,)]\n"
+        "cluster = Cluster(west=Half * 2, east=Half * 2)\n"
+    )
+    simulated = with_converged(cluster_of_target(load(str(file))), ["rows"])
+    roles = [("west-0", "west-1"), ("east-0", "east-1")]
+    assert [one.nodes for one in replicated(simulated)] == roles
+    members = [(member.node, member.program) for member in simulated.members]
+    assert [one.nodes for one in replicas(members)] == roles
