@@ -44,6 +44,7 @@ __all__ = [
     "Renamed",
     "RequestFailed",
     "RowsRejected",
+    "Service",
     "StartFailed",
     "Watch",
     "__version__",
@@ -63,6 +64,7 @@ __all__ = [
     "coordinate",
     "converged",
     "count",
+    "counter",
     "div",
     "each",
     "either",
@@ -80,10 +82,14 @@ __all__ = [
     "not_",
     "notin",
     "now",
+    "operation",
     "output",
+    "partition",
     "periodic",
     "protocol",
+    "query",
     "random",
+    "remember",
     "roster",
     "scratch",
     "simulate",
@@ -91,7 +97,9 @@ __all__ = [
     "sql",
     "sum_",
     "table",
+    "task",
     "tick_number",
+    "timer",
     "use",
     "variables",
 ]
@@ -159,8 +167,17 @@ if TYPE_CHECKING:
         monotone,
         morphism,
     )
-    from bloomish.notation.program import Program, compile
+    from bloomish.notation.program import Program, Service, compile
     from bloomish.notation.promises import assume, converged, protocol
+    from bloomish.notation.service import (
+        counter,
+        operation,
+        partition,
+        query,
+        remember,
+        task,
+        timer,
+    )
     from bloomish.notation.terms import either, not_
     from bloomish.readers.sql.embed import sql
 
@@ -222,7 +239,8 @@ _WORDS = {
         "Antichain Bool GCounter Lattice Lex LWWRegister MapUnion Max Min MVRegister ORSet "
         "Pair PNCounter SetUnion VectorClock monotone morphism"
     ),
-    "bloomish.notation.program": "Program compile",
+    "bloomish.notation.program": "Program Service compile",
+    "bloomish.notation.service": "counter operation partition query remember task timer",
     "bloomish.notation.promises": "assume converged protocol",
     "bloomish.notation.terms": "either not_",
     "bloomish.readers.sql.embed": "sql",

@@ -452,6 +452,58 @@ class Module:
 
 
 @dataclass(frozen=True, slots=True)
+class Operation:
+    """An operation, a query, a timer or a task of a service.
+
+    The input `name` holds the call, and the input `name.id` its id.  The scratches `name.refuse`,
+    `name.answer` and `name.due` hold what rules derive for it.  A task's last column is the result
+    of its `function`, "module:name".
+
+    `rules` names the rules that belong to the operation, in source order.  Each of them reads the
+    input.  With `first`, the answer has only that many rows, sorted by the column `by`.
+    """
+
+    name: str
+    kind: OneOf["operation", "query", "timer", "task"]
+    rules: tuple[str, ...] = ()
+    late: bool = False
+    ordered: bool = False
+    first: int = 0
+    by: str = ""
+    descending: bool = False
+    function: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Counter:
+    """A table whose last column is an int.  All other columns are its key; there may be none.
+
+    Each match of a rule for the scratch `name.add` adds its last column to that int.
+    """
+
+    name: str
+    escrow: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """What a service declares beside its collections.
+
+    It remembers given idempotency keys for `hours`, and at most `ids` of them.
+
+    A service is written for one machine, and compiled to a program for replicas.  In that program,
+    `source` holds the rules as they were written, and `free` names the free operations.
+    """
+
+    operations: tuple[Operation, ...]
+    counters: tuple[Counter, ...] = ()
+    hours: float = 24.0
+    ids: int = 10_000_000
+    source: Program | None = None
+    free: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Program:
     """The whole program of one role, with inheritance and `use` resolved.
 
@@ -469,6 +521,7 @@ class Program:
     assumptions: tuple[Assume, ...] = ()
     notation: OneOf["python", "dedalus", "sql", "pydatalog"] = "python"
     doc: str = ""
+    service: Service | None = field(default=None, kw_only=True)
     classes: tuple[Class, ...] = field(default=(), compare=False)
     modules: tuple[Module, ...] = field(default=(), compare=False)
     span: Span = field(default_factory=Span, compare=False)

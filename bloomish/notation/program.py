@@ -23,6 +23,7 @@ from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited
 from bloomish.notation.embedding import Embedding, names_of
 from bloomish.notation.literals import Body, Rule
 from bloomish.notation.scope import Scope, current
+from bloomish.notation.service import WithParts, with_service
 from bloomish.notation.source import fail, refresh, span_at, statement_at, user_frame
 
 
@@ -69,6 +70,8 @@ class ClassBody(Scope):
             value._data = replace(value._data, name=value._data.name or name)
             value._root = self
         self.statements.declared.append(value)
+        if isinstance(value, WithParts):
+            self.statements.declared += value._name_parts(self)
 
     def _declared_by_base(self, name: str) -> NoReturn:
         owner = self.inherited[name]
@@ -201,6 +204,7 @@ class ProgramMeta(type):
         if options == DEDALUS:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
+        result = with_service(cls, result)
         type.__setattr__(cls, "_bloomish_compiled", result)
         return cls
 
@@ -232,6 +236,12 @@ class ProgramMeta(type):
 
 class Program(metaclass=ProgramMeta):
     """The base of every program."""
+
+
+class Service(Program):
+    """The base of every service: tables, operations, queries and invariants for one machine."""
+
+    _bloomish_service = True
 
 
 def compile(program: type[Program]) -> Compiled:

@@ -1,0 +1,195 @@
+"""Checks that a service is a program for one machine, and finds the rules of each operation."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, SERVING, part
+from bloomish.ir.walk import mentions
+
+_INSTEAD = {
+    "channel": "replicas share all tables, so they need no messages",
+    "roster": "a service is written for one machine, so it needs no addresses",
+    "input": "declare an `operation`",
+    "output": "declare a `query`, or give an operation an answer with `.returns(...)`",
+    "periodic": "declare a `timer`, and derive its `due` rows from `now()`",
+    "eventually": "state what must never happen as an `invariant`",
+}
+_NOT_AGREED = (
+    (ir.Here, "`here`", "pass what differs between callers as a parameter"),
+    (ir.TickNumber, "`tick_number()`", "use `now()`, or keep a number in a table"),
+    (ir.Random, "`random()`", "use the call's id, as in `draw.id(x)`, or pass a parameter"),
+)
+
+
+def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
+    """Return a program as a service, or raise ProgramError for its first mistake.
+
+    In the result, each rule that belongs to an operation reads the call directly.  And `choose`
+    takes the least value, so that no seed decides what a call does.
+    """
+    check = _Check(program, service)
+    check.declarations()
+    for rule in program.rules:
+        check.words(rule)
+    owners = check.owners()
+    for rule in program.rules:
+        check.head(rule, owners.get(rule.name))
+    operations = tuple(
+        replace(one, rules=tuple(r.name for r in program.rules if owners.get(r.name) == one.name))
+        for one in service.operations
+    )
+    rules = tuple(check.reading_the_call(_unseeded(r), owners.get(r.name)) for r in program.rules)
+    return replace(program, rules=rules, service=replace(service, operations=operations))
+
+
+def _atoms(rule: ir.Rule) -> list[ir.Atom]:
+    return [literal for literal in rule.body if isinstance(literal, ir.Atom)]
+
+
+def _unseeded(rule: ir.Rule) -> ir.Rule:
+    args = (
+        replace(arg, name="min") if isinstance(arg, ir.Aggregate) and arg.name == "choose" else arg
+        for arg in rule.args
+    )
+    return replace(rule, args=tuple(args))
+
+
+class _Check:
+    def __init__(self, program: ir.Program, service: ir.Service) -> None:
+        self.program = program
+        self.collections = {c.name: c for c in program.collections}
+        self.kinds = {one.name: one.kind for one in service.operations}
+        self.calls = {name: one for one in self.kinds for name in (one, part(one, ID))}
+        self.results = {part(one, name): one for one in self.kinds for name in (REFUSE, ANSWER)}
+        self.dues = {part(one, DUE) for one in self.kinds}
+        self.counters = {one.name: one for one in service.counters}
+        self.adds = {part(name, ADD) for name in self.counters}
+
+    def declarations(self) -> None:
+        for one in self.program.collections:
+            if one.kind in _INSTEAD and one.name not in self.calls:
+                what = f"a service has no {one.kind}, such as `{one.name}`"
+                raise ProgramError(one.span, what, _INSTEAD[one.kind], code="SRV10")
+            if one.name.partition(".")[0] == SERVING:
+                what = f"`{SERVING}` names the protocol that replicates a service"
+                raise ProgramError(one.span, what, "use another name", code="SRV04")
+        for promise in (*self.program.guards, *self.program.assumptions):
+            what = "a service takes no promises, because its classes are proved"
+            raise ProgramError(promise.span, what, "state an `invariant`", code="SRV10")
+        for facts in self.program.facts:
+            if facts.at is not None:
+                raise _no_ticks(facts.span)
+
+    def words(self, rule: ir.Rule) -> None:
+        for kind, word, fix in _NOT_AGREED:
+            if mentions(rule, kind):
+                what = f"{word} differs between replicas, so a service cannot use it"
+                raise ProgramError(rule.span, what, fix, code="SRV11")
+        for atom in _atoms(rule):
+            name = atom.collection
+            if atom.at is not None:
+                raise _no_ticks(rule.span)
+            if name in self.results or name in self.adds:
+                what = f"rules derive `{name}`, but cannot read it"
+                fix = "derive the rows into a scratch, and read that in both rules"
+                raise ProgramError(rule.span, what, fix, code="SRV12")
+            if atom.negated and name in self.calls:
+                raise _negated(rule, self.calls[name])
+
+    def owners(self) -> dict[str, str]:
+        """Return the operation to which each rule belongs, unless it reads only state."""
+        reads = self.calls | self.results
+        owners: dict[str, str] = {}
+        while True:
+            before = len(owners)
+            for rule in self.program.rules:
+                names = (rule.head, *(atom.collection for atom in _atoms(rule)))
+                found = sorted({reads[name] for name in names if name in reads})
+                if len(found) > 1:
+                    raise ProgramError(
+                        rule.span,
+                        f"this rule belongs to both `{found[0]}` and `{found[1]}`, but a service "
+                        "runs one call at a time",
+                        "write a rule, and a scratch, for each of the two; one operation passes "
+                        "rows to another through a table",
+                        code="SRV13",
+                    )
+                if found:
+                    owners[rule.name] = found[0]
+                    if self.collections[rule.head].kind == "scratch" and rule.head not in self.adds:
+                        reads[rule.head] = found[0]
+            if len(owners) == before:
+                break
+        for rule in self.program.rules:
+            tied = any(is_positive(one) and one.collection in reads for one in rule.body)
+            if rule.name in owners and rule.head not in reads and not tied:
+                raise _negated(rule, owners[rule.name])
+        return owners
+
+    def head(self, rule: ir.Rule, owner: str | None) -> None:
+        name, kind = rule.head, self.collections[rule.head].kind
+        if kind == "table" or name in self.adds:
+            self.write(rule, owner)
+        elif rule.op != "<=":
+            what = f"`{rule.op}` into the {kind} `{name}`, but a call takes one step"
+            fix = "write `<=`, or keep the rows in a table"
+            raise ProgramError(rule.span, what, fix, code="SRV14")
+        elif owner is not None and (kind == "invariant" or name in self.dues):
+            what = f"`{name}` describes the state, so it cannot read a call of `{owner}`"
+            fix = f"read only tables; to test a call, write `{owner}.refuse(...) <= ...`"
+            raise ProgramError(rule.span, what, fix, code="SRV15")
+        elif kind == "invariant" and self.reads_time(rule):
+            what = f"the invariant `{name}` reads `now()`, so time alone could violate it"
+            fix = "test the time in a `refuse` rule, or let a `timer` act on it"
+            raise ProgramError(rule.span, what, fix, code="SRV15")
+
+    def write(self, rule: ir.Rule, owner: str | None) -> None:
+        name = rule.head
+        if owner is None:
+            what = f"this rule writes `{name}`, but belongs to no operation"
+            fix = "read an operation in the body; for rows that follow from tables, use a scratch"
+            raise ProgramError(rule.span, what, fix, code="SRV16")
+        if self.kinds[owner] == "query":
+            what = f"the query `{owner}` writes `{name}`"
+            raise ProgramError(rule.span, what, "make it an `operation`", code="SRV16")
+        if rule.op == "<=":
+            what = f"`<=` into `{name}`, but the writes of a call happen after its rules have run"
+            raise ProgramError(rule.span, what, "write `<+`", code="SRV14")
+        if name in self.counters and (rule.op != "<-" or self.counters[name].escrow):
+            what = f"`{rule.op}` cannot write the counter `{name}`"
+            fix = f"write `{name}.add(...) <+ ...`; `<-` drops a row of a counter without escrow"
+            raise ProgramError(rule.span, what, fix, code="SRV17")
+
+    def reads_time(self, rule: ir.Rule) -> bool:
+        work, seen = [rule], {rule.head}
+        while work:
+            rule = work.pop()
+            if mentions(rule, ir.Now):
+                return True
+            below = {atom.collection for atom in _atoms(rule)} - seen
+            seen |= below
+            work += [r for r in self.program.rules if r.head in below and r.op == "<="]
+        return False
+
+    def reading_the_call(self, rule: ir.Rule, owner: str | None) -> ir.Rule:
+        if owner is None or any(atom.collection == owner for atom in _atoms(rule)):
+            return rule
+        call = ir.Atom(owner, tuple(ir.Wild() for _ in self.collections[owner].columns))
+        return replace(rule, body=(call, *rule.body))
+
+
+def _no_ticks(span: ir.Span) -> ProgramError:
+    return ProgramError(span, "a service has no numbered ticks", "leave out `at`", code="SRV11")
+
+
+def _negated(rule: ir.Rule, owner: str) -> ProgramError:
+    return ProgramError(
+        rule.span,
+        f"this rule asks for the absence of a call of `{owner}`, but a service sees only one call",
+        f"read `{owner}(...)` without `notin`, and compare its arguments",
+        code="SRV13",
+    )

@@ -1,0 +1,137 @@
+"""What the rules of a service say: its parts, its writes, its blind drops and its minted keys."""
+
+from __future__ import annotations
+
+from typing import Literal as OneOf
+
+from bloomish import ir
+from bloomish.ir.binding import UnboundVariables, bindings, is_positive, order
+from bloomish.ir.walk import variables_of, walk
+
+REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
+RUN = "run"
+"""`mail.run` names the function of the task `mail` among the externals."""
+SERVING = "serving"
+"""The path of all collections that the compiler adds to a service."""
+
+Write = OneOf["put", "drop", "add", "merge"]
+
+
+def part(owner: str, name: str) -> str:
+    """Return the name of a part of an operation or a counter: `pay.refuse`."""
+    return f"{owner}.{name}"
+
+
+def is_source(program: ir.Program) -> bool:
+    """Return whether a program is a service as it was written, which no node can run yet."""
+    return program.service is not None and program.service.source is None
+
+
+class Written:
+    """A service as it was written, with its declarations by name."""
+
+    def __init__(self, program: ir.Program) -> None:
+        assert program.service is not None
+        self.program = program
+        self.service = program.service
+        self.collections = {c.name: c for c in program.collections}
+        self.operations = {one.name: one for one in self.service.operations}
+        self.counters = {one.name: one for one in self.service.counters}
+        self.tables = [c.name for c in program.collections if c.kind == "table"]
+        self.invariants = [c.name for c in program.collections if c.kind == "invariant"]
+        self._rules = {rule.name: rule for rule in program.rules}
+        self._adds = {part(name, ADD): name for name in self.counters}
+        owned = {name for one in self.service.operations for name in one.rules}
+        self.views: dict[str, list[ir.Rule]] = {}
+        """The rules that read only state, by their head: scratches, invariants and `due` rules."""
+        for rule in program.rules:
+            if rule.name not in owned:
+                self.views.setdefault(rule.head, []).append(rule)
+
+    def rules_of(self, operation: str) -> list[ir.Rule]:
+        """Return the rules that belong to an operation, in source order."""
+        return [self._rules[name] for name in self.operations[operation].rules]
+
+    def key_size(self, table: str) -> int:
+        """Return how many leading columns of a table are its key."""
+        columns = self.collections[table].columns
+        keys = sum(column.key for column in columns)
+        return keys if keys or table in self.counters or self.merges(table) else len(columns)
+
+    def merges(self, table: str) -> bool:
+        """Return whether a table has lattice columns."""
+        return any(isinstance(c.type, ir.Lattice) for c in self.collections[table].columns)
+
+    def write_of(self, rule: ir.Rule) -> tuple[str, Write] | None:
+        """Return the table that a rule writes, and what it does to a key."""
+        if rule.head in self._adds:
+            return self._adds[rule.head], "add"
+        if self.collections[rule.head].kind != "table":
+            return None
+        if rule.op == "<-":
+            return rule.head, "drop"
+        return rule.head, "merge" if rule.op == "<+" and self.merges(rule.head) else "put"
+
+    def tables_below(self, collection: str) -> set[str]:
+        """Return the tables that a table or a view depends on."""
+        seen, work = {collection}, [collection]
+        while work:
+            for rule in self.views.get(work.pop(), ()):
+                new = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - seen
+                seen |= new
+                work += new
+        return seen.intersection(self.tables)
+
+    def blind_body(self, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
+        """Return the body of a blind drop without its table; None if the drop is not blind.
+
+        A blind drop reads its table only to fetch the rest of the row.  So it drops the key.
+        """
+        size = self.key_size(rule.head)
+        key, rest = rule.args[:size], rule.args[size:]
+        for place, literal in enumerate(rule.body):
+            if is_positive(literal) and (literal.collection, literal.args) == (
+                rule.head,
+                rule.args,
+            ):
+                body = rule.body[:place] + rule.body[place + 1 :]
+                others = [one for node in (*key, *body) for one in walk(node)]
+                fetched = {one for one in rest if isinstance(one, ir.Var) and one not in others}
+                if len(fetched) == len(rest) and _binds(body, key):
+                    return body
+        return None if rest else rule.body
+
+    def minted(self) -> dict[tuple[str, int], set[str]]:
+        """Return the minted key columns as (table, place), and the operations that mint each.
+
+        Every put fills such a column from an id, or from that same column.
+        """
+        found: dict[tuple[str, int], set[str]] = {}
+        spoiled: set[tuple[str, int]] = set()
+        for name in self.operations:
+            for rule in self.rules_of(name):
+                table, write = self.write_of(rule) or ("", "drop")
+                if write == "drop":
+                    continue
+                for place, arg in enumerate(rule.args[: self.key_size(table)]):
+                    read = {
+                        (one.collection, column)
+                        for one in filter(is_positive, rule.body)
+                        for column, other in enumerate(one.args)
+                        if other == arg
+                    }
+                    if (part(name, ID), 0) in read:
+                        found.setdefault((table, place), set()).add(name)
+                    elif (table, place) not in read:
+                        spoiled.add((table, place))
+        return {column: names for column, names in found.items() if column not in spoiled}
+
+
+def _binds(body: tuple[ir.Literal, ...], args: tuple[ir.HeadArg, ...]) -> bool:
+    """Return whether a body can run, and gives values to all variables of `args`."""
+    try:
+        order(body)
+    except UnboundVariables:
+        return False
+    bound = {name for literal in body for way in bindings(literal) for name in way.binds}
+    return all(variables_of(arg) <= bound for arg in args)

@@ -1,0 +1,280 @@
+"""The declarations of a service: `operation`, `query`, `timer`, `task` and `counter`.
+
+Each one is a collection with parts, such as `pay.refuse`.  The parts are collections, too.
+"""
+
+from __future__ import annotations
+
+import inspect
+import typing
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Self
+
+from bloomish import ir
+from bloomish.checks.service import checked_service
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, RUN, part
+from bloomish.notation import columns as columns_
+from bloomish.notation import scope
+from bloomish.notation.collections import Collection
+from bloomish.notation.elaborate import Compiled, compiled, scope_of
+from bloomish.notation.embedding import Embedding
+from bloomish.notation.source import comment_at, fail, span_at, user_frame
+
+RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
+"""Options of a declaration or of a call, which therefore cannot name parameters."""
+_PARTS = {
+    REFUSE: "only operations, queries, timers and tasks can refuse",
+    ANSWER: "declare the columns of the answer: `operation(...).returns(total=int)`",
+    ID: "a query has no id; make it an `operation`",
+    DUE: "only a `timer` or a `task` has rows that are due",
+    ADD: "only a `counter` has `add`",
+}
+_REMEMBER = "_bloomish_remember"
+_INT, _STR = ir.Plain("int"), ir.Plain("str")
+
+
+class WithParts(Collection):
+    """A collection of a service, which declares further collections under its name."""
+
+    __slots__ = ("_parts",)
+
+    def __init__(self, kind: ir.Kind, columns: tuple[ir.Column, ...], written: Any) -> None:
+        frame = user_frame()
+        data = ir.Collection("", kind, columns, doc=comment_at(frame), span=span_at(frame))
+        super().__init__(data, lattices=columns_.lattice_classes(tuple(written)))
+        self._parts: dict[str, Collection] = {}
+
+    def _add_part(self, name: str, kind: ir.Kind, columns: tuple[ir.Column, ...]) -> None:
+        data = ir.Collection("", kind, columns, span=self._data.span)
+        self._parts[name] = Collection(data)
+
+    def _name_parts(self, root: scope.Scope) -> list[Collection]:
+        """Name the parts, now that the class body has assigned this collection."""
+        for name, one in self._parts.items():
+            one._data, one._root = replace(one._data, name=part(self.name, name)), root
+        return list(self._parts.values())
+
+    if TYPE_CHECKING:
+        refuse: Collection
+        answer: Collection
+        id: Collection
+        due: Collection
+        add: Collection
+    else:
+
+        def __getattr__(self, name: str) -> Collection:
+            if name not in _PARTS:
+                return super().__getattr__(name)
+            if name not in self._parts:
+                fail("SRV01", f"`{self.name}` has no `{name}`", _PARTS[name])
+            return self._parts[name]
+
+
+class Operation(WithParts):
+    """An operation, a query, a timer or a task.  In a rule, it stands for the current call."""
+
+    __slots__ = ("_operation", "_run")
+
+    def __init__(self, operation: ir.Operation, parameters: dict[str, Any]) -> None:
+        super().__init__("input", _parameters(parameters), parameters.values())
+        self._operation = operation
+        self._run: Callable[..., Any] | None = None
+        self._add_part(REFUSE, "scratch", (ir.Column("reason", _STR),))
+        if operation.kind != "query":
+            self._add_part(ID, "input", (ir.Column("id", _STR),))
+        if operation.kind in ("timer", "task"):
+            due = self.columns[:-1] if operation.kind == "task" else self.columns
+            if any(isinstance(column.type, ir.Lattice) for column in due):
+                fail(
+                    "SRV02",
+                    f"a column of this {operation.kind} is a lattice",
+                    "give it the key of the row, and read the lattice in its rules",
+                )
+            self._add_part(DUE, "scratch", due)
+
+    def returns(self, /, **columns: Any) -> Self:
+        """Declare the columns of the rows that `answer` rules derive."""
+        if self._root is not None or not columns or self._operation.kind in ("timer", "task"):
+            fail(
+                "SRV03",
+                "`returns` belongs to the declaration of an operation or a query, and has columns",
+                "write `total = query(user=str).returns(amount=int)`",
+            )
+        self._add_part(ANSWER, "scratch", _columns(columns))
+        self._lattices |= columns_.lattice_classes(tuple(columns.values()))
+        return self
+
+    def first(self, count: int, /, by: str) -> Self:
+        """Answer only the first rows, sorted by a column; `by="-at"` starts with the greatest."""
+        answer = self._parts[ANSWER].columns if ANSWER in self._parts else ()
+        plain = [column.name for column in answer if not isinstance(column.type, ir.Lattice)]
+        name = by.removeprefix("-") if isinstance(by, str) else ""
+        if self._root is not None or type(count) is not int or count < 1 or name not in plain:
+            fail(
+                "SRV03",
+                "`first` follows `returns`, with a number of rows and a plain column of the answer",
+                'write `query(...).returns(at=float, text=str).first(20, by="-at")`',
+            )
+        self._operation = replace(self._operation, first=count, by=name, descending=name != by)
+        return self
+
+
+class Counter(WithParts):
+    """A table from its columns to an int, which rules change with `add`."""
+
+    __slots__ = ("_escrow",)
+
+    def __init__(self, written: dict[str, Any], escrow: bool) -> None:
+        key = tuple(
+            columns_.column(name, one if isinstance(one, columns_.Key) else columns_.Key(one))
+            for name, one in written.items()
+        )
+        value = ir.Column(_unused("value", written), _INT)
+        super().__init__("table", (*key, value), ())
+        self._escrow = escrow
+        self._add_part(ADD, "scratch", (*(replace(one, key=False) for one in key), value))
+
+
+def _unused(name: str, taken: dict[str, Any]) -> str:
+    return _unused(f"{name}_", taken) if name in taken else name
+
+
+def _columns(written: dict[str, Any]) -> tuple[ir.Column, ...]:
+    """Return columns without a key: a call is one row, and an answer is a set of rows."""
+    return tuple(replace(columns_.column(name, one), key=False) for name, one in written.items())
+
+
+def _parameters(written: dict[str, Any]) -> tuple[ir.Column, ...]:
+    for name in RESERVED:
+        if name in written:
+            fail(
+                "SRV04",
+                f"`{name}` cannot name a parameter, because it is an option of calls",
+                f"use another name, such as `{name}_`",
+            )
+    return _columns(written)
+
+
+def _by_keyword(word: str, args: tuple[Any, ...]) -> None:
+    if args:
+        fail(
+            "COL09",
+            f"`{word}` takes its columns by keyword",
+            f"give each column a name and a type: `{word}(user=str)`",
+        )
+
+
+def _option(columns: dict[str, Any], name: str) -> bool:
+    """Take an option out of the keywords.  A type under the same name declares a column."""
+    return isinstance(columns.get(name), bool) and bool(columns.pop(name))
+
+
+def operation(*args: Any, **parameters: Any) -> Operation:
+    """Declare a call that may write tables.
+
+    With `late=True`, a call may take effect after its answer.  With `ordered=True`, every call
+    passes the log.
+    """
+    _by_keyword("operation", args)
+    late, ordered = _option(parameters, "late"), _option(parameters, "ordered")
+    return Operation(ir.Operation("", "operation", late=late, ordered=ordered), parameters)
+
+
+def query(*args: Any, **parameters: Any) -> Operation:
+    """Declare a call that only reads.  `.returns(...)` declares the columns of its answer."""
+    _by_keyword("query", args)
+    return Operation(ir.Operation("", "query"), parameters)
+
+
+def timer(*args: Any, **parameters: Any) -> Operation:
+    """Declare an operation that the service calls itself, for each row that is `due`."""
+    _by_keyword("timer", args)
+    return Operation(ir.Operation("", "timer"), parameters)
+
+
+def task(run: Any = None, /, **parameters: Any) -> Operation:
+    """Declare work outside the service, which is done at least once for each row that is `due`.
+
+    `run` gets an idempotency key and the row.  Its result is the last column of the task's call.
+    """
+    try:
+        inspect.signature(run).bind("key", *parameters)
+        result = typing.get_type_hints(run).get("return", Any)
+        path = f"{run.__module__}:{run.__qualname__}"
+    except (TypeError, ValueError, NameError, AttributeError):
+        fail(
+            "SRV05",
+            "a task needs a function that takes an idempotency key and the columns of the task",
+            f"write `def work({', '.join(('key', *parameters))}) -> str:` and `task(work, ...)`",
+        )
+    parameters[_unused("result", parameters)] = Any if result is type(None) else result
+    declared = Operation(ir.Operation("", "task", function=path), parameters)
+    declared._run = run
+    return declared
+
+
+def counter(*args: Any, **columns: Any) -> Counter:
+    """Declare a table from these columns to an int.  Rules change the int with `add`."""
+    _by_keyword("counter", args)
+    escrow = _option(columns, "escrow")
+    return Counter(columns, escrow)
+
+
+def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
+    """Say how long a service remembers the idempotency keys that callers give, and how many."""
+    inside = scope.required("`remember`")
+    if type(hours) not in (int, float) or type(ids) is not int or not 0 < hours < 1e6 or ids < 1:
+        fail(
+            "SRV06",
+            "`remember` needs a positive number of hours and of ids",
+            "write `remember(hours=24, ids=10_000_000)`",
+        )
+    inside[_REMEMBER] = (float(hours), ids)
+
+
+def partition(*, by: str, groups: int) -> None:
+    """Refuse to split a service: this release keeps all rows of a service in one log."""
+    fail(
+        "SRV07",
+        f"a service cannot be split by `{by}` into {groups} groups yet: all its rows share one log",
+        "leave out `partition`; the service then runs on one group of replicas",
+    )
+
+
+def with_service(cls: type[Any], result: Compiled) -> Compiled:
+    """Return the program of a class, with what it declares as a service if it is one."""
+    declared = [
+        one
+        for base in reversed(cls.__mro__)
+        if "_bloomish_scope" in vars(base)
+        for one in scope_of(base).statements.declared
+    ]
+    is_service = hasattr(cls, "_bloomish_service")
+    for one in declared:
+        if isinstance(one, WithParts) and not is_service:
+            raise ProgramError(
+                one._data.span,
+                f"`{one.name}` belongs in a service, but {cls.__name__} is a Program",
+                f"write `class {cls.__name__}(Service):`",
+                code="SRV08",
+            )
+        if isinstance(one, Embedding) and any(compiled(p).program.service for p in one._programs):
+            raise ProgramError(
+                one._span,
+                "`use` cannot embed a service",
+                "inherit from the service, or give it a role of its own in the cluster",
+                code="SRV08",
+            )
+    if not is_service:
+        return result
+    operations = [one for one in declared if isinstance(one, Operation)]
+    service = ir.Service(
+        tuple(replace(one._operation, name=one.name) for one in operations),
+        tuple(ir.Counter(one.name, one._escrow) for one in declared if isinstance(one, Counter)),
+        *getattr(cls, _REMEMBER, ()),
+    )
+    runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
+    externals = replace(result.externals, functions={**result.externals.functions, **runs})
+    return Compiled(checked_service(result.program, service), externals)
