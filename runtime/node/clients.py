@@ -543,7 +543,8 @@ def _plain_type(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> object:
     if isinstance(type_, ir.Plain):
         return type_.name
     if isinstance(type_, ir.TupleOf):
-        return ["tuple", *(_plain_type(item, carriers) for item in type_.items)]
+        kind = ["record", type_.record, " ".join(type_.fields)] if type_.record else ["tuple"]
+        return [*kind, *(_plain_type(item, carriers) for item in type_.items)]
     if type_.name in carriers:
         return _plain_type(carriers[type_.name], carriers)
     return [type_.name, *(_plain_type(arg, carriers) for arg in type_.args)]
