@@ -135,7 +135,9 @@ class Epochs(Members):
     )
     peers(replica) <= members(replica) & voting(_)
 
-    Members.detector.watched(replica) <= members(replica)
+    # A node without a vote must never lead, because a leader counts itself.
+    Members.detector.watched(replica) <= members(replica) & (replica != here)
+    Members.detector.watched(here) <= voting(_)
     Members.detector.told(replica) <= peers(replica)
     Members.detector.told(node) <= told(node) & voting(_)
     # The nodes of the roster need not be told.

@@ -71,6 +71,8 @@ WINDOW = 2
 """How many slots may be open, counted from the one that is being applied."""
 AT_ONCE = 100
 """How many entries a replica gets for one request when it catches up."""
+IDENTITY = "log: identity"
+"""The name of the row of a snapshot that has the identity of the log."""
 
 
 @function
@@ -425,6 +427,16 @@ class Log(MultiPaxos, Images):
     )
     floor(field(reached, 1, int)) <+ installed(_, _) & Images.finished(reached)
     Epochs.roll(field(reached, 3, Roll)) <+ installed(_, _) & Images.finished(reached)
+
+    # --- a restored log has an identity of its own, which a new replica learns from its snapshot
+
+    identity = table(name=Max(str), durable=True)
+
+    identity <= [("",)]
+    Images.part((IDENTITY, value)) <= Images.imaged(_) & identity(value) & (value != "")
+    identity(field(row, 1, str)) <+ (
+        installed(_, parts) & each(row, parts) & (field(row, 0, str) == IDENTITY)
+    )
 
     # --- truncation
 

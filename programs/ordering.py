@@ -6,6 +6,8 @@ is any tuple.
 
 - A sender numbers its commands, and repeats each one until it is in the log. Sender and number
   identify a command, so repeating it has no effect.
+- A sender is a node and a disk. A node with a new disk numbers from 0 again, in a new *session*:
+  the runtime writes `NODE#DISK` into `disk_session`. Without that, the session is the node's name.
 - Each command carries a number below which all commands are in the log, or given up. So the memory
   that replicas need to recognise repetitions does not grow with the log.
 - No number is used twice, even after a crash, because numbers are reserved on disk in blocks. If a
@@ -16,8 +18,8 @@ is any tuple.
 - Commands are delivered one per tick, unless the program says in `touched` which keys a command
   touches. Commands with different keys share a tick. See `turns.py`, also for commands that fail.
 
-It is safe if messages are lost, repeated, reordered or delayed, and if nodes crash and restart. It
-does not survive lost disks. It uses no clock: standing sends do the repeating.
+It is safe if messages are lost, repeated, reordered or delayed, and if nodes crash and restart. A
+sender may also lose its disk. It uses no clock: standing sends do the repeating.
 
 Sources: Schneider, "Implementing Fault-Tolerant Services Using the State Machine Approach"
 (Computing Surveys 1990); Defago, Schiper, Urban, "Total Order Broadcast and Multicast Algorithms"
@@ -26,7 +28,7 @@ and Practice" (2014), section 6.3, for sessions.
 """
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, channel, collect, count, each, field, here, index,
+    Address, Any, Key, Max, Program, _, channel, collect, count, each, field, function, here, index,
     min_, notin, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.programs.membership import Watching
@@ -36,9 +38,10 @@ from bloomish.programs.turns import InTurns, batched
 command, count_, first, keys, limit, low, number, rank, replica, session, slot = variables(
     "command count_ first keys limit low number rank replica session slot"
 )
-block, entries, entry, leader, old, parts, row, sequencer, standing, turn_, turns, yes = variables(
-    "block entries entry leader old parts row sequencer standing turn_ turns yes"
+block, entries, entry, leader, node, old, parts, row, sequencer, standing = variables(
+    "block entries entry leader node old parts row sequencer standing"
 )
+turn_, turns, yes = variables("turn_ turns yes")
 
 BLOCK = 1000
 """How many numbers are reserved on disk at once, beyond those in use."""
@@ -53,11 +56,18 @@ SHOWN = 64
 """How many delivered commands stay in the log for inspection."""
 
 
+@function
+def node_of(session: Address) -> Address:
+    """Return the node of a session."""
+    return session.partition("#")[0]
+
+
 class Ordering(Program):
     """The messages between senders and replicas."""
 
     submission = channel(to=Address, session=Address, number=int, low=int, command=Any)
-    accepted = channel(to=Address, number=int)
+    logged = channel(to=Address, session=Address, number=int)
+    accepted = channel(to=Address, number=int)      # the same, if the session is the node's name
 
 
 # ------------------------------------------------------------------ senders
@@ -71,6 +81,8 @@ class Submitting(Ordering):
     submit = scratch(command=Any)       # each row is one command
     keep = scratch(command=Any)         # one command, for as long as it is derived
 
+    disk_session = table(session=Address, durable=True)
+    sender = scratch(session=Address)                   # this node with this disk
     reserved = table(number=Max(int), durable=True)     # no number from here on was ever used
     next = table(number=Max(int))
     base = scratch(number=int)
@@ -90,13 +102,19 @@ class Submitting(Ordering):
     reserved <= [(0,)]
     settled <= [(0,)]
 
+    sender(session) <= disk_session(session)
+    sender(here) <= notin(disk_session(_))
+
     # --- after a start: take numbers that were never used, and send kept commands again
 
     base(number) <= next(number)
     base(number) <= reserved(number) & notin(next(_))
     next(number) <+ reserved(number) & notin(next(_))
     # Kept commands count in the first tick, or a new command would settle their numbers.
-    outstanding(number, low, command) <= kept(command, number, low) & notin(next(_))
+    # A restore gives the number -1 to those that this node must not send.
+    outstanding(number, low, command) <= (
+        kept(command, number, low) & notin(next(_)) & (number >= 0)
+    )
 
     # --- a command gets its number in the tick in which it arrives
 
@@ -119,7 +137,8 @@ class Submitting(Ordering):
 
     # --- a command is outstanding until it is accepted
 
-    done(number) <= Ordering.accepted(_, number)
+    done(number) <= Ordering.logged(_, session, number) & sender(session)
+    done(number) <= Ordering.accepted(_, number) & sender(here)
     outstanding(number, low, command) <- outstanding(number, low, command) & done(number)
 
     # --- all below the first one that remains are settled. It is in the oldest block, so the cost
@@ -130,6 +149,17 @@ class Submitting(Ordering):
     oldest(min_(block)) <= unfinished(block)
     lowest(min_(number)) <= oldest(block) & blocks(block, number)
     settled(number // STEP * STEP) <+ lowest(number)
+
+
+class Acknowledging(Ordering):
+    """Tells senders which of their commands are in the log."""
+
+    acknowledged = scratch(session=Address, number=int)
+    addressed = scratch(node=Address, session=Address, number=int)
+
+    addressed(node_of(session), session, number) <= acknowledged(session, number)
+    Ordering.logged(node, session, number) <~ addressed(node, session, number) & (node != session)
+    Ordering.accepted(session, number) <~ addressed(session, session, number)
 
 
 # ------------------------------------------------------------------ a fixed sequencer
@@ -149,12 +179,13 @@ class Sequencing(Ordering):
 class Outbox(Submitting, Sequencing):
     """Sends commands to `Sequenced` replicas."""
 
-    Ordering.submission(replica, here, number, low, command) <~ (
+    Ordering.submission(replica, session, number, low, command) <~ (
         Submitting.outstanding(number, low, command) & Sequencing.sequencer(replica)
+        & Submitting.sender(session)
     )
 
 
-class Sequenced(Sequencing, InTurns):
+class Sequenced(Sequencing, Acknowledging, InTurns):
     """A log that the first replica keeps.
 
     It arranges the commands in turns, numbers these, and sends each turn to the others until they
@@ -206,8 +237,8 @@ class Sequenced(Sequencing, InTurns):
     )
     seen(session, number) <+ taken(session, number)
     seen(session, number) <- seen(session, number) & lows(session, low) & (number < low)
-    Ordering.accepted(session, number) <~ known(session, number)
-    Ordering.accepted(session, number) <~ taken(session, number)
+    Acknowledging.acknowledged(session, number) <= known(session, number)
+    Acknowledging.acknowledged(session, number) <= taken(session, number)
 
     unstored(replica, slot, entries) <= (
         sequenced(slot, entries) & Sequencing.replicas(replica) & (replica != here)
@@ -256,9 +287,10 @@ class Windowed(Submitting):
 
     near(block) <= Submitting.oldest(block)
     near(block + 1) <= Submitting.oldest(block)
-    Ordering.submission(replica, here, number, low, command) <~ (
+    Ordering.submission(replica, session, number, low, command) <~ (
         near(block) & Submitting.blocks(block, number)
         & Submitting.outstanding(number, low, command) & target(replica) & notin(taken(number))
+        & Submitting.sender(session)
     )
 
 
@@ -275,7 +307,7 @@ class Replicating(Ordering):
     passed = channel(to=Address, session=Address, number=int, low=int, command=Any)
 
 
-class Replicated(Replicating, InTurns):
+class Replicated(Replicating, Acknowledging, InTurns):
     """A log that Multi-Paxos keeps. It works while a majority of the replicas is up.
 
     A new leader proposes again what is not in the log yet. So a command may get into the log twice.
@@ -319,7 +351,7 @@ class Replicated(Replicating, InTurns):
     known(session, number) <= (
         incoming(session, number, _, _) & lows(session, low) & (number < low)
     )
-    Ordering.accepted(session, number) <~ known(session, number)
+    Acknowledging.acknowledged(session, number) <= known(session, number)
     Replicating.passed(leader, session, number, low, command) <~ (
         Ordering.submission(_, session, number, low, command) & log.detector.leader(leader)
         & (leader != here)
@@ -351,6 +383,7 @@ class Replicated(Replicating, InTurns):
     # --- out of the log: each command the first time
 
     repeated = scratch(session=Address, number=int)
+    own = scratch(session=Address)              # its sender reads `turn`, and needs no message
 
     turn(
         slot, field(entry, 0, Address), field(entry, 1, int), field(entry, 2, int),
@@ -363,8 +396,8 @@ class Replicated(Replicating, InTurns):
     InTurns.due(slot, command) <= (
         turn(slot, session, number, _, command) & notin(repeated(session, number))
     )
-    Ordering.accepted(session, number) <~ (
-        turn(_, session, number, _, _) & log.detector.leader(here) & (session != here)
+    Acknowledging.acknowledged(session, number) <= (
+        turn(_, session, number, _, _) & log.detector.leader(here) & notin(own(session))
     )
     seen(session, number) <+ turn(_, session, number, _, _)
     lows(session, low) <+ turn(_, session, _, low, _)
@@ -392,9 +425,15 @@ class ReplicatedPeer(Replicated, Windowed):
     """
 
     Windowed.target(replica) <= Replicated.log.detector.leader(replica)
-    Replicated.incoming(here, number, low, command) <= (
+    Replicated.own(session) <= Submitting.sender(session)
+    Replicated.incoming(session, number, low, command) <= (
         Submitting.numbered(number, low, command) & Windowed.target(here)
+        & Submitting.sender(session)
     )
-    Windowed.taken(number) <= Replicated.incoming(here, number, _, _)
-    Windowed.taken(number) <= Replicated.waiting(here, number, _, _)
-    Submitting.done(number) <= Replicated.turn(_, here, number, _, _)
+    Windowed.taken(number) <= (
+        Replicated.incoming(session, number, _, _) & Submitting.sender(session)
+    )
+    Windowed.taken(number) <= Replicated.waiting(session, number, _, _) & Submitting.sender(session)
+    Submitting.done(number) <= (
+        Replicated.turn(_, session, number, _, _) & Submitting.sender(session)
+    )

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from secrets import token_hex
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
@@ -25,6 +26,7 @@ from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.membership import NEW_DISK, OFFERS, RUNS, membership_inputs
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.sessions import NEW_SESSION, session_of, session_tables, with_sessions
 from bloomish.runtime.node.versions import Version, open_version, version_of
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
@@ -75,7 +77,7 @@ def make_node(
         log_rows=options.log_rows,
     )
     evaluator = make_evaluator(
-        program,
+        with_sessions(program),
         version.externals,
         node=name,
         rosters=declared,
@@ -84,6 +86,8 @@ def make_node(
     )
     if store is None:
         evaluator.keep_to_itself()
+    if session_tables(program) and (store is None or store.is_new):
+        evaluator.insert(NEW_SESSION, [(session_of(name, token_hex(8)),)])
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",

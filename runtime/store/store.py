@@ -118,7 +118,7 @@ class Store:
                 net.add(changes)
             for _ in self._database.write(net, self._last):
                 pass
-        self._is_new = not self._last.number or (content is None and not journals)
+        self.is_new = not self._last.number or (content is None and not journals)
         self._journal, self._other = map(Journal, self._journal_paths)
         for journal in (self._journal, self._other):
             self._files.callback(journal.close)
@@ -162,7 +162,7 @@ class Store:
 
         Rows are read while they are used, because there may be many millions.
         """
-        return None if self._is_new else self._database.rows()
+        return None if self.is_new else self._database.rows()
 
     def tables(self) -> dict[str, list[Row]] | None:
         """Return the same rows as lists."""

@@ -73,6 +73,13 @@ def test_a_replica_with_a_new_disk_votes_once_this_disk_is_added() -> None:
     assert votes(node, 3)
 
 
+def test_a_replica_without_a_vote_does_not_lead() -> None:
+    """It would count itself, and decide commands with one real vote."""
+    node = replica(new_disk="new")
+    take_image(node, 2, MEMBERS)
+    assert not node.beat(times=20)["prepare"] and node.keeps("campaign", "leading") == []
+
+
 def test_a_replica_that_was_removed_has_no_vote_after_a_crash() -> None:
     node = having(change(MEMBERS[2:]))
     node.write()

@@ -91,6 +91,17 @@ def test_commands_are_delivered_once_in_one_order(cluster: str) -> None:
     assert run.outputs("replica-0", "heard") == [("a",), ("b",), ("c",)]
 
 
+@pytest.mark.parametrize("cluster", ["three", "replicated"])
+def test_the_commands_of_a_new_disk_are_no_repetitions(cluster: str) -> None:
+    run = started(cluster, "losedisk speaker-0 0.5-0.6")
+    say(run, "a", "b")
+    run.run(SECOND)
+    say(run, "c")
+    run.run(2 * SECOND)
+    assert registers(run) == ["abc"] * 3
+    assert run.rows("speaker-0", "order.outstanding") == []
+
+
 @pytest.mark.parametrize("cluster", ["alone", "three", "replicated"])
 def test_equal_commands_of_two_ticks_are_two(cluster: str) -> None:
     """Each delivery is an event, even if two equal ones follow each other directly."""

@@ -13,6 +13,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.node.sessions import with_sessions
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.simulation.world.constants import Constants
 from bloomish.runtime.simulation.world.dedalus_node import (
@@ -88,7 +89,7 @@ class SimulatedCluster:
     def _probed(self) -> Mapping[int, ir.Program]:
         """The programs with their probes, by the identity of the programs without."""
         programs = {id(member.program): member.program for member in self.members}
-        return {identity: with_probes(program) for identity, program in programs.items()}
+        return {key: with_sessions(with_probes(program)) for key, program in programs.items()}
 
     @cached_property
     def _plans(self) -> SharedPlans:

@@ -35,6 +35,7 @@ from bloomish.runtime.node.membership import (
     membership_inputs,
 )
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
+from bloomish.runtime.node.sessions import NEW_SESSION, session_of, session_tables
 from bloomish.runtime.reference.series import SERIES_TICKS
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks
@@ -404,6 +405,8 @@ class World:
         node.restart(disk_lost)
         for name in membership_inputs(node.member.program, NEW_DISK) if disk_lost else ():
             node.evaluator.insert(name, [(f"disk of {self.now}",)])
+        if disk_lost and session_tables(node.member.program):
+            node.evaluator.insert(NEW_SESSION, [(session_of(node.name, str(self.now)),)])
         self._happened("restarted", node, "with an empty disk" if disk_lost else "")
         self._boot(node)
 

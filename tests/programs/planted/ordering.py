@@ -7,7 +7,7 @@ FRESH = """Sequencing.sequencer(here)
 """
 SKIPPED = "turn(slot, session, number, _, command) & notin(repeated(session, number))"
 RESERVED = "reserved = table(number=Max(int), durable=True)"
-KNOWN = """    Ordering.accepted(session, number) <~ known(session, number)
+KNOWN = """    Acknowledging.acknowledged(session, number) <= known(session, number)
     Replicating.passed"""
 KEPT = "kept = table(command=Key(Any), number=int, low=int, durable=True)"
 SEEN = "seen = table(session=Address, number=int, durable=True)"
