@@ -12,6 +12,10 @@ delivers, the log skips these.  A module with a log has an input `skip` for this
 which only this file fills: see `programs/turns.py`.  All replicas of a log skip the same
 commands, because a replica's ticks depend only on the log.  If this does not help, the
 node stops.
+
+A tick that exceeds the limit of its size is not searched: each try would take seconds.  All its
+arrived rows are rejected.  A log never skips commands for this reason, because the work that a tick
+takes can differ between replicas.
 """
 
 from __future__ import annotations
@@ -21,6 +25,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from bloomish import ir
+from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.runtime.evaluator import Arrival, Evaluator, Row, Tick, TickFailed
 
 LIMIT = 64
@@ -123,9 +128,11 @@ def recover(
     rejected: list[RejectedRow] = []
     failures: list[TickFailed] = []
     while True:
-        if len(rejected) == LIMIT:
+        if len(rejected) == LIMIT or _too_large(failure):
             failures.append(failure)
-            reason = f"the rest of a batch in which {LIMIT} rows failed: {failure}"
+            reason = str(failure)
+            if len(rejected) == LIMIT:
+                reason = f"the rest of a batch in which {LIMIT} rows failed: {failure}"
             rejected += rejected_rows.add(arrivals, number, reason)
             arrivals = []
         else:
@@ -141,6 +148,10 @@ def recover(
             failure = again
 
 
+def _too_large(failure: TickFailed) -> bool:
+    return failure.message.startswith(TOO_MANY_ROWS)
+
+
 def _skipping_rows(
     evaluator: Evaluator, now: float, failure: TickFailed, skips: Sequence[str]
 ) -> list[Arrival]:
@@ -149,9 +160,12 @@ def _skipping_rows(
 
     def succeeds(name: str, skipped: list[tuple[int, int]]) -> bool:
         rows = _rows_of({**ranges, name: skipped})
-        return evaluator.probe(now, rows) is None
+        found = evaluator.probe(now, rows)
+        if found is not None and _too_large(found):
+            raise UnrecoverableTick(found)
+        return found is None
 
-    if not skips or not succeeds(skips[0], [(0, ALL)]):
+    if not skips or _too_large(failure) or not succeeds(skips[0], [(0, ALL)]):
         raise UnrecoverableTick(failure)
     for name in skips:
         ranges[name] = _to_blame(partial(succeeds, name))

@@ -11,7 +11,7 @@ from dataclasses import replace
 from bloomish import ir
 
 NEW_SESSION = "-new_session"
-"""The input that gets the session before the first tick.  No collection of a program is named so."""
+"""The input that gets the session before the first tick.  No other collection is named so."""
 SESSION, RESERVED = "disk_session", "reserved"
 """Durable tables of a sender: the session of its disk, and the numbers that it may have used."""
 
