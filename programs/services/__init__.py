@@ -1,0 +1,1 @@
+"""Applications that are written as services: for one machine, and replicated by bloomish."""

@@ -1,0 +1,378 @@
+"""What a service means: one machine that runs one call at a time.
+
+The reference evaluator derives the rows of each rule.  Everything else is plain and slow: a scratch
+is computed in full, and so is each invariant, on a copy of the next state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, Literal
+
+from bloomish import ir
+from bloomish.checks.safety import order_body
+from bloomish.checks.strata import strata
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.externals import Externals
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text
+from bloomish.ir.walk import walk
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.reference.expressions import Expressions, Failure, Moment
+from bloomish.runtime.reference.matches import Lookup
+from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation
+from bloomish.runtime.reference.rules import RuleEvaluator
+
+COUNTER_LIMIT = 1 << 62
+NOT_DUE, REPEATED = "not due", "repeated"
+
+
+@dataclass(frozen=True)
+class Call:
+    """A call of an operation, a query, a timer or a task, with the time that `now()` returns."""
+
+    operation: str
+    args: Row
+    id: str = ""
+    time: float = 0.0
+
+    def __str__(self) -> str:
+        return row_text(self.operation, self.args)
+
+
+@dataclass(frozen=True, eq=False)
+class State:
+    """The tables of a service.  A state never changes."""
+
+    tables: Mapping[str, Relation]
+
+    @cached_property
+    def _rows(self) -> frozenset[tuple[str, Any]]:
+        return frozenset((name, row) for name, one in self.tables.items() for row in one.identities())
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, State) and self._rows == other._rows
+
+    def __hash__(self) -> int:
+        return hash(self._rows)
+
+    def __str__(self) -> str:
+        rows = (row_text(name, row) for name, one in self.tables.items() for row in one.ordered())
+        return ", ".join(rows) or "no rows"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What a call answers, and the state after it."""
+
+    kind: Literal["ok", "refused", "failed"]
+    state: State
+    rows: tuple[Row, ...] = ()
+    reasons: tuple[str, ...] = ()
+    """Why it was refused or has failed.  If there are several reasons, each one is right."""
+    may_fail: bool = False
+    """Whether a view could not be computed for some rows, which the call may or may not need."""
+
+    def __str__(self) -> str:
+        if self.kind == "ok":
+            return f"ok {list(self.rows)}"
+        return f"{self.kind} ({' or '.join(self.reasons)})"
+
+
+@dataclass
+class _Writes:
+    """What the rules of one call want to do to one key."""
+
+    inserted: list[Row] = field(default_factory=list)
+    replacing: list[Row] = field(default_factory=list)
+    added: list[Row] = field(default_factory=list)
+    dropped: bool = False
+
+
+class Machine:
+    """Runs the calls of a service, as it was written."""
+
+    def __init__(self, program: ir.Program, externals: Externals) -> None:
+        assert program.service is not None
+        self.program = program = program.service.source or program
+        assert program.service is not None
+        self.operations = {one.name: one for one in program.service.operations}
+        self.values = Values(program.lattices, externals.lattices)
+        self.schemas = {c.name: CollectionSchema(c, self.values) for c in program.collections}
+        self._counters = {one.name for one in program.service.counters}
+        for name in self._counters:  # a counter may have no key column
+            schema = self.schemas[name]
+            last = len(schema.types) - 1
+            schema.key_places, schema.plain_places = tuple(range(last)), (last,)
+        self.moment = Moment("", 0, {})
+        expressions = Expressions(program, externals, self.values, self.moment)
+        types = RuleChecker(program, self.values)
+        self.owned = {name for one in self.operations.values() for name in one.rules}
+        self._blind = {r.name: blind for r in program.rules if (blind := self._blind_drop(r))}
+        self.rules = {
+            rule.name: (RuleEvaluator if rule.name in self.owned else _View)(
+                rule, self.schemas[rule.head], self.schemas, types.rule(rule), expressions
+            )
+            for rule in program.rules
+        }
+        for name, rule in self._blind.items():
+            head = self.schemas[rule.head].collection
+            keys = CollectionSchema(replace(head, columns=head.columns[: len(rule.args)]), self.values)
+            self.rules[name] = RuleEvaluator(rule, keys, self.schemas, types.rule(rule), expressions)
+        self.groups = {name: group for group in strata(program) for name in group}
+        self.facts: dict[str, list[Row]] = {name: [] for name in self.schemas}
+        for facts in program.facts:
+            self.facts[facts.collection] += facts.rows
+        self.first = self.state({name: self.facts[name] for name in self.of_kind("table")})
+        self._minted = list(self._minted_columns())
+
+    def of_kind(self, kind: ir.Kind) -> list[str]:
+        """Return the names of the collections of one kind."""
+        return [one.name for one in self.program.collections if one.kind == kind]
+
+    def state(self, rows: Mapping[str, Iterable[Row]]) -> State:
+        """Return the state with these rows; raise Conflict if two have one key."""
+        schemas = (self.schemas[name] for name in self.of_kind("table"))
+        return State({s.name: Relation(s, map(s.row, rows.get(s.name, ()))) for s in schemas})
+
+    def view(self, state: State, name: str, time: float = 0.0) -> list[Row]:
+        """Return the rows of a table, or of a collection that reads only state."""
+        return _Reading(self, state, time).relation(name).ordered()
+
+    def violated(self, state: State) -> list[str]:
+        """Return the invariants that have rows."""
+        reading = _Reading(self, state, 0.0)
+        return [name for name in self.of_kind("invariant") if reading.relation(name)]
+
+    def run(self, state: State, call: Call) -> Outcome:
+        """Run one call."""
+        reading = _Reading(self, state, call.time)
+        try:
+            outcome = self._run(state, call, reading)
+        except (TickFailed, Conflict, Misfit) as failure:
+            return Outcome("failed", state, reasons=(str(failure),))
+        return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
+
+    def _run(self, state: State, call: Call, reading: _Reading) -> Outcome:
+        name, operation = call.operation, self.operations[call.operation]
+        reading.give(name, call.args)
+        if operation.kind != "query":
+            reading.give(f"{name}.id", (call.id,))
+            if any(row[place] == call.id for t, place in self._minted for row in state.tables[t]):
+                return Outcome("refused", state, reasons=(REPEATED,))
+        if operation.kind == "timer" and call.args not in reading.relation(f"{name}.due"):
+            return Outcome("refused", state, reasons=(NOT_DUE,))
+        rules = [self.rules[rule] for rule in operation.rules]
+        for one in rules:
+            if one.rule.head == f"{name}.refuse" and (reasons := reading.derive(one)):
+                return Outcome("refused", state, reasons=(min(str(row[0]) for row in reasons),))
+        answer: list[Row] = list(self.facts.get(f"{name}.answer", ()))
+        writes: dict[tuple[str, Any], tuple[Row, _Writes]] = {}
+        for one in rules:
+            if one.rule.head == f"{name}.answer":
+                answer += reading.derive(one)
+            elif one.rule.op == "<=":
+                reading.relation(one.rule.head)
+            else:
+                self._collect(state, one.rule, reading.derive(one), writes)
+        after, conflicts = self._written(state, writes)
+        if conflicts:
+            return Outcome("refused", state, reasons=conflicts)
+        later = _Reading(self, after, call.time)
+        broken = tuple(one for one in self.of_kind("invariant") if writes and later.relation(one))
+        if broken:
+            return Outcome("refused", state, reasons=broken, may_fail=later.may_fail)
+        return Outcome("ok", after, self._sorted(operation, answer), may_fail=later.may_fail)
+
+    def _sorted(self, operation: ir.Operation, answer: list[Row]) -> tuple[Row, ...]:
+        rows = [row for _, row in sorted({order_key(row): row for row in answer}.items())]
+        if not operation.first:
+            return tuple(rows)
+        columns = self.schemas[f"{operation.name}.answer"].collection.columns
+        place = [column.name for column in columns].index(operation.by)
+        rows.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
+        return tuple(rows[: operation.first])
+
+    # ---------------------------------------------------------------- writes
+
+    def _table_of(self, rule: ir.Rule) -> str:
+        counter = rule.head.removesuffix(".add")
+        return counter if counter in self._counters else rule.head
+
+    def _collect(
+        self,
+        state: State,
+        rule: ir.Rule,
+        rows: list[Row],
+        writes: dict[tuple[str, Any], tuple[Row, _Writes]],
+    ) -> None:
+        """Note what a rule wants to do to each key."""
+        table = state.tables[self._table_of(rule)]
+        for row in rows:
+            if rule.op == "<-" and rule.name not in self._blind and row not in table:
+                continue
+            where = (table.schema.name, table.schema.key(row))
+            _, wanted = writes.setdefault(where, (row, _Writes()))
+            if rule.op == "<-":
+                wanted.dropped = True
+            elif rule.head != table.schema.name:
+                wanted.added.append(row)
+            else:
+                (wanted.inserted if rule.op == "<+" else wanted.replacing).append(row)
+
+    def _written(
+        self, state: State, writes: Mapping[tuple[str, Any], tuple[Row, _Writes]]
+    ) -> tuple[State, tuple[str, ...]]:
+        """Return the state after the writes, and the tables in which they conflict."""
+        tables = {name: table.copy() for name, table in state.tables.items()}
+        conflicts = set()
+        for (name, key), (named, wanted) in writes.items():
+            table = tables[name]
+            rows = _next_rows(table.schema, table.rows.get(key), wanted)
+            table.remove_key(named)
+            if rows is None:
+                conflicts.add(name)
+            for row in rows or ():
+                table.insert(row)
+        return State(tables), tuple(sorted(conflicts))
+
+    def _blind_drop(self, rule: ir.Rule) -> ir.Rule | None:
+        """Return the rule that derives the keys of a blind drop; None for any other rule."""
+        if rule.op != "<-":
+            return None
+        size = len(self.schemas[rule.head].key_places)
+        rest = rule.args[size:]
+        fetch = ir.Atom(rule.head, rule.args)  # type: ignore[arg-type]  # an aggregate equals nothing
+        keys = replace(rule, args=rule.args[:size], body=tuple(x for x in rule.body if x != fetch))
+        elsewhere = set(walk(keys))
+        fetched = {one for one in rest if isinstance(one, ir.Var)} - elsewhere
+        if fetch in rule.body and len(fetched) == len(rest) and _is_safe(keys):
+            return keys
+        return None if rest else rule
+
+    def _minted_columns(self) -> Iterator[tuple[str, int]]:
+        """Yield the key columns that every put fills from an id, or from that same column."""
+        ids = {(f"{name}.id", 0) for name in self.operations}
+        for table in self.of_kind("table"):
+            puts = [r for r in self.program.rules if self._table_of(r) == table and r.op != "<-"]
+            for place in self.schemas[table].key_places:
+                sources = [
+                    {
+                        (atom.collection, column)
+                        for atom in rule.body
+                        if isinstance(atom, ir.Atom) and not atom.negated
+                        for column, arg in enumerate(atom.args)
+                        if arg == rule.args[place]
+                    }
+                    for rule in puts
+                ]
+                if puts and all(found & {*ids, (table, place)} for found in sources):
+                    yield table, place
+
+
+def _is_safe(rule: ir.Rule) -> bool:
+    try:
+        order_body(rule)
+    except ProgramError:
+        return False
+    return True
+
+
+def _next_rows(schema: CollectionSchema, old: Row | None, wanted: _Writes) -> list[Row] | None:
+    """Return the rows of one key after a call, which may merge; None if the writes conflict."""
+    stays = [] if old is None else [old]
+    merged, inserted = (wanted.inserted, []) if schema.merged else ([], wanted.inserted)
+    puts = {schema.identity(row): row for row in (*inserted, *wanted.replacing)}
+    if len(puts) + bool(merged) + bool(wanted.added) + (wanted.dropped and not puts) > 1:
+        return None
+    if wanted.added:
+        before = sum(_last(row) for row in stays)
+        total = before + sum(_last(row) for row in wanted.added)
+        if abs(total) > max(COUNTER_LIMIT, abs(before)):
+            raise Misfit(f"the counter {schema.name} overflows")
+        return [(*wanted.added[0][:-1], total)]
+    if merged:
+        return stays + merged
+    if old is not None and not (wanted.dropped or wanted.replacing or schema.identity(old) in puts):
+        return None
+    return list(puts.values())
+
+
+def _last(row: Row) -> int:
+    assert isinstance(row[-1], int)
+    return row[-1]
+
+
+class _View(RuleEvaluator):
+    """A rule that reads only state.  It leaves out the matches that cannot be computed.
+
+    A replica computes such a rule only for the rows that a call needs.
+    """
+
+    incomplete = False
+
+    def _derive(self, lookup: Lookup) -> list[Row]:
+        self.incomplete = False
+        try:
+            return super()._derive(lookup)
+        except TickFailed:
+            self.incomplete = True
+        plan = self._plan(quick=False)
+        parts: dict[Any, list[Any]] = {}
+        plain = [c for c, a in zip(plan.head, self.rule.args, strict=True) if not isinstance(a, ir.Aggregate)]
+        for match in plan.matches(lookup):
+            if match[0] is None:
+                with suppress(Failure):
+                    parts.setdefault(order_key(tuple(c(match) for c in plain)), []).append(match)
+        rows = []
+        for matches in parts.values():
+            with suppress(TickFailed):
+                rows += self._grouped(plan, matches)
+        return rows
+
+
+class _Reading:
+    """One state at one time, with the collections that were computed from it so far."""
+
+    def __init__(self, machine: Machine, state: State, time: float) -> None:
+        self._machine = machine
+        self._time = time
+        self._known = dict(state.tables)
+        self.may_fail = False
+
+    def give(self, name: str, row: Row) -> None:
+        schema = self._machine.schemas[name]
+        self._known[name] = Relation(schema, [schema.row(row)])
+
+    def derive(self, rule: RuleEvaluator) -> list[Row]:
+        self._machine.moment.now = self._time
+        rows = rule.derive(lambda atom: self.relation(atom.collection))
+        self.may_fail |= isinstance(rule, _View) and rule.incomplete
+        return rows
+
+    def relation(self, name: str) -> Relation:
+        if name not in self._known:
+            machine, group = self._machine, self._machine.groups[name]
+            for one in group:
+                self._known[one] = Relation(machine.schemas[one], machine.facts[one])
+            rules = [rule for rule in machine.rules.values() if rule.rule.head in group]
+            while any([self._fire(rule) for rule in rules]):  # noqa: C419  # all rules must run
+                pass
+        return self._known[name]
+
+    def _fire(self, rule: RuleEvaluator) -> bool:
+        """Add the rows of a rule; return whether one was new."""
+        relation, changed = self._known[rule.rule.head], False
+        for row in self.derive(rule):
+            try:
+                changed |= relation.insert(row)
+            except Conflict:
+                if not isinstance(rule, _View):
+                    raise
+                self.may_fail = True
+        return changed
