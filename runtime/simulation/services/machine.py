@@ -77,6 +77,7 @@ class Outcome:
     """Why it was refused or has failed.  If there are several reasons, each one is right."""
     may_fail: bool = False
     """Whether a view could not be computed for some rows, which the call may or may not need."""
+    writes: Writes = field(default_factory=dict, compare=False)
 
     def __str__(self) -> str:
         if self.kind == "ok":
@@ -92,6 +93,10 @@ class _Writes:
     replacing: list[Row] = field(default_factory=list)
     added: list[Row] = field(default_factory=list)
     dropped: bool = False
+
+
+Writes = dict[tuple[str, Any], tuple[Row, _Writes]]
+"""For each table and key: a row that names the key, and what happens to it."""
 
 
 class Machine:
@@ -172,7 +177,7 @@ class Machine:
             if one.rule.head == f"{name}.refuse" and (reasons := reading.derive(one)):
                 return Outcome("refused", state, reasons=(min(str(row[0]) for row in reasons),))
         answer: list[Row] = list(self.facts.get(f"{name}.answer", ()))
-        writes: dict[tuple[str, Any], tuple[Row, _Writes]] = {}
+        writes: Writes = {}
         for one in rules:
             if one.rule.head == f"{name}.answer":
                 answer += reading.derive(one)
@@ -180,14 +185,14 @@ class Machine:
                 reading.relation(one.rule.head)
             else:
                 self._collect(state, one.rule, reading.derive(one), writes)
-        after, conflicts = self._written(state, writes)
+        after, conflicts = self.written(state, writes)
         if conflicts:
             return Outcome("refused", state, reasons=conflicts)
         later = _Reading(self, after, call.time)
         broken = tuple(one for one in self.of_kind("invariant") if writes and later.relation(one))
         if broken:
             return Outcome("refused", state, reasons=broken, may_fail=later.may_fail)
-        return Outcome("ok", after, self._sorted(operation, answer), may_fail=later.may_fail)
+        return Outcome("ok", after, self._sorted(operation, answer), (), later.may_fail, writes)
 
     def _sorted(self, operation: ir.Operation, answer: list[Row]) -> tuple[Row, ...]:
         rows = [row for _, row in sorted({order_key(row): row for row in answer}.items())]
@@ -209,7 +214,7 @@ class Machine:
         state: State,
         rule: ir.Rule,
         rows: list[Row],
-        writes: dict[tuple[str, Any], tuple[Row, _Writes]],
+        writes: Writes
     ) -> None:
         """Note what a rule wants to do to each key."""
         table = state.tables[self._table_of(rule)]
@@ -225,8 +230,8 @@ class Machine:
             else:
                 (wanted.inserted if rule.op == "<+" else wanted.replacing).append(row)
 
-    def _written(
-        self, state: State, writes: Mapping[tuple[str, Any], tuple[Row, _Writes]]
+    def written(
+        self, state: State, writes: Writes
     ) -> tuple[State, tuple[str, ...]]:
         """Return the state after the writes, and the tables in which they conflict."""
         tables = {name: table.copy() for name, table in state.tables.items()}

@@ -1,0 +1,144 @@
+"""Invents calls that reach success.
+
+Random arguments seldom name a seat that is held, together with its holder.  So arguments come from
+the rows that the rules compare them with, from other values in the tables, and from earlier calls.
+One machine tries several such calls, and most of the time one that succeeds there is taken.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.ir.walk import walk
+from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.world.made_up import constants_of_type, drawn_values, made_up
+
+TRIES = 12
+"""How many calls of one operation are tried before another operation gets its turn."""
+SHARE_OF_ANY = 0.15
+"""How often a call is taken without a try, so that refusals are tested, too."""
+SHARE_OF_QUERIES = 0.25
+
+Link = tuple[str, tuple[tuple[int, int], ...]]
+"""A collection, and pairs of a parameter and the column that a rule compares it with."""
+
+
+class Inventor:
+    """Invents the calls of one run."""
+
+    def __init__(self, machine: Machine, chance: random.Random) -> None:
+        self._machine = machine
+        self._chance = chance
+        self._carriers = {one.name: one.carrier for one in machine.program.lattices}
+        self._links = {name: sorted(set(_links(machine, name))) for name in machine.operations}
+        self._constants = {name: set(_constants(machine, name)) for name in machine.operations}
+        self._earlier: set[object] = set()
+        self._invented: Counter[str] = Counter()
+
+    def remember(self, rows: Iterable[Row]) -> None:
+        """Note values, such as those of an answer, for later calls."""
+        self._earlier.update(_plain_values(tuple(rows)))
+
+    def call(self, state: State, time: float) -> Call | None:
+        """Return a call for a client that believes in this state; None if clients have none."""
+        kinds = ["query"] if self._chance.random() < SHARE_OF_QUERIES else ["operation"]
+        names = self._named(kinds) or self._named(["operation", "query"])
+        self._chance.shuffle(names)
+        blindly = self._chance.random() < SHARE_OF_ANY
+        if not blindly:  # an operation that waited for the right rows gets its turn at once
+            names.sort(key=lambda name: self._invented[name] + 2 * self._chance.random())
+        known = set(_plain_values(tuple(map(tuple, state.tables.values()))))
+        call = None
+        for name in names:
+            for _ in range(TRIES):
+                call = self._candidate(name, state, known, time) or call
+                if call is not None and (blindly or self._succeeds(state, call)):
+                    self._invented[call.operation] += not blindly
+                    self.remember([call.args])
+                    return call
+        return call
+
+    def value(self, type_: ir.Type, known: Iterable[object] = ()) -> object:
+        """Return a value of any type, from `known` values or small ones.  Raise Misfit."""
+        pool = sorted(known, key=order_key)
+        small = drawn_values(("somebody",), (), self._chance, 3)
+
+        def plain(name: ir.PlainName) -> object:
+            fitting = constants_of_type(name, pool)
+            return self._chance.choice(fitting) if fitting and self._chance.random() < 0.6 else small(name)
+
+        values = self._machine.values
+        one, other = (values.lift(made_up(type_, plain, self._carriers), type_) for _ in range(2))
+        if isinstance(type_, ir.Lattice) and self._chance.random() < 0.3:
+            return values.operations(type_).merge(one, other)
+        return one
+
+    def _named(self, kinds: list[str]) -> list[str]:
+        return [name for name, one in self._machine.operations.items() if one.kind in kinds]
+
+    def _succeeds(self, state: State, call: Call) -> bool:
+        outcome = self._machine.run(state, call)
+        return outcome.kind == "ok" and bool(outcome.rows or outcome.writes)
+
+    def _candidate(self, name: str, state: State, known: set[object], time: float) -> Call | None:
+        chance, schema = self._chance, self._machine.schemas[name]
+        args: dict[int, object] = {}
+        for collection, pairs in chance.sample(self._links[name], len(self._links[name])):
+            rows = self._machine.view(state, collection, time)
+            rows = [row for row in rows if all(args.get(p, row[c]) == row[c] for p, c in pairs)]
+            if rows and chance.random() < 0.7:
+                row = chance.choice(rows)
+                args |= {parameter: row[column] for parameter, column in pairs}
+        pool = chance.choice([known, known | self._earlier, self._constants[name]])
+        try:
+            values = [
+                args[place] if place in args else self.value(type_, pool)
+                for place, type_ in enumerate(schema.types)
+            ]
+            return Call(name, schema.row(values), "", time)
+        except Misfit:
+            return None
+
+
+def _links(machine: Machine, name: str) -> Iterator[Link]:
+    """Yield the tables and views whose columns the rules compare with parameters."""
+    own = {machine.rules[rule].rule.head for rule in machine.operations[name].rules}
+    for rule in machine.program.rules:
+        atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
+        for call in (one for one in atoms if one.collection == name):
+            for atom in atoms:
+                kind = machine.schemas[atom.collection].collection.kind
+                pairs = tuple(
+                    (parameter, column)
+                    for parameter, arg in enumerate(call.args)
+                    for column, other in enumerate(atom.args)
+                    if isinstance(arg, ir.Var) and arg == other
+                )
+                if pairs and kind != "input" and (kind == "table" or atom.collection not in own):
+                    yield atom.collection, pairs
+
+
+def _constants(machine: Machine, name: str) -> Iterator[object]:
+    """Yield the constants that an operation may be compared with, and the neighbours of ints."""
+    for rule in machine.program.rules:
+        if rule.name in machine.operations[name].rules or rule.name not in machine.owned:
+            parts = (part for literal in rule.body for part in walk(literal))
+            for value in _plain_values(tuple(p.value for p in parts if isinstance(p, ir.Const))):
+                yield value
+                if type(value) is int and INT_MIN < value < INT_MAX:
+                    yield from (value - 1, value + 1)
+    yield from _plain_values(tuple(tuple(rows) for rows in machine.facts.values()))
+
+
+def _plain_values(value: object) -> Iterator[object]:
+    if isinstance(value, (tuple, frozenset)):
+        for part in value:
+            yield from _plain_values(part)
+    elif value is not None and not isinstance(value, bool):
+        yield value

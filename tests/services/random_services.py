@@ -1,0 +1,230 @@
+"""Writes random small services, and finds by brute force which of their operations are free.
+
+    python -m tests.services.random_services 17     prints the service of a seed
+"""
+
+import itertools
+import random
+import sys
+from functools import cache
+
+from bloomish import compile
+from bloomish.runtime.simulation.services.machine import Call, Machine
+
+HEAD = """\
+from bloomish import *
+
+k, v, j, n, t, x = variables("k v j n t x")
+
+
+class Random(Service):
+"""
+KEYS = (0, 1)
+
+# A table: its declaration, what a call may test, how it may write, and its rows as (j, n).
+TABLES = {
+    "a": (
+        "table(k=int)",
+        ["a(k)", "notin(a(k))", "a(v)", "a(_)", "notin(a(_))"],
+        ["a(k) <+ @", "a(k) <+ @", "a(k) <- @", "a(v) <+ @", "a(j) <- @ & a(j)"],
+        "a(j) & (n == 1)",
+    ),
+    "b": (
+        "table(k=int)",
+        ["b(k)", "notin(b(k))", "notin(b(v))"],
+        ["b(k) <+ @", "b(k) <+ @", "b(k) <- @"],
+        "b(j) & (n == 0)",
+    ),
+    "m": (
+        "table(k=Key(int), v=int)",
+        ["m(k, _)", "notin(m(k, _))", "m(k, v)", "notin(m(_, v))", "m(k, x) & (x < v)"],
+        [
+            "m(k, v) <+ @",
+            "m(k, v) <+- @",
+            "m(k, 1) <+- @",
+            "m(k, v) <- @",
+            "m(k, n) <- @ & m(k, n)",
+            "m(k, 1 - n) <+- @ & m(k, n)",
+        ],
+        "m(j, n)",
+    ),
+    "c": (
+        "counter(k=int)",
+        ["c(k, _)", "notin(c(k, _))", "c(k, x) & (x > 0)", "c(k, x) & (x < v)"],
+        [
+            "c.add(k, 1) <+ @",
+            "c.add(k, v) <+ @",
+            "c.add(k, -1) <+ @",
+            "c.add(v, 1) <+ @",
+            "c(k, n) <- @ & c(k, n)",
+        ],
+        "c(j, n)",
+    ),
+    "h": (
+        "table(k=Key(int), v=Max(int))",
+        ["h(k, _)", "h(k, x) & (x >= 1)", "h(k, x) & (x < v)"],
+        ["h(k, v) <+ @", "h(k, v) <+ @", "h(k, v) <+- @", "h(k, n) <- @ & h(k, n)"],
+        "h(j, t) & (n == t + 0)",
+    ),
+    "p": (
+        "table(id=Key(str), k=int, at=float)",
+        ["p(_, k, _)", "notin(p(_, k, _))"],
+        [
+            "p(t, k, now()) <+ @ & $.id(t)",
+            "p(t, v, now()) <+ @ & $.id(t)",
+            "p(t, k, n) <- @ & p(t, k, n)",
+        ],
+        "p(_, j, _) & (n == 1)",
+    ),
+}
+ROWS = {
+    "a": [[None, (k,)] for k in KEYS],
+    "b": [[None, (k,)] for k in KEYS],
+    "m": [[None, (k, 0), (k, 1)] for k in KEYS],
+    "c": [[None, *((k, n) for n in (-1, 0, 1, 2))] for k in KEYS],
+    "h": [[None, (k, 0), (k, 1)] for k in KEYS],
+    "p": [[None, (f"old {k}", k, 0.0)] for k in KEYS],
+}
+"""For each key of a table, the rows that brute force tries."""
+
+
+def source(seed):
+    """Return the text of a random service."""
+    chance = random.Random(f"service/{seed}")
+    names = sorted(chance.sample(sorted(TABLES), chance.choice((1, 2, 2, 3))))
+    lines = [f"{name} = {TABLES[name][0]}" for name in names]
+    lines += [f"rows_{name} = scratch(j=int, n=int)" for name in names]
+    lines += [f"rows_{name}(j, n) <= {TABLES[name][3]}" for name in names]
+    lines += _invariant(chance, names) if chance.random() < 0.4 else []
+    for name in ("f", "g", "e")[: chance.choice((2, 3))]:
+        lines += ["", *_operation(chance, name, names)]
+    lines += ["", *_timer(chance, names)] if chance.random() < 0.2 else []
+    lines += ["", "everything = query().returns(table=str, j=int, n=int)"]
+    lines += [f'everything.answer("{name}", j, n) <= rows_{name}(j, n)' for name in names]
+    lines += ['top = query(k=int).returns(j=int, n=int).first(1, by="-n")']
+    lines += [f"top.answer(j, n) <= top(k) & rows_{names[0]}(j, n) & (j >= k)"]
+    lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
+    lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
+    return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)
+
+
+def _invariant(chance, names):
+    one, other = chance.choice(names), chance.choice(names)
+    aggregate = chance.choice(("sum_(n)", "count()", "max_(n)"))
+    choices = [
+        [f"bad(j) <= rows_{one}(j, n) & (n < 0)"],
+        [f"bad(j) <= rows_{one}(j, n) & (n > 1)"],
+        [f"bad(j) <= rows_{one}(j, _) & notin(rows_{other}(j, _))"],
+        [f"bad(j) <= rows_{one}(j, _) & rows_{other}(1 - j, _)"],
+        [
+            "total = scratch(n=int)",
+            f"total({aggregate}) <= rows_{one}(_, n)",
+            f"bad(n) <= total(n) & (n {chance.choice(('> 1', '< 0'))})",
+        ],
+    ]
+    return ["bad = invariant(j=int)", *chance.choice(choices)]
+
+
+def _operation(chance, name, names):
+    def body(chance_of_test):
+        tested = chance.random() < chance_of_test
+        return f"{name}(k, v)" + (f" & {chance.choice(TABLES[chance.choice(names)][1])}" * tested)
+
+    late = ", late=True" * (chance.random() < 0.3)
+    answers = chance.random() < 0.3
+    lines = [f"{name} = operation(k=int, v=int{late})" + ".returns(n=int)" * answers]
+    for reason in ("no", "never")[: chance.choice((0, 0, 1, 1, 2))]:
+        lines.append(f'{name}.refuse("{reason}") <= {body(1)}')
+    for _ in range(chance.choice((1, 1, 2))):
+        write = chance.choice(TABLES[chance.choice(names)][2])
+        lines.append(write.replace("@", body(0.2)).replace("$", name))
+    if answers:
+        read = f"rows_{chance.choice(names)}"
+        answer = ["(2 // v) <= @", "(k) <= @", f"(n) <= @ & {read}(k, n)"]
+        answer.append(f"(count()) <= @ & {read}(_, _)")
+        lines.append(f"{name}.answer" + chance.choice(answer).replace("@", body(0.2)))
+    return lines
+
+
+def _timer(chance, names):
+    name = chance.choice(names)
+    if name == "p":
+        due, drop = "p(_, k, t) & (t + 0.5 <= now())", "p(x, k, t) <- tidy(k) & p(x, k, t)"
+    elif name in "ab":
+        due, drop = f"{name}(k) & (k == 0)", f"{name}(k) <- tidy(k)"
+    else:
+        due, drop = f"{name}(k, n) & (n > 0)", f"{name}(k, n) <- tidy(k) & {name}(k, n)"
+    return ["tidy = timer(k=int)", f"tidy.due(k) <= {due}", drop]
+
+
+def service(seed):
+    """Return the class of a random service."""
+    names = {"__name__": f"random_service_{seed}"}
+    exec(source(seed), names)
+    return names["Random"]
+
+
+def machine_of(cls):
+    compiled = compile(cls)
+    return Machine(compiled.program, compiled.externals)
+
+
+def refutations(machine, names, most_states=10_000):
+    """Return, for those of these operations that are not free, a state and two calls that show it."""
+    run = cache(machine.run)
+    found = {}
+    for state in _legal_states(machine, most_states):
+        for name in [name for name in names if name not in found]:
+            for f in _calls(machine, name, "first", 1.0):
+                others = (g for one in machine.operations for g in _calls(machine, one, "second", 2.0))
+                for g in others:
+                    if why := _broken(machine, run, state, f, g):
+                        found.setdefault(name, f"{why}: {f} and {g} with {state}")
+    return found
+
+
+def _legal_states(machine, most):
+    keys = [(name, rows) for name in machine.of_kind("table") for rows in ROWS[name]]
+    choices = list(itertools.product(*(rows for _, rows in keys)))
+    for choice in random.Random(0).sample(choices, min(most, len(choices))):
+        rows = {}
+        for (name, _), row in zip(keys, choice, strict=True):
+            rows.setdefault(name, []).extend([row] if row else [])
+        if not machine.violated(state := machine.state(rows)):
+            yield state
+
+
+def _calls(machine, name, id, time):
+    if machine.operations[name].kind == "query":
+        return []
+    values = itertools.product(KEYS, repeat=len(machine.schemas[name].types))
+    return [Call(name, args, id, time) for args in values]
+
+
+def _broken(machine, run, state, f, g):
+    """Return why a replica may not answer f at once, if another call may be g."""
+
+    def same(alone, before, call):
+        """Return whether writes and answer that were computed earlier are right in this state."""
+        then = run(before, call)
+        after = machine.written(before, alone.writes)
+        return then.kind == "ok" and then.rows == alone.rows and after == (then.state, ())
+
+    f_alone, g_alone = run(state, f), run(state, g)
+    if g_alone.kind != "ok":
+        return ""
+    f_after = run(g_alone.state, f)
+    if f_alone.kind != "ok":
+        is_late = machine.operations[g.operation].late
+        return "not independent" if is_late and f_after.kind == "ok" else ""
+    if not same(f_alone, g_alone.state, f):
+        return "not stable"
+    if machine.operations[f.operation].late:
+        return ""
+    if not same(g_alone, f_alone.state, g):
+        return "not harmless"
+    return "" if run(f_alone.state, g).state == f_after.state else "not commuting"
+
+
+if __name__ == "__main__":
+    print(source(int(sys.argv[1])))
