@@ -1,15 +1,15 @@
 """Writes random small services, and finds by brute force which of their operations are free.
 
-    python -m tests.services.random_services 17     prints the service of a seed
+python -m tests.services.random_services 17     prints the service of a seed
 """
 
 import itertools
 import random
 import sys
-from functools import cache
 
 from bloomish import compile
 from bloomish.runtime.simulation.services.machine import Call, Machine
+from bloomish.runtime.simulation.services.pairs import Pairs
 
 HEAD = """\
 from bloomish import *
@@ -171,15 +171,17 @@ def machine_of(cls):
 
 def refutations(machine, names, most_states=10_000):
     """Return, for those of these operations that are not free, a state and two calls that show it."""
-    run = cache(machine.run)
+    pairs = Pairs(machine)
     found = {}
     for state in _legal_states(machine, most_states):
         for name in [name for name in names if name not in found]:
             for f in _calls(machine, name, "first", 1.0):
-                others = (g for one in machine.operations for g in _calls(machine, one, "second", 2.0))
+                others = (
+                    g for one in machine.operations for g in _calls(machine, one, "second", 2.0)
+                )
                 for g in others:
-                    if why := _broken(machine, run, state, f, g):
-                        found.setdefault(name, f"{why}: {f} and {g} with {state}")
+                    if why := pairs.refutation(state, f, g):
+                        found.setdefault(name, f"with {state}, {why}")
     return found
 
 
@@ -199,31 +201,6 @@ def _calls(machine, name, id, time):
         return []
     values = itertools.product(KEYS, repeat=len(machine.schemas[name].types))
     return [Call(name, args, id, time) for args in values]
-
-
-def _broken(machine, run, state, f, g):
-    """Return why a replica may not answer f at once, if another call may be g."""
-
-    def same(alone, before, call):
-        """Return whether writes and answer that were computed earlier are right in this state."""
-        then = run(before, call)
-        after = machine.written(before, alone.writes)
-        return then.kind == "ok" and then.rows == alone.rows and after == (then.state, ())
-
-    f_alone, g_alone = run(state, f), run(state, g)
-    if g_alone.kind != "ok":
-        return ""
-    f_after = run(g_alone.state, f)
-    if f_alone.kind != "ok":
-        is_late = machine.operations[g.operation].late
-        return "not independent" if is_late and f_after.kind == "ok" else ""
-    if not same(f_alone, g_alone.state, f):
-        return "not stable"
-    if machine.operations[f.operation].late:
-        return ""
-    if not same(g_alone, f_alone.state, g):
-        return "not harmless"
-    return "" if run(f_alone.state, g).state == f_after.state else "not commuting"
 
 
 if __name__ == "__main__":

@@ -71,7 +71,11 @@ class Inventor:
 
         def plain(name: ir.PlainName) -> object:
             fitting = constants_of_type(name, pool)
-            return self._chance.choice(fitting) if fitting and self._chance.random() < 0.6 else small(name)
+            return (
+                self._chance.choice(fitting)
+                if fitting and self._chance.random() < 0.6
+                else small(name)
+            )
 
         values = self._machine.values
         one, other = (values.lift(made_up(type_, plain, self._carriers), type_) for _ in range(2))

@@ -53,7 +53,9 @@ class State:
 
     @cached_property
     def _rows(self) -> frozenset[tuple[str, Any]]:
-        return frozenset((name, row) for name, one in self.tables.items() for row in one.identities())
+        return frozenset(
+            (name, row) for name, one in self.tables.items() for row in one.identities()
+        )
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, State) and self._rows == other._rows
@@ -127,8 +129,12 @@ class Machine:
         }
         for name, rule in self._blind.items():
             head = self.schemas[rule.head].collection
-            keys = CollectionSchema(replace(head, columns=head.columns[: len(rule.args)]), self.values)
-            self.rules[name] = RuleEvaluator(rule, keys, self.schemas, types.rule(rule), expressions)
+            keys = CollectionSchema(
+                replace(head, columns=head.columns[: len(rule.args)]), self.values
+            )
+            self.rules[name] = RuleEvaluator(
+                rule, keys, self.schemas, types.rule(rule), expressions
+            )
         self.groups = {name: group for group in strata(program) for name in group}
         self.facts: dict[str, list[Row]] = {name: [] for name in self.schemas}
         for facts in program.facts:
@@ -148,6 +154,16 @@ class Machine:
     def view(self, state: State, name: str, time: float = 0.0) -> list[Row]:
         """Return the rows of a table, or of a collection that reads only state."""
         return _Reading(self, state, time).relation(name).ordered()
+
+    def tables_read(self, operation: str) -> set[str]:
+        """Return the tables on which the rules of an operation depend."""
+        rules = [self.rules[name].rule for name in self.operations[operation].rules]
+        read: set[str] = set()
+        while rules:
+            new = {one.collection for one in rules.pop().body if isinstance(one, ir.Atom)} - read
+            read |= new
+            rules += (r for r in self.program.rules if r.head in new and r.op == "<=")
+        return read.intersection(self.first.tables)
 
     def violated(self, state: State) -> list[str]:
         """Return the invariants that have rows."""
@@ -209,13 +225,7 @@ class Machine:
         counter = rule.head.removesuffix(".add")
         return counter if counter in self._counters else rule.head
 
-    def _collect(
-        self,
-        state: State,
-        rule: ir.Rule,
-        rows: list[Row],
-        writes: Writes
-    ) -> None:
+    def _collect(self, state: State, rule: ir.Rule, rows: list[Row], writes: Writes) -> None:
         """Note what a rule wants to do to each key."""
         table = state.tables[self._table_of(rule)]
         for row in rows:
@@ -230,9 +240,7 @@ class Machine:
             else:
                 (wanted.inserted if rule.op == "<+" else wanted.replacing).append(row)
 
-    def written(
-        self, state: State, writes: Writes
-    ) -> tuple[State, tuple[str, ...]]:
+    def written(self, state: State, writes: Writes) -> tuple[State, tuple[str, ...]]:
         """Return the state after the writes, and the tables in which they conflict."""
         tables = {name: table.copy() for name, table in state.tables.items()}
         conflicts = set()
@@ -329,7 +337,11 @@ class _View(RuleEvaluator):
             self.incomplete = True
         plan = self._plan(quick=False)
         parts: dict[Any, list[Any]] = {}
-        plain = [c for c, a in zip(plan.head, self.rule.args, strict=True) if not isinstance(a, ir.Aggregate)]
+        plain = [
+            c
+            for c, a in zip(plan.head, self.rule.args, strict=True)
+            if not isinstance(a, ir.Aggregate)
+        ]
         for match in plan.matches(lookup):
             if match[0] is None:
                 with suppress(Failure):

@@ -1,0 +1,85 @@
+"""What happened in a run of a service: the calls of clients, their answers, and the log."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal
+
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.simulation.services.machine import Call
+
+
+@dataclass(frozen=True)
+class Sight:
+    """What a replica had when it answered without the log."""
+
+    position: int
+    pending: tuple[Call, ...]
+    time: float
+    """What `now()` returned."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What a client was told."""
+
+    kind: Literal["ok", "refused", "failed"]
+    rows: tuple[Row, ...] = ()
+    reason: str = ""
+    token: str = ""
+
+    def __str__(self) -> str:
+        return f"ok {list(self.rows)}" if self.kind == "ok" else f"{self.kind} ({self.reason})"
+
+
+@dataclass
+class Exchange:
+    """One call of a client with all its attempts.  `begin` and `end` count the events of the run."""
+
+    session: int
+    call: Call
+    begin: int
+    node: str
+    """The replica that got the last attempt."""
+    latest: bool = False
+    end: int | None = None
+    answer: Answer | None = None
+    """None while the outcome is unknown."""
+    sight: Sight | None = None
+    """None if the log gave the answer, or if it was remembered."""
+    attempts: int = 0
+    lost_session: bool = False
+    """Whether its session has given up calls that only an unreachable replica has."""
+    logged: float = float("inf")
+    """The agreed time when the client stopped trying."""
+
+    def __str__(self) -> str:
+        call = f"{self.call}{' latest' * self.latest}"
+        return f"client {self.session} at {self.node}: {call} -> {self.answer or 'unknown'}"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A call in the log.  One in a bundle has the time at which its replica ran it."""
+
+    call: Call
+    agreed: float
+    bundled: bool = False
+    failed: bool = False
+    """Whether the replicas could not compute it."""
+
+
+@dataclass
+class ServiceHistory:
+    """A whole run."""
+
+    exchanges: list[Exchange] = field(default_factory=list)
+    log: dict[int, tuple[Entry, ...]] = field(default_factory=dict)
+    """The calls at each position."""
+    reached: dict[int, int] = field(default_factory=dict)
+    """The event at which the first replica ran each position."""
+    bases: list[tuple[str, int, Mapping[str, list[Row]]]] = field(default_factory=list)
+    """The tables that replicas had after some positions."""
+    lost: dict[str, Call] = field(default_factory=dict)
+    """By id, the calls that were pending on a disk that is gone."""

@@ -1,0 +1,293 @@
+"""Could one machine have done this?  Judges the history of a service against its promises.
+
+- The log, replayed call by call, gives each answer and the tables of each replica.
+- A query equals the replay up to its replica's position, followed by the pending calls there.
+- A session sees all that it has done or seen.  A `latest` query sees all that was answered.
+- The successes are linearizable.  This check takes only the times and the timers from the log.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from bloomish.ir.order import order_key
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
+from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
+from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel
+from bloomish.runtime.simulation.services.history import (
+    Answer,
+    Entry,
+    Exchange,
+    ServiceHistory,
+    Sight,
+)
+from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
+
+MADE_UP_SECONDS = 120.0
+"""How long a service remembers the id of a call without a given key."""
+NEVER = 1 << 60
+STATES = 20_000
+"""The limit of the search for a linearization."""
+
+
+class Finding(NamedTuple):
+    """A broken promise, and the evidence."""
+
+    promise: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """The judgement on one history."""
+
+    findings: tuple[Finding, ...]
+    succeeded: frozenset[str]
+    """The operations, timers and tasks that succeeded, and the queries that were answered."""
+    decided: bool
+    """Whether the search for a linearization ended within its limit."""
+
+
+class _Run(NamedTuple):
+    """A call that the log ran, and what one machine makes of it."""
+
+    position: int
+    entry: Entry
+    outcome: Outcome
+
+
+def judge(machine: Machine, history: ServiceHistory) -> Verdict:
+    """Judge a history that has come to rest: only lost calls are still missing from the log."""
+    replay = _Replay(machine, history)
+    findings = [*replay.findings, *replay.bases(), *replay.answers(), *replay.sessions()]
+    decided = True
+    if not findings:
+        search = OrderSearch(list(replay.successes()), service_model(machine))
+        verdict = search.run(machine.first, SearchBudget(STATES, float("inf")))
+        decided = verdict != "unknown"
+        if verdict == "no":
+            call, _ = search.contradiction().operation.value
+            findings.append(Finding("not linearizable", f"no order explains the success of {call}"))
+    answered = (one for one in history.exchanges if one.answer and one.answer.kind == "ok")
+    succeeded = {one.call.operation for one in answered}
+    succeeded |= {runs[0].entry.call.operation for runs in replay.done.values()}
+    return Verdict(tuple(findings), frozenset(succeeded), decided)
+
+
+def service_model(machine: Machine) -> ObjectModel:
+    """Return a service as one object.  The value of an operation is a call and its rows, if known."""
+    outcomes: dict[tuple[State, Call], Outcome] = {}
+
+    def effect(operation: ClientOperation) -> Effect:
+        call, rows = operation.value
+
+        def after(state: State) -> State | None:
+            if (state, call) not in outcomes:
+                outcomes[state, call] = machine.run(state, call)
+            outcome = outcomes[state, call]
+            fits = outcome.kind == "ok" and (rows is None or _same(rows, outcome.rows))
+            return outcome.state if fits else None
+
+        return Effect(after)
+
+    operations = dict.fromkeys(machine.operations, effect)
+    return ObjectModel("service", lambda _: machine.first, operations, str)
+
+
+def _same(one: tuple[Row, ...], other: tuple[Row, ...]) -> bool:
+    return bool(order_key(one) == order_key(other))
+
+
+def _explains(outcome: Outcome, answer: Answer) -> bool:
+    if answer.kind == "failed":
+        return outcome.kind == "failed" or outcome.may_fail
+    if answer.kind == "refused":
+        return outcome.kind == "refused" and answer.reason in outcome.reasons
+    return outcome.kind == "ok" and _same(answer.rows, outcome.rows)
+
+
+class _Replay:
+    """The log of a history on one machine."""
+
+    def __init__(self, machine: Machine, history: ServiceHistory) -> None:
+        self.machine = machine
+        self.history = history
+        self.findings: list[Finding] = []
+        self.runs: dict[str, list[_Run]] = {}
+        """By id, the calls that the log ran."""
+        self.done: dict[str, list[_Run]] = {}
+        """Those that succeeded."""
+        self.by_id: dict[str, list[Exchange]] = {}
+        for exchange in history.exchanges:
+            self.by_id.setdefault(exchange.call.id, []).append(exchange)
+        self._positions = sorted(history.log)
+        self._states = [machine.first]
+        agreed = 0.0
+        for position in self._positions:
+            self._states.append(self._states[-1])
+            for entry in history.log[position]:
+                if entry.agreed < agreed:
+                    self._found("time went back", f"for {entry.call} at position {position}")
+                agreed = entry.agreed
+                self._run(position, entry)
+
+    def _found(self, promise: str, text: str) -> None:
+        self.findings.append(Finding(promise, text))
+
+    def _run(self, position: int, entry: Entry) -> None:
+        call, before = entry.call, self._states[-1]
+        outcome = self.machine.run(before, call)
+        if entry.failed and outcome.may_fail:
+            outcome = Outcome("failed", before)
+        run = _Run(position, entry, outcome)
+        self.runs.setdefault(call.id, []).append(run)
+        self._states[-1] = outcome.state
+        if outcome.kind == "ok":
+            done = self.done.setdefault(call.id, [])
+            if done and not self._may_be_forgotten(done[-1].entry):
+                self._found("a call took effect twice", f"{call}, again at position {position}")
+            done.append(run)
+        elif entry.bundled:
+            text = f"{call} was answered early, but with {before} it is {outcome}"
+            self._found("an early answer was wrong", text)
+
+    def _may_be_forgotten(self, entry: Entry) -> bool:
+        """Return whether somebody still tried a call after the service could forget its id."""
+        service = self.machine.program.service
+        assert service is not None
+        end = entry.agreed + min(service.hours * 3600, MADE_UP_SECONDS)
+        return any(one.logged >= end for one in self.by_id.get(entry.call.id, ()))
+
+    def _state(self, position: int) -> State:
+        return self._states[bisect_right(self._positions, position)]
+
+    def _logged(self, position: int) -> set[str]:
+        """Return the ids of the calls that have succeeded up to a position."""
+        return {id for id, runs in self.done.items() if runs[0].position <= position}
+
+    # ---------------------------------------------------------------- tables and answers
+
+    def bases(self) -> Iterator[Finding]:
+        """Compare the tables of the replicas with the replay."""
+        for node, position, rows in self.history.bases:
+            try:
+                found: object = self.machine.state(rows)
+            except Conflict as conflict:
+                found = f"both {conflict.there} and {conflict.new}"
+            if found != (wanted := self._state(position)):
+                text = f"after position {position}, {node} has {found}; one machine has {wanted}"
+                yield Finding("a replica differs from one machine", text)
+                return
+
+    def answers(self) -> Iterator[Finding]:
+        """Compare each answer with what the log, or the view of its replica, says."""
+        for exchange in self.history.exchanges:
+            answer, id = exchange.answer, exchange.call.id
+            if answer is None:
+                continue
+            runs = self.runs.get(id, [])
+            if exchange.sight is not None:
+                outcomes = [self._in_view(exchange.call, exchange.sight)]
+            else:
+                outcomes = [run.outcome for run in runs]
+            is_lost = id in self.history.lost and exchange.sight is None
+            if not (any(_explains(outcome, answer) for outcome in outcomes) or is_lost):
+                said = "; ".join(map(str, outcomes)) or "nothing, because the log never ran it"
+                yield Finding("a wrong answer", f"{exchange}, but one machine says {said}")
+            elif self.machine.operations[exchange.call.operation].kind != "query":
+                yield from self._final(exchange, answer)
+
+    def _final(self, exchange: Exchange, answer: Answer) -> Iterator[Finding]:
+        """Check that an answer is the last word on its call."""
+        id = exchange.call.id
+        done = self.done.get(id, [])
+        if answer.kind != "ok":
+            if done and len(self.by_id[id]) == 1:
+                yield Finding("a refusal was not final", f"{exchange}, but it took effect")
+        elif id not in self.history.lost and not any(_explains(r.outcome, answer) for r in done):
+            said = f"the log says {done[0].outcome}" if done else "it is not in the log"
+            yield Finding("a success was not final", f"{exchange}, but {said}")
+
+    def _in_view(self, call: Call, sight: Sight) -> Outcome:
+        state, logged = self._state(sight.position), self._logged(sight.position)
+        for pending in sight.pending:
+            if pending.id not in logged or len(self.done[pending.id]) > 1:
+                state = self.machine.run(state, pending).state
+        return self.machine.run(state, replace(call, time=sight.time))
+
+    # ---------------------------------------------------------------- what clients see
+
+    def _seen_by(self, exchange: Exchange) -> set[str] | None:
+        """Return the ids of the calls on which an answer rests; None if it may be an old one."""
+        if exchange.sight is not None:
+            return self._logged(exchange.sight.position) | {c.id for c in exchange.sight.pending}
+        runs = self.runs.get(exchange.call.id, [])
+        if len(self.by_id[exchange.call.id]) > 1 or not runs or runs[-1].entry.bundled:
+            return None
+        return self._logged(runs[-1].position)
+
+    def sessions(self) -> Iterator[Finding]:
+        """Check that no call misses what its session has done or seen."""
+        exchanges = self.history.exchanges
+        calls = {one.call.id: one.call for one in exchanges}
+        calls |= {id: runs[0].entry.call for id, runs in self.runs.items()}
+        writes = [one for one in exchanges if self._is_write(one)]
+        known: dict[int, set[str]] = {}
+        for exchange in exchanges:
+            own = known.setdefault(exchange.session, set())
+            if exchange.lost_session:
+                own -= {id for id in own if id not in self.done or self.done[id][0].entry.bundled}
+            seen = self._seen_by(exchange) if exchange.answer is not None else None
+            if seen is not None:
+                if missed := sorted(own - seen - self.history.lost.keys()):
+                    text = f"{exchange} missed {calls[missed[0]]}"
+                    yield Finding("a session went back", text)
+                own |= seen
+            if self._is_write(exchange):
+                own.add(exchange.call.id)
+            if exchange.latest and seen is not None:
+                yield from self._latest(exchange, seen, writes)
+
+    def _is_write(self, exchange: Exchange) -> bool:
+        kind = self.machine.operations[exchange.call.operation].kind
+        return kind != "query" and exchange.answer is not None and exchange.answer.kind == "ok"
+
+    def _latest(self, query: Exchange, seen: set[str], writes: list[Exchange]) -> Iterator[Finding]:
+        read = self.machine.tables_read(query.call.operation)
+        for write in writes:
+            id = write.call.id
+            if (
+                (write.end or NEVER) < query.begin
+                and id not in seen
+                and id not in self.history.lost
+            ):
+                if any(t in read for run in self.done.get(id, ()) for t, _ in run.outcome.writes):
+                    yield Finding("a latest query was stale", f"{query} missed {write.call}")
+
+    def successes(self) -> Iterator[ClientOperation]:
+        """Yield the calls that have succeeded, or may have, with their spans of time."""
+        for id in sorted(self.done.keys() | self.history.lost.keys()):
+            done, asked = self.done.get(id, []), self.by_id.get(id, [])
+            calls = [run.entry.call for run in done] or [self.history.lost[id]]
+            told = [one for one in asked if self._is_write(one)]
+            first = min(told, key=lambda one: one.end or NEVER, default=None)
+            for call, run in zip(calls, done or [None], strict=True):
+                end: int | None = None
+                if run is not None and not asked:  # a timer
+                    begin = 2 * self.history.reached[run.position]
+                    end = begin + 1
+                else:
+                    begin = 2 * min(one.begin for one in asked)
+                rows = None
+                if first and first.answer and len(done) == 1 and id not in self.history.lost:
+                    is_late = self.machine.operations[call.operation].late
+                    rows, end = first.answer.rows, NEVER if is_late else 2 * (first.end or 0)
+                outcome: OperationOutcome = "open" if end is None else "ok"
+                yield ClientOperation(
+                    0, call.operation, None, (call, rows), None, outcome, begin, end
+                )

@@ -1,0 +1,44 @@
+"""Tries two calls in both orders, to see whether a replica may answer the first one at once."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cache
+
+from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
+
+
+class Pairs:
+    """Refutes that operations are free, by running their calls."""
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+        self.run = cache(machine.run)
+
+    def refutation(self, state: State, free: Call, other: Call) -> str:
+        """Return what goes wrong if `free` is answered while `other` is under way; or ""."""
+        operations, run = self._machine.operations, self.run
+        first, second = run(state, free), run(state, other)
+        if second.kind != "ok":
+            return ""
+        after = run(second.state, free)
+        if first.kind != "ok":
+            enabled = after.kind == "ok" and operations[other.operation].late
+            return f"{free} succeeds only after the late call {other}" if enabled else ""
+        later = run(state, replace(free, time=free.time + 1000))
+        if (later.kind, later.rows) != (first.kind, first.rows):
+            return f"the answer of {free} depends on the time"
+        if not self._stays(first, second.state, free):
+            return f"{other} changes the outcome of {free}"
+        if operations[free.operation].late:
+            return ""
+        if not self._stays(second, first.state, other):
+            return f"{free} changes the outcome of {other}"
+        commute = run(first.state, other).state == after.state
+        return "" if commute else f"the order of {free} and {other} changes the tables"
+
+    def _stays(self, alone: Outcome, state: State, call: Call) -> bool:
+        """Return whether the answer and the writes of a call are still right in another state."""
+        then = self.run(state, call)
+        written = self._machine.written(state, alone.writes)
+        return then.kind == "ok" and then.rows == alone.rows and written == (then.state, ())
