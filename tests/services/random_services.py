@@ -170,7 +170,7 @@ def machine_of(cls):
 
 
 def refutations(machine, names, most_states=10_000):
-    """Return, for those of these operations that are not free, a state and two calls that show it."""
+    """Return a state and two calls for each of these operations that is not free."""
     pairs = Pairs(machine)
     found = {}
     for state in _legal_states(machine, most_states):

@@ -35,7 +35,7 @@ class Answer:
 
 @dataclass
 class Exchange:
-    """One call of a client with all its attempts.  `begin` and `end` count the events of the run."""
+    """A call of a client with all its attempts.  `begin` and `end` count the events of the run."""
 
     session: int
     call: Call

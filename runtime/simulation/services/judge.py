@@ -80,7 +80,7 @@ def judge(machine: Machine, history: ServiceHistory) -> Verdict:
 
 
 def service_model(machine: Machine) -> ObjectModel:
-    """Return a service as one object.  The value of an operation is a call and its rows, if known."""
+    """Return a service as one object.  An operation has a call, and its rows if they are known."""
     outcomes: dict[tuple[State, Call], Outcome] = {}
 
     def effect(operation: ClientOperation) -> Effect:
@@ -107,7 +107,7 @@ def _explains(outcome: Outcome, answer: Answer) -> bool:
     if answer.kind == "failed":
         return outcome.kind == "failed" or outcome.may_fail
     if answer.kind == "refused":
-        return outcome.kind == "refused" and answer.reason in outcome.reasons
+        return outcome.kind == "refused" and answer.reason == outcome.reason
     return outcome.kind == "ok" and _same(answer.rows, outcome.rows)
 
 

@@ -75,8 +75,8 @@ class Outcome:
     kind: Literal["ok", "refused", "failed"]
     state: State
     rows: tuple[Row, ...] = ()
-    reasons: tuple[str, ...] = ()
-    """Why it was refused or has failed.  If there are several reasons, each one is right."""
+    reason: str = ""
+    """Why it was refused or has failed."""
     may_fail: bool = False
     """Whether a view could not be computed for some rows, which the call may or may not need."""
     writes: Writes = field(default_factory=dict, compare=False)
@@ -84,7 +84,7 @@ class Outcome:
     def __str__(self) -> str:
         if self.kind == "ok":
             return f"ok {list(self.rows)}"
-        return f"{self.kind} ({' or '.join(self.reasons)})"
+        return f"{self.kind} ({self.reason})"
 
 
 @dataclass
@@ -176,7 +176,7 @@ class Machine:
         try:
             outcome = self._run(state, call, reading)
         except (TickFailed, Conflict, Misfit) as failure:
-            return Outcome("failed", state, reasons=(str(failure),))
+            return Outcome("failed", state, reason=str(failure))
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
 
     def _run(self, state: State, call: Call, reading: _Reading) -> Outcome:
@@ -185,13 +185,13 @@ class Machine:
         if operation.kind != "query":
             reading.give(f"{name}.id", (call.id,))
             if any(row[place] == call.id for t, place in self._minted for row in state.tables[t]):
-                return Outcome("refused", state, reasons=(REPEATED,))
+                return Outcome("refused", state, reason=REPEATED)
         if operation.kind == "timer" and call.args not in reading.relation(f"{name}.due"):
-            return Outcome("refused", state, reasons=(NOT_DUE,))
+            return Outcome("refused", state, reason=NOT_DUE)
         rules = [self.rules[rule] for rule in operation.rules]
         for one in rules:
             if one.rule.head == f"{name}.refuse" and (reasons := reading.derive(one)):
-                return Outcome("refused", state, reasons=(min(str(row[0]) for row in reasons),))
+                return Outcome("refused", state, reason=min(str(row[0]) for row in reasons))
         answer: list[Row] = list(self.facts.get(f"{name}.answer", ()))
         writes: Writes = {}
         for one in rules:
@@ -203,12 +203,16 @@ class Machine:
                 self._collect(state, one.rule, reading.derive(one), writes)
         after, conflicts = self.written(state, writes)
         if conflicts:
-            return Outcome("refused", state, reasons=conflicts)
+            return Outcome("refused", state, reason=min(conflicts))
         later = _Reading(self, after, call.time)
-        broken = tuple(one for one in self.of_kind("invariant") if writes and later.relation(one))
+        broken = [
+            name
+            for name in self.of_kind("invariant")
+            if writes and any(row not in reading.relation(name) for row in later.relation(name))
+        ]
         if broken:
-            return Outcome("refused", state, reasons=broken, may_fail=later.may_fail)
-        return Outcome("ok", after, self._sorted(operation, answer), (), later.may_fail, writes)
+            return Outcome("refused", state, reason=min(broken), may_fail=later.may_fail)
+        return Outcome("ok", after, self._sorted(operation, answer), "", later.may_fail, writes)
 
     def _sorted(self, operation: ir.Operation, answer: list[Row]) -> tuple[Row, ...]:
         rows = [row for _, row in sorted({order_key(row): row for row in answer}.items())]
