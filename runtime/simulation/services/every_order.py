@@ -1,0 +1,116 @@
+"""Runs some calls on one machine in every order, and tests the plan in each state on the way.
+
+The proofs say that a free call may be answered while any other call is under way.  Here every pair
+of calls is tried in every state that the calls can reach.  The protocol takes no part in this.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter, deque
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+
+from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.services.pairs import Pairs
+
+ATTEMPTS = 20
+"""How many calls are invented for each one that is wanted, at most."""
+MUCH_LATER = 1e6
+"""A time at which everything is due that only waits for the clock."""
+
+
+@dataclass
+class Orders:
+    """What all orders of some calls have shown."""
+
+    calls: Sequence[Call]
+    states: int = 0
+    pairs: int = 0
+    complete: bool = True
+    succeeded: set[str] = field(default_factory=set)
+    failures: dict[str, str] = field(default_factory=dict)
+    """For each operation that could not be computed, one example."""
+    refuted: str = ""
+    path: tuple[Call, ...] = ()
+    """The calls that lead to the state in which an operation is not free."""
+
+
+def invented_calls(machine: Machine, each: int, seed: int) -> list[Call]:
+    """Return calls that succeed one after the other: at least `each` of every operation, if any."""
+    inventor = Inventor(machine, random.Random(f"orders/{seed}"))
+    wanted = Counter({o.name: each for o in machine.operations.values() if o.kind == "operation"})
+    state, stuck = machine.first, 0
+    calls: list[Call] = []
+    for _ in range(ATTEMPTS * wanted.total()):
+        call = inventor.call(state, len(calls) / 100)
+        if call is None or not +wanted:
+            break
+        call = replace(call, id=f"call {len(calls) + 1}")
+        outcome, stuck = machine.run(state, call), stuck + 1
+        # An operation may need more of the others' calls than were wanted.
+        if outcome.writes and (wanted[call.operation] > 0 or stuck > ATTEMPTS // 2):
+            wanted[call.operation] -= 1
+            state, stuck = outcome.state, 0
+            calls.append(call)
+    return calls
+
+
+def every_order(
+    machine: Machine, free: Collection[str], calls: Sequence[Call], most_states: int
+) -> Orders:
+    """Try all orders of the calls, with timers and tasks between them."""
+    found, pairs = Orders(calls), Pairs(machine)
+    inventor = Inventor(machine, random.Random(0))
+    tasks = (one.name for one in machine.operations.values() if one.kind == "task")
+    results = {name: inventor.value(machine.schemas[name].types[-1]) for name in tasks}
+    queue: deque[tuple[State, tuple[Call, ...]]] = deque([(machine.first, ())])
+    seen: set[tuple[State, frozenset[Call]]] = set()
+    tested: set[State] = set()
+    while queue:
+        state, path = queue.popleft()
+        due = [one for one in _due(machine, state, results) if one not in path]
+        if state not in tested:
+            tested.add(state)
+            found.states += 1
+            if _refutes(found, pairs, state, [c for c in calls if c.operation in free], due):
+                found.path = path
+                break
+        own = sum(one not in calls for one in path)
+        for call in (*(one for one in calls if one not in path), *due[: len(calls) - own]):
+            outcome = pairs.run(state, call)
+            if outcome.kind == "failed":
+                found.failures.setdefault(call.operation, f"{call}: {outcome.reason}")
+            if outcome.kind != "ok":
+                continue
+            found.succeeded.add(call.operation)
+            if (after := (outcome.state, frozenset((*path, call)))) not in seen:
+                if len(seen) + 1 < most_states:
+                    seen.add(after)
+                    queue.append((outcome.state, (*path, call)))
+                else:
+                    found.complete = False
+    return found
+
+
+def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator[Call]:
+    for name, operation in machine.operations.items():
+        if operation.kind in ("timer", "task"):
+            for row in machine.view(state, f"{name}.due", MUCH_LATER):
+                args = (*row, results[name]) if name in results else row
+                yield Call(name, args, f"{name} {row}", MUCH_LATER)
+
+
+def _refutes(
+    found: Orders, pairs: Pairs, state: State, free: Sequence[Call], due: Sequence[Call]
+) -> bool:
+    """Try each free call beside each other call, and beside a second one like itself."""
+    for first in free:
+        for second in (*found.calls, *due):
+            found.pairs += 1
+            other = second if second in due else replace(second, id="the other call")
+            found.refuted = pairs.refutation(state, replace(first, id="the free call"), other)
+            if found.refuted:
+                return True
+    return False
