@@ -51,6 +51,7 @@ __all__ = [
     "_",
     "argmax",
     "argmin",
+    "as_record",
     "assume",
     "at",
     "avg",
@@ -120,6 +121,7 @@ if TYPE_CHECKING:
     )
     from bloomish.notation.builtins import (
         _,
+        as_record,
         at,
         div,
         each,
@@ -226,7 +228,7 @@ _WORDS = {
     "bloomish.ir.errors": "BloomishError ProgramError",
     "bloomish.notation.aggregates": "argmax argmin avg choose collect count index max_ min_ sum_",
     "bloomish.notation.builtins": (
-        "_ at div each field here notin now random size tick_number variables"
+        "_ as_record at div each field here notin now random size tick_number variables"
     ),
     "bloomish.notation.cluster": "Cluster",
     "bloomish.notation.columns": "Address Default Key Renamed",
