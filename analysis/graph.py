@@ -19,6 +19,7 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.ghosts import without_ghosts
 from bloomish.checks.ephemeral import output_views
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import group_of
@@ -115,6 +116,7 @@ class System:
     """All collections and rules of a program or deployment, and the graph between them."""
 
     def __init__(self, target: Target, given: frozenset[str] = frozenset()) -> None:
+        target = without_ghosts(target)
         self.name = target.name
         self.target = target
         self.given = given

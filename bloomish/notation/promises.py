@@ -2,13 +2,14 @@
 
 `protocol` names what guards the program's points of order, such as ballots or stable
 storage.  `assume` states a dependency that the analyzer may use; exploration tests it.
-`converged` states that replicas agree; the simulator and the explorer test it.
+`converged` states that replicas agree; the simulator and the explorer test it.  `ghost` names
+the collections that only serve such tests.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Literal
 
 from bloomish import ir
 from bloomish.notation import scope
@@ -145,15 +146,27 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = ()) -> None:
 
 def converged(*collections: Any) -> None:
     """State that all nodes of the role hold the same rows as soon as nothing changes any more."""
-    inside = scope.required("`converged`")
+    _state("converged", collections)
+
+
+def ghost(*collections: Any) -> None:
+    """State that these collections only serve to test the program, so `check` leaves them out.
+
+    The simulator and real nodes run their rules.  Only other ghosts may read them.
+    """
+    _state("ghost", collections)
+
+
+def _state(kind: Literal["converged", "ghost"], collections: tuple[Any, ...]) -> None:
+    inside = scope.required(f"`{kind}`")
     if not collections:
-        fail("PRO02", "`converged()` names no collection", "write `converged(link)`")
+        fail("PRO02", f"`{kind}()` names no collection", f"write `{kind}(link)`")
     span = span_at(user_frame())
     for collection in collections:
         if not isinstance(collection, Collection):
-            fail("PRO02", f"`{collection!r}` is not a collection", "write `converged(link)`")
+            fail("PRO02", f"`{collection!r}` is not a collection", f"write `{kind}(link)`")
         collection._needs_name()
-        statement = ir.Assume("converged", collection.name, (), (), span)
+        statement = ir.Assume(kind, collection.name, (), (), span)
         inside.statements.boundaries.append(Boundary(statement, frozenset({collection}), span))
 
 

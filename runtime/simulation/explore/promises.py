@@ -33,7 +33,7 @@ def can_keep_promises(cluster: SimulatedCluster) -> bool:
             return False
         kinds = {c.name: c.kind for c in member.program.collections}
         for one in member.program.assumptions:
-            if one.kind == "converged":
+            if one.kind in ("converged", "ghost"):
                 continue  # it says what should follow, not what clients do
             if one.kind == "sealed" or kinds[one.collection] not in ("table", "input", "channel"):
                 return False

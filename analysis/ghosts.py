@@ -1,0 +1,69 @@
+"""Leaves out the collections that a program keeps only to test its properties: `ghost(...)`.
+
+A ghost may read everything, but nothing except other ghosts may read it.  So the other collections
+have the same rows with and without the ghosts, and their verdicts hold for the whole program.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.walk import walk
+
+
+def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
+    """Return a target without its ghosts; raise BloomishError if anything else depends on one."""
+    programs = [target] if isinstance(target, ir.Program) else [r.program for r in target.roles]
+    if not any(map(_declared, programs)):
+        return target
+    wires = {
+        one.wire or one.name
+        for program in programs
+        for one in program.collections
+        if one.kind == "channel" and one.name in _declared(program)
+    }
+    if isinstance(target, ir.Program):
+        return _without(target, wires)
+    roles = (replace(role, program=_without(role.program, wires)) for role in target.roles)
+    return replace(target, roles=tuple(roles))
+
+
+def _declared(program: ir.Program) -> set[str]:
+    return {one.collection for one in program.assumptions if one.kind == "ghost"}
+
+
+def _without(program: ir.Program, wires: set[str]) -> ir.Program:
+    """Return a program without its ghosts.  A channel is one at all roles if it is at any."""
+    ghosts = _declared(program) | {
+        one.name
+        for one in program.collections
+        if one.kind == "channel" and (one.wire or one.name) in wires
+    }
+    rules = tuple(rule for rule in program.rules if rule.head not in ghosts)
+    for rule in rules:
+        if read := sorted(_read_by(rule) & ghosts):
+            raise BloomishError(
+                f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`\n"
+                f"  help: name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it"
+            )
+    for one in program.collections:
+        if one.name in ghosts and one.kind == "output":
+            raise BloomishError(
+                f"{program.name}: clients read the output `{one.name}`, so it cannot be a ghost\n"
+                f"  help: take `{one.name}` out of `ghost(...)`, or declare it as a `scratch`"
+            )
+    return replace(
+        program,
+        collections=tuple(one for one in program.collections if one.name not in ghosts),
+        rules=rules,
+        facts=tuple(facts for facts in program.facts if facts.collection not in ghosts),
+        assumptions=tuple(one for one in program.assumptions if one.collection not in ghosts),
+    )
+
+
+def _read_by(rule: ir.Rule) -> set[str]:
+    sizes = (part.of for part in walk(rule) if isinstance(part, ir.Size))
+    atoms = (part.collection for part in rule.body if isinstance(part, ir.Atom))
+    return {*atoms, *(name for name in sizes if isinstance(name, str))}

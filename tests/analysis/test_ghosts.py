@@ -1,0 +1,66 @@
+"""`check` leaves out what a program keeps only to test its properties; the simulator does not."""
+
+import pytest
+
+import bloomish
+from bloomish import BloomishError
+from bloomish.cli.main import run
+
+PROGRAM = """
+from bloomish import *
+from bloomish import _
+from bloomish.notation.promises import ghost
+n, node = variables("n node")
+
+class Messages(Program):
+    tell = channel(to=Address, n=int)
+    spy = channel(to=Address, n=int)
+
+class Sender(Messages):
+    receivers = roster("receiver")
+    say = input(n=int)
+    Messages.tell(node, n) <~ say(n) & receivers(node)
+    Messages.spy(node, n) <~ say(n) & receivers(node)
+    ghost(Messages.spy)
+
+class Receiver(Messages):
+    heard = table(n=int)
+    shown = output(n=int)
+    heard(n) <= Messages.tell(_, n)
+    shown <= heard
+    first = table(n=int)
+    overtaken = invariant(n=int)
+    first(min_(n)) <+ Messages.spy(_, n) & notin(first(_))
+    overtaken(n) <= first(n) & notin(heard(n))
+    {line}
+
+cluster = Cluster(sender=Sender, receiver=Receiver * 2)
+"""
+
+
+def target(tmp_path, line):
+    path = tmp_path / "haunted.py"
+    path.write_text(PROGRAM.format(line=line))
+    return str(path)
+
+
+def test_check_leaves_ghosts_out_and_sim_tests_them(tmp_path, capsys):
+    path = target(tmp_path, "ghost(first, overtaken)")
+    verdicts = bloomish.check(path).verdicts
+    assert [(one.collection, one.word) for one in verdicts] == [("receiver.shown", "monotone")]
+    assert run(["sim", path, "--faults", "split=1,loss=0.5"]) == 1
+    assert "overtaken" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "line, error",
+    [
+        ("", "`first` reads the ghost `.*spy`"),  # only the sender calls it one
+        ("ghost(first, overtaken); shown <= first", "`shown` reads the ghost `first`"),
+        ("ghost(first, overtaken, shown)", "clients read the output `shown`"),
+        ("ghost()", "names no collection"),
+    ],
+)
+def test_nothing_else_may_depend_on_a_ghost(tmp_path, line, error):
+    with pytest.raises(BloomishError, match=error):
+        bloomish.check(target(tmp_path, line))
