@@ -3,20 +3,15 @@
 All replicas must apply a command with the same rules, so they change to a new version at the same
 slot: see `programs/versions.py`.  Until then, a replica that is started with a new version goes on
 with the old one.  Its store holds the old program, but not its Python functions.  These must still
-be there, unchanged and under the same names.
+be there, unchanged: under the same names, or as functions of the new version.
 """
 
 from __future__ import annotations
 
-import inspect
-import io
 import json
-import textwrap
-import tokenize
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from hashlib import blake2b
 from pathlib import Path
 from typing import Any, cast
 
@@ -26,8 +21,10 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, to_json
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.node.digests import PREFIX, code_digest, digest
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.membership import NEW_DISK, ROLL, membership_inputs
+from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
@@ -37,10 +34,12 @@ from bloomish.runtime.store.upgrade import (
     saved_note,
     saved_program,
 )
-from bloomish.targets.externals import find_external, find_externals
+from bloomish.targets.externals import find_external
+from bloomish.version import __version__
 
-CONSTANTS = (bool, int, float, str, bytes, tuple, frozenset)
-"""Types of values whose text says everything about them."""
+Declared = ir.FunctionDecl | ir.LatticeDecl
+FUNCTIONS = "functions"
+"""The note with the digests of bloomish's own functions, by which they are found if they move."""
 OURS = "bloomish."
 """Functions of bloomish never change their results, so a new release is no new version for them."""
 
@@ -60,7 +59,7 @@ class Version:
     @cached_property
     def name(self) -> str:
         """A name that depends on everything that decides what a command does."""
-        return _digest(self.text)
+        return digest(self.text)
 
     @cached_property
     def values(self) -> Values:
@@ -86,6 +85,7 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
             program,
             functions=tuple(functions),
             lattices=tuple(lattices),
+            collections=tuple(replace(one, doc="") for one in program.collections),
             doc="",
             classes=(),
             modules=(),
@@ -103,11 +103,15 @@ def open_version(
     """
     text = saved_note(path, PROGRAM)
     offered = json.loads(saved_note(path, OFFERED) or "{}")
+    ours = json.loads(saved_note(path, FUNCTIONS) or "{}")
     saved = saved_program(path) if text != newest.text or offered else None
     if saved is None or not membership_inputs(saved, NEW_DISK):
-        return newest, open_store(path, address, newest.program, newest.values, TABLES)
-    runs = demanded or _digest(text)
-    offered[_digest(text)] = text
+        store = open_store(path, address, newest.program, newest.values, TABLES)
+        if not ours and membership_inputs(newest.program, NEW_DISK):
+            store.set_note(FUNCTIONS, json.dumps(_our_digests(newest)))
+        return newest, store
+    runs = demanded or digest(text)
+    offered[digest(text)] = text
     if demanded:
         offered = {runs: offered[runs]}
     programs = {name: from_json(text) for name, text in offered.items()}
@@ -115,8 +119,10 @@ def open_version(
         check_upgrade(program, newest.program, path)
     version = newest
     if runs != newest.name:
-        version = Version(programs[runs], _old_externals(programs[runs]))
+        externals = _old_externals(programs[runs], newest, OUR_FUNCTIONS | ours)
+        version = Version(programs[runs], externals)
     store = open_store(path, address, version.program, version.values, TABLES)
+    store.set_note(FUNCTIONS, json.dumps(ours | _our_digests(newest)))
     store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
     return version, store
 
@@ -131,74 +137,58 @@ def adopt(version: Version) -> dict[str, Callable[[Row], Row]]:
     return dict.fromkeys(membership_inputs(version.program, ROLL), change)
 
 
-def _old_externals(program: ir.Program) -> Externals:
-    """Return the functions of a saved program.  Raise BloomishError if one is not as it was."""
-    changed = list(_changed(program))
-    if changed:
+def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]) -> Externals:
+    """Return the functions of a saved program.  Raise BloomishError if one is not as it was.
+
+    `ours` has the digests of bloomish's own functions, by their paths.
+    """
+    declared: list[Declared] = [*program.functions, *program.lattices]
+    present = [*newest.externals.functions.values(), *newest.externals.lattices.values()]
+    found = {one: _unchanged(one, ours.get(one.path, one.digest), present) for one in declared}
+    lost = [one.path for one in declared if found[one] is None]
+    if changed := [path for path in lost if not path.startswith(OURS)]:
         raise BloomishError(
             f"the log has commands for the old version of {', '.join(changed)}\n"
             "  help: put back the old function, and give the new one another name. Remove the old "
             "one after all replicas have switched to the new rules"
         )
-    externals = find_externals(program)
-    assert externals is not None
-    return externals
+    if lost:
+        raise BloomishError(
+            f"the log has commands for {', '.join(lost)}, which bloomish {__version__} lacks\n"
+            "  help: install the release that wrote the data again, and report this as a bug"
+        )
+    return Externals(
+        {one.name: found[one] for one in program.functions},
+        {one.name: found[one] for one in program.lattices},
+    )
 
 
-def _changed(program: ir.Program) -> Iterator[str]:
-    declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*program.functions, *program.lattices]
-    for one in declared:
-        try:
-            found = find_external(one)
-        except (AttributeError, ImportError):
-            yield one.path
-            continue
-        if _code_digest(one.path, found) != one.digest:
-            yield one.path
+def _unchanged(declared: Declared, wanted: str, present: Sequence[Any]) -> Any:
+    """Return the function or class with this digest: at its old path, or under a new name."""
+    try:
+        at_path = [find_external(declared)]
+    except (AttributeError, ImportError):
+        at_path = []
+    if at_path and declared.path.startswith(OURS):
+        return at_path[0]
+    for found in (*at_path, *present):
+        if wanted.startswith(PREFIX):
+            if code_digest(found) == wanted:
+                return found
+        elif found.__name__ == declared.path.rpartition(":")[2].rpartition(".")[2]:
+            if not wanted or had_digest(found, wanted):
+                return found
+    return None
 
 
-def _digest(text: str) -> str:
-    return blake2b(text.encode(), digest_size=6).hexdigest()
+def _our_digests(version: Version) -> dict[str, str]:
+    """Return the digests of bloomish's own functions, which are no part of a version."""
+    return {
+        one.path: code_digest(version.externals.functions[one.name])
+        for one in version.program.functions
+        if one.path.startswith(OURS)
+    }
 
 
 def _code_digest(path: str, external: Any) -> str:
-    """Return a digest of the source of a function or class; comments do not matter."""
-    return "" if path.startswith(OURS) else _digest("\n".join(_code(external, set())))
-
-
-def _code(external: Any, seen: set[str]) -> Iterator[str]:
-    """Yield the source of a function or class, and of everything that it uses in its package."""
-    yield from _words(textwrap.dedent(inspect.getsource(external)))
-    methods = [external] if inspect.isfunction(external) else vars(external).values()
-    # Most methods of lattices are static. `__func__` is the function in them.
-    functions = (getattr(method, "__func__", method) for method in methods)
-    for method in filter(inspect.isfunction, functions):
-        for name, used in sorted(inspect.getclosurevars(method).globals.items()):
-            if name in seen:
-                continue
-            seen.add(name)
-            if isinstance(used, CONSTANTS):
-                yield f"{name} = {used!r}"
-            elif _package(used) == _package(external):
-                yield from _code(inspect.unwrap(used), seen)
-
-
-def _package(external: object) -> str:
-    """Return the package of a function or class; "" for other objects."""
-    known = inspect.isfunction(external) or inspect.isclass(external)
-    return str(external.__module__).partition(".")[0] if known else ""
-
-
-def _words(source: str) -> Iterator[str]:
-    """Yield the words of Python code without comments and docstrings."""
-    statement: list[tokenize.TokenInfo] = []
-    for word in tokenize.generate_tokens(io.StringIO(source).readline):
-        if word.type in (tokenize.INDENT, tokenize.DEDENT):
-            yield tokenize.tok_name[word.type]
-        elif word.type == tokenize.NEWLINE:
-            if [word.type for word in statement] != [tokenize.STRING]:
-                yield from (word.string for word in statement)
-                yield "\n"
-            statement = []
-        elif word.type not in (tokenize.COMMENT, tokenize.NL):
-            statement.append(word)
+    return "" if path.startswith(OURS) else code_digest(external)

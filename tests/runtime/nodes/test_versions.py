@@ -233,7 +233,7 @@ def test_imported_data_are_for_the_new_version(store: Path) -> None:
     ("old", "new", "why"),
     [
         (BODY, "    return 7\n", "the log has commands for the old version of priced:price"),
-        ("price(", "cost(", "the log has commands for the old version of priced:price"),
+        ("FACTOR = 1", "FACTOR = 2", "the log has commands for the old version of priced:price"),
         ("prices", "costs", "the table prices is gone, and the old rules write to it"),
         ("number=Key(int), price=int", "price=Key(int), number=int", "prices has another key"),
     ],
@@ -251,3 +251,29 @@ def test_a_changed_function_gets_a_new_name(store: Path) -> None:
     version, data = open_version(store, "replica-0", installed(store.parent, both))
     data.close()
     assert version.name == installed(store.parent, PRICED).name
+
+
+def test_a_function_is_found_under_a_new_name(store: Path) -> None:
+    old = installed(store.parent, PRICED)
+    renamed = installed(store.parent, PRICED.replace("price(", "cost("))
+    version, data = open_version(store, "replica-0", renamed)
+    data.close()
+    assert version.name == old.name
+    assert version.externals.functions["price"].__name__ == "cost"
+
+
+def test_a_function_of_bloomish_is_found_under_a_new_name(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = installed(store.parent, PRICED)
+    newest = installed(store.parent, PRICED.replace("nut", "bolt"))
+    above = old.externals.functions["above"]
+    monkeypatch.delattr(sys.modules[above.__module__], "above")
+    monkeypatch.setattr(above, "__name__", "next_ballot")
+    version, data = open_version(store, "replica-0", newest)
+    data.close()
+    assert version.name == old.name and version.externals.functions["above"] is above
+    others = {**newest.externals.functions, "above": old.externals.functions["price"]}
+    lacking = replace(newest, externals=replace(newest.externals, functions=others))
+    with pytest.raises(BloomishError, match="above, which bloomish .* lacks\n.*install the rel"):
+        open_version(store, "replica-0", lacking)

@@ -1,0 +1,118 @@
+"""Digests of the Python functions and lattices of a program.
+
+A digest covers what the code does: its syntax tree, and the constants, functions and classes of its
+own package that it uses.  It does not depend on its own name, its layout, comments or annotations,
+the version of Python, or the hash seed.  Stores keep digests, so this calculation must not change.
+"""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import sys
+from collections.abc import Iterator
+from hashlib import blake2b
+from itertools import groupby
+from typing import Any
+
+PREFIX = "ast:"
+"""Tells these digests from those of `token_digests.py`."""
+PLAIN = (bool, int, float, str, bytes)
+CONSTANTS = (*PLAIN, tuple, frozenset)
+"""Types of values that cannot change."""
+_MEANINGLESS = frozenset({"ctx", "kind", "type_comment", "annotation", "returns", "simple"})
+
+
+def digest(text: str) -> str:
+    """Return a short name for a text."""
+    return blake2b(text.encode(), digest_size=6).hexdigest()
+
+
+def code_digest(external: Any) -> str:
+    """Return the digest of a function or class."""
+    return PREFIX + digest("\n".join(_code(external, set())))
+
+
+def package_of(external: object) -> str:
+    """Return the package of a function or class; "" for other objects."""
+    known = inspect.isfunction(external) or inspect.isclass(external)
+    return str(external.__module__).partition(".")[0] if known else ""
+
+
+def syntax_of(external: Any) -> ast.AST:
+    """Return the definition of a function or class."""
+    source = inspect.getsource(external)
+    try:
+        block: Any = ast.parse(f"if 1:\n{source}" if source[0].isspace() else source).body[0]
+    except SyntaxError:  # a lambda in the middle of a statement
+        return ast.Constant(" ".join(source.split()))
+    definition: ast.AST = block.body[0] if source[0].isspace() else block
+    return definition
+
+
+def _code(external: Any, seen: set[object]) -> Iterator[str]:
+    """Yield the meaning of a function or class, and of everything that it uses in its package."""
+    external = inspect.unwrap(external)
+    if external in seen:
+        return
+    seen.add(external)
+    definition: Any = syntax_of(external)
+    definition.name = ""
+    names: set[str] = set()
+    yield _text(definition, names)
+    scope = getattr(external, "__globals__", None) or vars(sys.modules[external.__module__])
+    if inspect.isfunction(external):
+        names -= {*external.__code__.co_varnames, *external.__code__.co_cellvars}
+    package = package_of(external)
+    for name in sorted(names & scope.keys()):
+        used = getattr(scope[name], "__wrapped__", scope[name])
+        if isinstance(used, CONSTANTS) or package_of(used) == package:
+            yield f"{name} = {_value(used, package, seen)}"
+
+
+def _value(value: object, package: str, seen: set[object]) -> str:
+    if isinstance(value, tuple):
+        return f"({', '.join(_value(item, package, seen) for item in value)})"
+    if isinstance(value, frozenset):
+        return f"{{{', '.join(sorted(_value(item, package, set(seen)) for item in value))}}}"
+    if package_of(value) == package:
+        try:
+            return "\n".join(_code(value, seen))
+        except OSError:  # a class without source, such as one that `namedtuple` has made
+            return ascii(getattr(value, "_fields", ""))
+    for kind in PLAIN:
+        if isinstance(value, kind):
+            return kind.__repr__(value).encode("ascii", "backslashreplace").decode()  # type: ignore[call-arg]
+    return str(getattr(value, "__name__", type(value).__name__))
+
+
+def _text(node: object, names: set[str]) -> str:
+    """Return a syntax tree as text, and collect the names in it."""
+    if isinstance(node, list):
+        return f"[{', '.join(_text(item, names) for item in node if not _is_docstring(item))}]"
+    if not isinstance(node, ast.AST):
+        return ascii(node)
+    if isinstance(node, ast.Name):
+        names.add(node.id)
+    fields = dict(ast.iter_fields(node))
+    if isinstance(node, ast.JoinedStr):
+        fields["values"] = list(_pieces(node))
+    parts = (
+        f"{name}={_text(part, names)}"
+        for name, part in sorted(fields.items())
+        if name not in _MEANINGLESS and part is not None and part != []
+    )
+    return f"{type(node).__name__}({', '.join(parts)})"
+
+
+def _is_docstring(node: object) -> bool:
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+
+
+def _pieces(text: ast.JoinedStr) -> Iterator[object]:
+    """Yield the parts of an f-string.  Versions of Python split its literal text differently."""
+    for literal, parts in groupby(text.values, lambda part: isinstance(part, ast.Constant)):
+        if not literal:
+            yield from parts
+        elif joined := "".join(part.value for part in parts):  # type: ignore[attr-defined]
+            yield joined

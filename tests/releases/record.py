@@ -1,0 +1,74 @@
+"""Records what a release has promised: `python -m tests.releases.record NAME [COMMIT]`.
+
+The code of COMMIT (by default HEAD) describes its public surface, stores data and prints
+coordinated programs.  The results go into the folder NAME, beside this file.
+"""
+
+import io
+import json
+import os
+import re
+import subprocess
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+HERE = Path(__file__).parent
+ROOT = HERE.parent.parent
+RELEASES = sorted(path.parent for path in HERE.glob("*/release.json"))
+PRINTED = {
+    "seats": "seats.py:three_desks",
+    "one_desk": "seats.py:one_desk",
+    "transfers": "bloomish.programs.bank",
+    "sealed_cart": "bloomish.programs.cart:disorderly",
+}
+"""The targets of `bloomish coordinate -o`, by the name of the file."""
+
+
+def git(*arguments):
+    return subprocess.run(["git", *arguments], cwd=ROOT, check=True, capture_output=True).stdout
+
+
+def check_out(commit, folder):
+    """Write the package of a commit into a folder.  Return an environment in which Python runs it.
+
+    It has no engine, so it runs on its reference evaluator.
+    """
+    archive = git("archive", commit, "bloomish", "analysis", "runtime", "programs")
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        files.extractall(folder, filter="tar")
+    (folder / "bloomish" / "_engine.py").write_text("raise ImportError('not built')\n")
+    # The first releases named the version of a program differently under each hash seed.
+    return {**os.environ, "PYTHONPATH": str(folder), "PYTHONHASHSEED": "1"}
+
+
+def record(name, commit="HEAD"):
+    release = HERE / name
+    release.mkdir()
+    with tempfile.TemporaryDirectory() as temporary:
+        code, data = Path(temporary, "code"), Path(temporary, "data")
+        environment = check_out(commit, code)
+        sources = "".join(path.read_text() for path in (code / "runtime").rglob("*.py"))
+        store_format = int(re.search(r'^FORMAT = "(\d+)"', sources, re.MULTILINE)[1])
+
+        def run(*arguments):
+            print("python", *arguments, flush=True)
+            command = [sys.executable, *map(str, arguments)]
+            subprocess.run(command, cwd=HERE / "programs", env=environment, check=True)
+
+        run(HERE / "surface.py", release / "surface.json")
+        run(HERE / "store_data.py", data, store_format)
+        for file, target in PRINTED.items():
+            printed = data / f"printed_{file}.py"
+            run("-m", "bloomish", "coordinate", target, "-o", printed)
+            printed.write_text(printed.read_text().replace(f"{HERE}/programs", "."))
+        with tarfile.open(release / "data.tar.xz", "w:xz") as archive:
+            for path in sorted(data.iterdir()):
+                archive.add(path, path.name)
+    about = {"commit": git("rev-parse", commit).decode().strip(), "store_format": store_format}
+    (release / "release.json").write_text(json.dumps(about, indent=1) + "\n")
+
+
+if __name__ == "__main__":
+    record(*sys.argv[1:])
