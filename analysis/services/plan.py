@@ -1,10 +1,84 @@
-"""The plan of a service: which of its operations are free."""
+"""The plan of a service: the class of each operation, and the reason for it.
+
+A plan comes from the service's lock file if there is one, and else from the prover.
+"""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from bloomish import ir
+from bloomish.analysis.services.lock_file import Decision, digest_of, locked
+from bloomish.ir.service import Written
 from bloomish.notation.elaborate import Compiled
+
+if TYPE_CHECKING:
+    from bloomish.analysis.services.prover import Obstacle, Prover
+
+BREAKS = {
+    "stable": "a call of {other} can change its outcome",
+    "harmless": "it can change the outcome of {other}",
+    "commuting": "it and {other} can write one key in different ways",
+    "independent": "a late call of {other} can enable it",
+}
+"""What it means that a condition does not hold."""
+_proved: dict[str, dict[str, Decision]] = {}
+"""The decisions that this process has made, by the digest of the service."""
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The decision for each operation, timer and task.  `file` is the lock file that has them."""
+
+    decisions: dict[str, Decision]
+    file: str = ""
+
+    @property
+    def free(self) -> frozenset[str]:
+        return frozenset(name for name, one in self.decisions.items() if one.word == "free")
 
 
 def free_operations(service: Compiled) -> frozenset[str]:
-    """Return the operations that a replica may answer at once.  Without a proof, there is none."""
-    return frozenset()
+    """Return the operations that a replica may answer at once; see `plan_of`."""
+    return plan_of(service).free
+
+
+def plan_of(service: Compiled, prover: Prover | None = None) -> Plan:
+    """Return the plan of a service.  Raise BloomishError if its lock file is outdated."""
+    if (found := locked(service)) is not None:
+        return Plan(*found)
+    return proved_plan(service, prover)
+
+
+def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
+    """Return the plan that the prover makes, whatever a lock file says."""
+    from bloomish.analysis.services.prover import Prover  # a node with a lock file needs none
+
+    digest = digest_of(service)
+    if digest not in _proved:
+        prover = prover or Prover(Written(service.program))
+        operations = prover.written.operations
+        _proved[digest] = {name: _decision(prover, operations[name]) for name in prover.calls}
+    return Plan(_proved[digest])
+
+
+def _decision(prover: Prover, operation: ir.Operation) -> Decision:
+    if operation.kind != "operation":
+        return Decision("ordered", f"a {operation.kind} is always ordered")
+    if operation.ordered:
+        return Decision("ordered", "it is declared with `ordered=True`")
+    for _, why, _ in prover.stamps.faults(operation.name):
+        return Decision("ordered", why)
+    for obstacle in prover.obstacles(operation.name):
+        return Decision("ordered", reason(obstacle))
+    if operation.late:
+        return Decision("free", "answered at once; it may take effect after its answer")
+    return Decision("free", "answered at once")
+
+
+def reason(obstacle: Obstacle) -> str:
+    """Return what an obstacle means, before any replay."""
+    condition, _, other = obstacle.question
+    why = "" if obstacle.result in ("sat", "unknown") else f" ({obstacle.result})"
+    return f"not proved: perhaps {BREAKS[condition].format(other=other)}{why}"

@@ -1,0 +1,219 @@
+"""A call of a service as formulas: its success, its answer, its writes, and the state after it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from itertools import combinations
+
+from bloomish import ir
+from bloomish.analysis.logic.clauses import (
+    Clause,
+    Relation,
+    plain_places,
+)
+from bloomish.analysis.logic.formulas import (
+    TRUE,
+    Function,
+    Term,
+    and_,
+    apply,
+    equal,
+    exists,
+    forall,
+    if_,
+    implies,
+    not_,
+    or_,
+)
+from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.services.footprints import Change, atoms
+from bloomish.analysis.services.keys import one_match_per_key
+from bloomish.analysis.services.states import Call, Machine, State, Table
+from bloomish.analysis.services.totals import ZERO
+from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part
+
+
+class Writes:
+    """What one call does to one table."""
+
+    def __init__(self, machine: Machine, state: State, changes: Sequence[Change]) -> None:
+        self.machine, self.state, self.changes = machine, state, changes
+        self.name = changes[0].table
+        self.collection = machine.written.collections[self.name]
+        self.size = machine.written.key_size(self.name)
+        self.rest = range(self.size, len(self.collection.columns))
+        """The columns after the key."""
+
+    def clauses(self, kind: Write) -> list[Clause]:
+        """Return the rows of one kind of write."""
+        return [self._clause(change) for change in self.changes if change.kind == kind]
+
+    def _clause(self, change: Change) -> Clause:
+        machine, rule = self.machine, change.rule
+        if change.blind:
+            return machine.clause(rule, self.state)
+        if change.kind == "add" and not one_match_per_key(machine.written, rule, self.size):
+            *key, amount = rule.args
+            if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
+                raise Unsupported("an aggregate is a part of a counter's key")
+            assert not isinstance(amount, ir.Aggregate)
+            rule = replace(rule, args=(*key, ir.Aggregate("sum", amount)))
+        clause = machine.clause(rule, self.state)
+        if change.kind != "drop":
+            return clause
+        there = machine.table(self.name, self.state).relation
+        plain = [clause.row[place].term for place in plain_places(self.collection)]
+        cells = (machine.values.same(clause.row[i], there.cells[i](*plain)) for i in there.cells)
+        return clause.where(and_(there.has(*plain), *cells))
+
+    def _key(self, clause: Clause) -> list[Term]:
+        return [value.term for value in clause.row[: self.size]]
+
+    def _at(self, clauses: Iterable[Clause]) -> Function:
+        key = self.machine.key(self.name)
+        return self.machine.theory.define(key, or_(*(c.some(self._key(c), key) for c in clauses)))
+
+    @cached_property
+    def does(self) -> dict[Write, Function]:
+        """For each kind of write: whether the call does it to a key.  A put beats a drop."""
+        found = {change.kind: self._at(self.clauses(change.kind)) for change in self.changes}
+        if "put" in found and "drop" in found:
+            put, drop = found["put"], found["drop"]
+            found["drop"] = lambda *key: and_(drop(*key), not_(put(*key)))
+        return found
+
+    def doing(self, kinds: Iterable[Write], key: Sequence[Term]) -> Term:
+        """Return that the call does one of these to a key."""
+        return or_(*(self.does[kind](*key) for kind in kinds if kind in self.does))
+
+    @cached_property
+    def amount(self) -> Function:
+        """What the call adds to a key."""
+        theory, key, terms = self.machine.theory, self.machine.key(self.name), [ZERO]
+        for clause in self.clauses("add"):
+            amount = theory.function((x.sort for x in key), "Int")
+            agrees = equal(amount(*self._key(clause)), clause.row[-1].term)
+            theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
+            terms.append(if_(self._at([clause])(*key), amount(*key), ZERO))
+        return theory.define(key, apply("+", *terms, sort="Int") if terms[1:] else ZERO)
+
+    def conflicts(self) -> Iterator[Term]:
+        """Yield the ways in which the writes conflict with each other, or with a row that stays."""
+        machine, key = self.machine, self.machine.key(self.name)
+        for a, b in combinations(self.does, 2):
+            yield exists(key, and_(self.does[a](*key), self.does[b](*key)))
+        plain = [place for place in plain_places(self.collection) if place >= self.size]
+        for kind, places in (("put", [*self.rest]), ("merge", plain)):
+            rules = [change.rule for change in self.changes if change.kind == kind]
+            yield machine.clash(rules, self.state, self.size, places)
+        if inserts := [
+            c for c in self.changes if c.kind != "drop" and machine.footprints.compares(c)
+        ]:
+            old = machine.encoder.rows(
+                self.collection, machine.table(self.name, self.state).relation
+            )
+            gone = self._at(self._clause(c) for c in self.changes if c.rule.op != "<+")
+            stays = old.where(not_(gone(*self._key(old))))
+            yield from (machine.differ(self._clause(c), stays, self.size, plain) for c in inserts)
+
+    def after(self) -> Table:
+        """Return the table after the call."""
+        machine, key = self.machine, self.machine.key(self.name)
+        before, theory = machine.table(self.name, self.state), machine.theory
+        stays = and_(before.has(*key), not_(self.doing(["drop"], key)))
+        has = theory.define(key, or_(stays, self.doing(["put", "merge", "add"], key)))
+        if self.name in machine.written.counters:
+            assert before.count is not None
+            old = if_(before.has(*key), before.count(*key), ZERO)
+            count = theory.define(key, apply("+", old, self.amount(*key), sort="Int"))
+            relation = Relation(lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1]))))
+            return Table(relation, has, count)
+        rows = machine.encoder.rows(self.collection, before.relation)
+        kept = rows.where(not_(self.doing(["put", "drop"], self._key(rows))))
+        clauses = [kept, *self.clauses("put"), *self.clauses("merge")]
+        return Table(machine.encoder.union(self.collection, clauses), has)
+
+    def same(self, other: Writes) -> Iterator[Term]:
+        """Yield that the same call does the same in another state."""
+        machine, key = self.machine, self.machine.key(self.name)
+        for kind in self.does:
+            mine, theirs = self.clauses(kind), other.clauses(kind)
+            if kind in ("put", "merge") and mine != theirs:
+                relations = (machine.encoder.union(self.collection, c) for c in (mine, theirs))
+                yield machine.same(self.collection, *relations)
+            elif mine != theirs:
+                yield forall(key, equal(self.does[kind](*key), other.does[kind](*key)))
+                yield forall(key, equal(self.amount(*key), other.amount(*key)))
+
+    def races(self, other: Writes) -> Iterator[Term]:
+        """Yield the ways in which another call writes one of the keys differently."""
+        key = self.machine.key(self.name)
+        for kind, does in self.does.items():
+            others = (one for one in other.does if one != kind)
+            yield exists(key, and_(does(*key), other.doing(others, key)))
+        for mine in self.clauses("put"):
+            for theirs in other.clauses("put"):
+                yield self.machine.differ(mine, theirs, self.size, self.rest)
+
+
+class Outcome:
+    """The outcome of a call in a state."""
+
+    def __init__(self, machine: Machine, call: Call, state: State) -> None:
+        self.machine, self.call, self.state = machine, call, replace(state, call=call)
+        self.footprint = machine.footprints.of(call.operation)
+        self.writes = {
+            table: Writes(machine, self.state, changes)
+            for table, changes in self.footprint.changes.items()
+        }
+
+    @cached_property
+    def after(self) -> State:
+        """The state after the call, if it succeeds."""
+        return State({**self.state.written, **{n: one.after() for n, one in self.writes.items()}})
+
+    def succeeds(self) -> Term:
+        """Return that the call is not refused, does not fail, and keeps keys and invariants."""
+        machine, state, name = self.machine, self.state, self.call.operation
+        rules = machine.footprints.rules_of(name)
+        read = [atom.collection for rule in rules for atom in atoms(rule.body)]
+        due = TRUE
+        if machine.written.operations[name].kind == "timer":
+            read.append(part(name, DUE))
+            due = machine.relation(part(name, DUE), state).has(*(v.term for v in self.call.args))
+        invariants = self.footprint.invariants
+        return and_(
+            due,
+            not_(machine.some(part(name, REFUSE), state)),
+            not_(machine.failing(rules, state)),
+            not_(self._demanded(read, state)),
+            *(not_(conflict) for one in self.writes.values() for conflict in one.conflicts()),
+            machine.legal(invariants, self.after) if invariants else TRUE,
+            not_(self._demanded(invariants, self.after)) if invariants else TRUE,
+        )
+
+    def _demanded(self, read: Iterable[str], state: State) -> Term:
+        """Return that a shared scratch fails.  That fails only the calls that need the row."""
+        machine = self.machine
+        below = frozenset[str]().union(*map(machine.footprints.below, read))
+        below -= {*self.footprint.invariants} if state is self.after else set()
+        rules = [r for name, some in machine.written.views.items() if name in below for r in some]
+        return and_(machine.failing(rules, state), machine.theory.constant("Bool"))
+
+    def same(self, other: Outcome) -> Term:
+        """Return that the same call has this answer and these writes in another state."""
+        machine, name = self.machine, part(self.call.operation, ANSWER)
+        alike = [
+            one for table, mine in self.writes.items() for one in mine.same(other.writes[table])
+        ]
+        if name in machine.written.collections:
+            answers = (machine.relation(name, state) for state in (self.state, other.state))
+            alike.append(machine.same(machine.written.collections[name], *answers))
+        return and_(*alike)
+
+    def races(self, other: Outcome) -> Term:
+        """Return that the order of two calls decides what a key holds."""
+        shared = (table for table in self.writes if table in other.writes)
+        return or_(*(one for t in shared for one in self.writes[t].races(other.writes[t])))

@@ -1,0 +1,160 @@
+"""From a model of the solver to a small state and two calls, as Python values.
+
+The logic leaves functions and totals unknown, so an example may be wrong.  Replay it before use.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from fractions import Fraction
+from typing import Any
+
+from bloomish import ir
+from bloomish.analysis.logic.formulas import Term, equal, forall, implies, not_, or_
+from bloomish.analysis.logic.solver import model
+from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered, parts
+from bloomish.analysis.services.states import Machine
+from bloomish.checks.type_relations import BOOL, BYTES, FLOAT, INT
+
+ROWS = 2
+"""The most rows of a table, and elements of a set or map, in the solver's example."""
+
+Row = tuple[Any, ...]
+Reader = Callable[[], Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Invocation:
+    """A call, with its id and its `now()`."""
+
+    operation: str
+    args: Row
+    id: str
+    now: float
+
+
+@dataclass(frozen=True, slots=True)
+class Example:
+    """The rows of each table, and the two calls of a canonical question."""
+
+    state: Mapping[str, tuple[Row, ...]]
+    f: Invocation
+    g: Invocation
+
+
+def names() -> Iterator[str]:
+    """Yield short strings in their order."""
+    letters = "abcdefghijklmnopqrstuvwxyz"
+    yield from letters
+    yield from (f"z{one}{two}" for one in letters for two in letters)
+
+
+class Small:
+    """The unknowns of a machine whose tables are small.  It keeps sets and maps small, too."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.machine = machine
+        self._other: Callable[[ir.Type], Any] = lambda type_: None
+        self._terms: list[Term] = []
+        self._texts: list[int] = []
+        """The places in `_terms` of strings."""
+        self._found: list[Any] = []
+        collections = machine.written.collections
+
+        def row(name: str, values: Any) -> Reader:
+            cells = [*map(self._value, values, (c.type for c in collections[name].columns))]
+            return lambda: tuple(cell() for cell in cells)
+
+        self._slots = {
+            name: [(self._term(there), row(name, values)) for there, values in slots]
+            for name, slots in machine.slots.items()
+        }
+        self._calls = [
+            (
+                call.operation,
+                row(call.operation, call.args),
+                self._text(call.id),
+                self._term(machine.encoder.clock(ir.Now(), call.tick)),
+            )
+            for call in machine.calls
+        ]
+
+    def example(self, goal: Term, rlimit: int, other: Callable[[ir.Type], Any]) -> Example | None:
+        """Return a state and two calls for which the goal holds, if the solver finds them.
+
+        `other` gives a value of a type that the logic does not look into.
+        """
+        theory, self._other = self.machine.theory, other
+        if (found := model(theory, goal, rlimit)) is None:
+            return None
+        self._found = [Fraction(0) if one is None else one for one in found.values(self._terms)]
+        constants = {Fraction(place): text for place, text in enumerate(theory.texts())}
+        unused = (name for name in names() if name not in constants.values())
+        numbers = sorted({self._found[place] for place in self._texts} - constants.keys())
+        texts = constants | dict(zip(numbers, unused, strict=False))
+        for place in self._texts:
+            text = texts.get(self._found[place], "")
+            self._found[place] = text if isinstance(text, str) else text.decode("latin-1")
+        state = {
+            name: tuple(row() for there, row in slots if there())
+            for name, slots in self._slots.items()
+        }
+        calls = (Invocation(op, args(), id(), _float(now())) for op, args, id, now in self._calls)
+        return Example(state, *calls)
+
+    def _term(self, term: Term) -> Reader:
+        place = len(self._terms)
+        self._terms.append(term)
+        return lambda: self._found[place]
+
+    def _text(self, term: Term) -> Reader:
+        self._texts.append(len(self._terms))
+        return self._term(term)
+
+    def _value(self, value: Value, type_: ir.Type) -> Reader:
+        values, plain = self.machine.values, carrier(type_)
+        if is_chain(type_):
+            bottom, inner = self._term(value.bottom), self._value(value, plain)
+            return lambda: None if bottom() else inner()
+        if plain in (INT, FLOAT, BOOL):
+            convert: Callable[[Any], Any] = {INT: int, FLOAT: _float, BOOL: bool}[plain]
+            number = self._term(value.term)
+            return lambda: convert(number())
+        if isinstance(plain, ir.Plain):
+            text = self._text(value.term)
+            return (lambda: text().encode()) if plain == BYTES else text
+        if isinstance(plain, ir.TupleOf) and is_ordered(plain):
+            items = [self._value(values.item(value, i), one) for i, one in enumerate(plain.items)]
+            return lambda: tuple(item() for item in items)
+        if inside := parts(plain, "SetUnion") or parts(plain, "MapUnion"):
+            return self._elements(value, inside)
+        return lambda: self._other(type_)
+
+    def _elements(self, whole: Value, inside: tuple[ir.Type, ...]) -> Reader:
+        """Return the reader of a set, or of the pairs of a map."""
+        theory, values, sort = self.machine.theory, self.machine.values, inside[0]
+
+        def has(x: Term) -> Term:
+            if inside[1:]:
+                return not_(values.is_bottom(values.entry(whole, x), inside[1]))
+            return values.has_atom(whole, whole.type, [x])
+
+        keys = [theory.constant(values.sort(sort)) for _ in range(ROWS)]
+        x = theory.variable(values.sort(sort))
+        theory.assume(forall([x], implies(has(x), or_(*(equal(x, key) for key in keys)))))
+        elements = [
+            (
+                self._term(has(key)),
+                self._value(Value(key, carrier(sort)), sort),
+                *(self._value(values.entry(whole, key), one) for one in inside[1:]),
+            )
+            for key in keys
+        ]
+        if inside[1:]:
+            return lambda: tuple((key(), entry()) for there, key, entry in elements if there())
+        return lambda: frozenset(element() for there, element in elements if there())
+
+
+def _float(number: Fraction) -> float:
+    return float(max(-(10**300), min(number, 10**300)))

@@ -1,0 +1,236 @@
+"""What each operation reads and writes, and the proofs that need no more than that.
+
+These are the fast paths before the solver.  A call cannot notice writes to tables that it does not
+read.  Nor can it notice new rows that only take refusals and violations away (CALM).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import cache
+
+from bloomish import ir
+from bloomish.checks.expression_types import COMPARISONS
+from bloomish.checks.strata import strata
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import DUE, ID, REFUSE, Write, Written, part
+from bloomish.ir.walk import walk
+
+Signs = frozenset[tuple[str, int]]
+"""Tables, each with 1 if its new rows can add rows to a result, and -1 if they can remove some."""
+
+
+def atoms(body: Iterable[ir.Literal]) -> list[ir.Atom]:
+    """Return the atoms of a body, negated or not."""
+    return [literal for literal in body if isinstance(literal, ir.Atom)]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A rule that writes a table.  That of a blind drop derives only keys, into `TABLE.drop`."""
+
+    rule: ir.Rule
+    table: str
+    kind: Write
+    blind: bool
+    minted: frozenset[int]
+    """The minted key columns that the rule fills from the id of its call, which makes a new key."""
+
+
+@dataclass(frozen=True, slots=True)
+class Footprint:
+    """The tables that decide the outcome of a call, and its writes."""
+
+    changes: dict[str, list[Change]]
+    """The rules that write each table."""
+    invariants: tuple[str, ...]
+    """The invariants over these tables."""
+    reads: frozenset[str]
+    sensitive: frozenset[str]
+    """The tables among `reads` whose new rows may change the outcome of a call that succeeds."""
+
+
+class Footprints:
+    """The footprints of a service's operations.  The invariants `without` are left out."""
+
+    def __init__(self, written: Written, without: frozenset[str] = frozenset()) -> None:
+        self.written = written
+        self.invariants = [name for name in written.invariants if name not in without]
+        self.minted = written.minted()
+        self.rules: dict[str, list[ir.Rule]] = {name: [] for name in written.collections}
+        """The rules that derive each collection within a call."""
+        for rule in written.program.rules:
+            if rule.op == "<=":
+                self.rules[rule.head].append(rule)
+        self.recursive = {
+            name
+            for group in map(set, strata(written.program))
+            for name in group
+            if any(a.collection in group for rule in self.rules[name] for a in atoms(rule.body))
+        }
+        drops = (
+            ir.Collection(part(name, "drop"), "scratch", c.columns[: written.key_size(name)])
+            for name, c in written.collections.items()
+            if c.kind == "table"
+        )
+        self.program = replace(written.program, collections=(*written.program.collections, *drops))
+        """The service, with the heads of its blind drops."""
+        self.below = cache(self._below)
+        self.of = cache(self._of)
+        self._signs = cache(self._signs_of)
+
+    def _below(self, collection: str) -> frozenset[str]:
+        """Return a collection and all that it is derived from."""
+        queue = [collection]
+        for name in queue:
+            found = {a.collection for rule in self.rules[name] for a in atoms(rule.body)}
+            queue += found.difference(queue)
+        return frozenset(queue)
+
+    def tables(self, collections: Iterable[str]) -> frozenset[str]:
+        """Return the tables from which these collections are derived."""
+        found = frozenset[str]().union(*map(self.below, collections))
+        return frozenset(name for name in found if self.written.collections[name].kind == "table")
+
+    # ----------------------------------------------------------------- the fast paths
+
+    def cannot_notice(self, reader: str, writer: str) -> bool:
+        """Return whether a call of `reader` reads nothing that one of `writer` writes."""
+        return self.of(reader).reads.isdisjoint(self.of(writer).changes)
+
+    def cannot_spoil(self, reader: str, writer: str) -> bool:
+        """Return whether a call that succeeds has the same outcome after one of `writer`."""
+        mine = self.of(reader)
+        return all(
+            table not in mine.sensitive and all(map(_only_adds, changes))
+            for table, changes in self.of(writer).changes.items()
+            if table in mine.reads
+        )
+
+    def commute(self, first: str, second: str) -> bool:
+        """Return whether two calls write different keys, or do the same to a key."""
+        mine, theirs = self.of(first).changes, self.of(second).changes
+        return all(self._alike([*mine[table], *theirs[table]]) for table in mine if table in theirs)
+
+    def _alike(self, changes: list[Change]) -> bool:
+        kinds = {change.kind for change in changes}
+        if frozenset.intersection(*(change.minted for change in changes)):
+            return True
+        return len(kinds) == 1 and (kinds != {"put"} or not self.values(changes[0].table))
+
+    def values(self, table: str) -> tuple[ir.Column, ...]:
+        """Return the columns of a table that follow its key."""
+        return self.written.collections[table].columns[self.written.key_size(table) :]
+
+    # ----------------------------------------------------------------- footprints
+
+    def _of(self, operation: str) -> Footprint:
+        """Return the footprint of an operation."""
+        changes: dict[str, list[Change]] = {}
+        signs: set[tuple[str, int]] = set()
+        for rule in self.written.rules_of(operation):
+            if (change := self._change(operation, rule)) is not None:
+                changes.setdefault(change.table, []).append(change)
+                signs |= self._both(atom.collection for atom in atoms(change.rule.body))
+                signs |= self._both([change.table] if self.compares(change) else [])
+            elif rule.head == part(operation, REFUSE):
+                signs |= self._signs_in(rule)
+            else:
+                # A scratch counts where it is read, unless computing it can fail the call.
+                unread = rule.head.startswith(part(operation, "")) or not self._is_plain(rule.head)
+                signs |= self._both([rule.head] if unread else [])
+        if self.written.operations[operation].kind == "timer":
+            signs |= self._both([part(operation, DUE)])
+        invariants = [name for name in self.invariants if not self.below(name).isdisjoint(changes)]
+        for rule in (rule for name in invariants for rule in self.rules[name]):
+            signs |= self._signs_in(rule)
+        return Footprint(
+            changes,
+            tuple(invariants),
+            frozenset(table for table, _ in signs),
+            frozenset(table for table, sign in signs if sign > 0),
+        )
+
+    def _change(self, operation: str, rule: ir.Rule) -> Change | None:
+        if (write := self.written.write_of(rule)) is None:
+            return None
+        table, kind = write
+        blind = self.written.blind_body(rule) if kind == "drop" else None
+        ids = [
+            a.args[0] for a in filter(is_positive, rule.body) if a.collection == part(operation, ID)
+        ]
+        minted = frozenset(
+            place
+            for place, arg in enumerate(rule.args)
+            if arg in ids and (table, place) in self.minted
+        )
+        if blind is not None:
+            key = rule.args[: self.written.key_size(table)]
+            rule = replace(rule, head=part(table, "drop"), args=key, body=blind)
+        return Change(rule, table, kind, blind is not None, minted)
+
+    def rules_of(self, operation: str) -> list[ir.Rule]:
+        """Return the rules of an operation, with its blind drops as they run."""
+        changes = self.of(operation).changes.values()
+        running = {change.rule.name: change.rule for some in changes for change in some}
+        return [running.get(rule.name, rule) for rule in self.written.rules_of(operation)]
+
+    def compares(self, change: Change) -> bool:
+        """Return whether a write depends on the old row: it may conflict, or must match."""
+        if change.kind == "drop":
+            return not change.blind
+        plain = any(not isinstance(c.type, ir.Lattice) for c in self.values(change.table))
+        return change.kind != "add" and change.rule.op == "<+" and plain and not change.minted
+
+    def _both(self, collections: Iterable[str]) -> Signs:
+        return frozenset((table, sign) for table in self.tables(collections) for sign in (1, -1))
+
+    def _signs_of(self, collection: str) -> Signs:
+        """Return how new rows in tables change a collection."""
+        if self.written.collections[collection].kind == "table":
+            return frozenset({(collection, 1)})
+        if collection in self.recursive or not self._is_plain(collection):
+            return self._both([collection])
+        return frozenset[tuple[str, int]]().union(*map(self._signs_in, self.rules[collection]))
+
+    def _signs_in(self, rule: ir.Rule) -> Signs:
+        """Return how new rows in tables change the matches of a rule."""
+        return frozenset(self._signed(rule))
+
+    def _signed(self, rule: ir.Rule) -> Iterator[tuple[str, int]]:
+        aggregates = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+        for atom in atoms(rule.body):
+            if aggregates or self._reads_a_cell(atom):
+                yield from self._both([atom.collection])
+            else:
+                flip = -1 if atom.negated else 1
+                yield from ((table, sign * flip) for table, sign in self._signs(atom.collection))
+
+    def _reads_a_cell(self, atom: ir.Atom) -> bool:
+        """Return whether an atom reads a value that a merge or an add changes."""
+        columns = self.written.collections[atom.collection].columns
+        changing = [isinstance(column.type, ir.Lattice) for column in columns]
+        if atom.collection in self.written.counters:
+            changing[-1] = True
+        return any(c and arg != ir.Wild() for c, arg in zip(changing, atom.args, strict=True))
+
+    def _is_plain(self, scratch: str) -> bool:
+        """Return whether a scratch only joins, filters and copies rows, which never fails."""
+        collections, rules = self.written.collections, self.rules[scratch]
+        read = [collections[atom.collection] for rule in rules for atom in atoms(rule.body)]
+        return (
+            not any(c.key or isinstance(c.type, ir.Lattice) for c in collections[scratch].columns)
+            and not any(c.type == ir.Plain("Any") for one in read for c in one.columns)
+            and all(
+                isinstance(node, (ir.Var, ir.Wild, ir.Const))
+                or (isinstance(node, ir.Binary) and node.op in COMPARISONS)
+                for rule in rules
+                for node in walk(rule)
+            )
+        )
+
+
+def _only_adds(change: Change) -> bool:
+    """Return whether a write leaves all keys, and all plain values, as they are."""
+    return change.rule.op == "<+"

@@ -1,0 +1,70 @@
+"""Does the key of a rule's head determine its match?  The test follows keys through the body."""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.ir.binding import assigned, is_positive, ranged, ranges
+from bloomish.ir.service import Written
+from bloomish.ir.walk import variables_of
+
+
+def key_size(collection: ir.Collection) -> int:
+    """Return how many leading columns of a scratch are its key."""
+    keys = sum(column.key for column in collection.columns)
+    merges = any(isinstance(column.type, ir.Lattice) for column in collection.columns)
+    return keys if keys or merges else len(collection.columns)
+
+
+def one_row_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
+    """Return whether a rule derives at most one row for each value of its `size` first columns."""
+    known, _ = _determined(written, rule, size)
+    return all(
+        arg.name != "index" if isinstance(arg, ir.Aggregate) else variables_of(arg) <= known
+        for arg in rule.args[size:]
+    ) and not any(isinstance(arg, ir.Aggregate) for arg in rule.args[:size])
+
+
+def one_match_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
+    """Return whether a rule has at most one match, or group, for each such value."""
+    if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
+        return one_row_per_key(written, rule, size)
+    return not _determined(written, rule, size)[1]
+
+
+def _determined(written: Written, rule: ir.Rule, size: int) -> tuple[set[str], list[ir.Literal]]:
+    """Return the variables that the key determines, and the literals that have several matches."""
+    known = {arg.name for arg in rule.args[:size] if isinstance(arg, ir.Var)}
+    waiting = [literal for literal in rule.body if ranges(literal)]
+    while True:
+        before = len(known), len(waiting)
+        for literal in rule.body:
+            # `x == y` also holds for 1 and 1.0, so it determines only a variable that it binds.
+            pair = assigned(literal, known)
+            if pair and not any(pair[0] in ranged(other) for other in rule.body):
+                known.add(pair[0])
+            if literal in waiting and all(
+                arg != ir.Wild() and variables_of(arg) <= known
+                for arg in _key(written, rule, literal)
+            ):
+                known |= ranged(literal)
+                waiting.remove(literal)
+        if before == (len(known), len(waiting)):
+            return known, waiting
+
+
+def _key(written: Written, rule: ir.Rule, literal: ir.Literal) -> tuple[ir.Expr, ...]:
+    """Return the expressions that determine what a literal matches."""
+    if isinstance(literal, ir.Each):
+        is_map = any(
+            arg == literal.source and getattr(column.type, "name", "") == "MapUnion"
+            for atom in filter(is_positive, rule.body)
+            for arg, column in zip(
+                atom.args, written.collections[atom.collection].columns, strict=True
+            )
+        )
+        return (literal.source, *literal.items[: 1 if is_map else None])
+    assert isinstance(literal, ir.Atom)
+    collection = written.collections[literal.collection]
+    if collection.kind == "table":
+        return literal.args[: written.key_size(collection.name)]
+    return literal.args[: 0 if collection.kind == "input" else key_size(collection)]

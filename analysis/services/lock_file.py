@@ -1,0 +1,135 @@
+"""The lock file of the services in `NAME.py`: `NAME.plan.json`, in the same folder.
+
+All replicas must agree on the classes, although another version of z3 may prove more or less.  So
+a deployment ships the plan.  The file has a digest of each service, and an outdated one is refused.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+from collections.abc import Iterator, Mapping
+from hashlib import blake2b
+from importlib import metadata
+from pathlib import Path
+from typing import Any, Literal, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.text import collection_text, rule_text, value_text
+from bloomish.notation.elaborate import Compiled
+
+FORMAT = 1
+
+
+class Decision(NamedTuple):
+    """The class of an operation, and the reason for it."""
+
+    word: Literal["free", "ordered"]
+    reason: str
+
+
+def lock_file(program: ir.Program) -> Path | None:
+    """Return where the plan of a service is kept; None if the service is written in no file."""
+    source = Path(program.span.file)
+    return source.with_suffix(".plan.json") if source.suffix == ".py" and source.is_file() else None
+
+
+def digest_of(service: Compiled) -> str:
+    """Return a digest of the declarations, rules and functions of a service."""
+    return blake2b("\n".join(_meaning(service)).encode(), digest_size=16).hexdigest()
+
+
+def _meaning(service: Compiled) -> Iterator[str]:
+    program = service.program
+    assert program.service is not None
+    yield from map(collection_text, program.collections)
+    yield from map(rule_text, program.rules)
+    yield from (f"{facts.collection} {value_text(facts.rows)}" for facts in program.facts)
+    yield from (f"{o.name} {o.kind} {o.late} {o.ordered}" for o in program.service.operations)
+    yield from (f"{one.name} {one.escrow}" for one in program.service.counters)
+    code: list[Any] = [service.externals.functions.get(one.name) for one in program.functions]
+    for one in (*code, *(service.externals.lattices.get(one.name) for one in program.lattices)):
+        try:
+            yield " ".join(inspect.getsource(one).split())
+        except (OSError, TypeError):
+            yield ""  # no proof looks into a function, so the classes hold for any
+
+
+def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
+    """Return the decisions in the lock file of a service, and the file; None without any.
+
+    Raise BloomishError if the file is damaged or outdated.
+    """
+    program, file = service.program, lock_file(service.program)
+    if file is None or (entry := _entries(file).get(program.name)) is None:
+        return None
+    if entry.get("digest") != digest_of(service):
+        raise _refused(file, f"is outdated: {program.name} has changed since")
+    assert program.service is not None
+    calls = [one for one in program.service.operations if one.kind != "query"]
+    decisions = _decisions(entry)
+    if decisions.keys() != {one.name for one in calls} or any(
+        decisions[one.name].word == "free"
+        for one in calls
+        if one.ordered or one.kind != "operation"
+    ):
+        raise _refused(file, f"is damaged: its operations are not those of {program.name}")
+    return {one.name: decisions[one.name] for one in calls}, str(file)
+
+
+def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, dict[str, Decision]]:
+    """Write the plan of a service into its lock file.  Return the file, and what it had before."""
+    name, file = service.program.name, lock_file(service.program)
+    if file is None:
+        raise BloomishError(f"{name} is written in no Python file, so its plan has no place")
+    try:
+        entries = _entries(file)
+    except BloomishError:
+        entries = {}
+    before = _decisions(entries.get(name, {}))
+    entries[name] = {
+        "digest": digest_of(service),
+        "z3": metadata.version("z3-solver"),
+        "operations": {op: {"class": d.word, "reason": d.reason} for op, d in decisions.items()},
+    }
+    data = {"format": FORMAT, "services": dict(sorted(entries.items()))}
+    draft = file.with_suffix(".draft")
+    try:
+        draft.write_text(json.dumps(data, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+        draft.replace(file)
+    except OSError as error:
+        raise BloomishError(f"{file}: {error.strerror}") from None
+    return file, before
+
+
+def _entries(file: Path) -> dict[str, dict[str, Any]]:
+    """Return the entry of each service in a lock file, which may be missing."""
+    try:
+        data = json.loads(file.read_bytes())
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError, RecursionError) as error:
+        raise _refused(file, f"cannot be read: {error}") from None
+    match data:
+        case {"format": 1, "services": dict(services)}:
+            if all(isinstance(entry, dict) for entry in services.values()):
+                return services
+    raise _refused(file, f"is damaged, or does not have format {FORMAT}")
+
+
+def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
+    """Return the decisions of an entry that are well formed."""
+    operations = entry.get("operations")
+    return {
+        name: Decision(one["class"], str(one.get("reason", "")))
+        for name, one in (operations.items() if isinstance(operations, dict) else ())
+        if isinstance(one, dict) and one.get("class") in ("free", "ordered")
+    }
+
+
+def _refused(file: Path, what: str) -> BloomishError:
+    source = file.with_name(file.name.removesuffix(".plan.json") + ".py")
+    return BloomishError(
+        f"{file} {what}\n  help: write it anew with `bloomish coordinate {source} --save-plan`"
+    )

@@ -1,0 +1,168 @@
+"""The five conditions under which an operation is free, and the questions that they ask.
+
+Take any legal state, a call f of the operation, and any other call g.
+
+1. Stable: if each succeeds there, f has the same outcome after g.
+2. Harmless: the same, with f and g exchanged.
+3. Commuting: if both write one key, they do the same to it.
+4. Independent: if g is `late`, and f succeeds after g, then f has the same outcome without g.
+5. Timeless: nothing hangs on the time of f; see `stamps.py`.
+
+An operation that is marked `late` is not asked for 2 and 3.  Only "unsat" is a proof.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache
+from typing import Any, NamedTuple
+from typing import Literal as OneOf
+
+from bloomish import ir
+from bloomish.analysis.logic.formulas import Term, and_, not_
+from bloomish.analysis.logic.solver import solve
+from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.services.calls import Outcome
+from bloomish.analysis.services.examples import ROWS, Example, Small
+from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.stamps import Stamps
+from bloomish.analysis.services.states import Machine, State
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.service import Written
+
+QUICK, SMALL, RLIMIT = 60_000, 200_000, 400_000
+"""The solver's steps for a first try at a question, for a small counterexample, and for a proof.
+
+A limit on time would make the classes depend on the machine.
+"""
+
+Condition = OneOf["stable", "harmless", "commuting", "independent"]
+
+
+class Question(NamedTuple):
+    """A condition, for a call of `operation` and one of `other`."""
+
+    condition: Condition
+    operation: str
+    other: str
+
+    def canonical(self) -> Question:
+        """Return the one form of all questions that ask the same.  It is never "harmless"."""
+        if self.condition == "harmless":
+            return Question("stable", self.other, self.operation)
+        if self.condition == "commuting":
+            return Question("commuting", *sorted(self[1:]))
+        return self
+
+
+class Obstacle(NamedTuple):
+    """A question without a proof.  `result` is "sat", or says why the solver did not decide it."""
+
+    question: Question
+    result: str
+
+
+class _Checker(RuleChecker):
+    """Finds the types of each rule only once, because many questions translate it."""
+
+    def __init__(self, program: ir.Program) -> None:
+        super().__init__(program)
+        self.rule = cache(super().rule)  # type: ignore[method-assign]
+
+
+class Prover:
+    """Asks the questions about one service, each once.  The invariants `without` are left out."""
+
+    def __init__(self, written: Written, without: frozenset[str] = frozenset()) -> None:
+        self.written = written
+        self.footprints = Footprints(written, without)
+        self.stamps = Stamps(self.footprints)
+        self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
+        self._checker = _Checker(self.footprints.program)
+        self._results: dict[Question, str] = {}
+
+    def is_free(self, name: str, late: bool | None = None) -> bool:
+        """Return whether an operation meets all conditions, perhaps with another `late`."""
+        return not any(self.stamps.faults(name)) and not any(self.obstacles(name, late))
+
+    def obstacles(self, name: str, late: bool | None = None) -> Iterator[Obstacle]:
+        """Yield the questions about an operation that have no proof."""
+        marked = {other for other in self.calls if self.written.operations[other].late}
+        if late is not None:
+            marked = marked | {name} if late else marked - {name}
+        others = sorted(self.calls, key=lambda other: other != name)
+        conditions: list[Condition] = ["stable"]
+        conditions += () if name in marked else ("commuting", "harmless")
+        questions = [Question(one, name, other) for one in conditions for other in others]
+        questions += (Question("independent", name, other) for other in others if other in marked)
+        return self.unproved(questions)
+
+    def unproved(self, questions: Iterable[Question]) -> Iterator[Obstacle]:
+        """Yield those of the questions that have no proof."""
+        for question in questions:
+            canonical = question.canonical()
+            if canonical not in self._results:
+                self._results[canonical] = self._ask(canonical)
+            if self._results[canonical] != "unsat":
+                yield Obstacle(question, self._results[canonical])
+
+    def _ask(self, question: Question) -> str:
+        footprints, (condition, f, g) = self.footprints, question
+        easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
+        if easy.get(condition, footprints.cannot_notice)(f, g):
+            return "unsat"
+        # Most proofs need only the invariants over the tables of the two calls.
+        for invariants in dict.fromkeys((self.invariants(question, 1), self.invariants(question))):
+            try:
+                machine, goal = self.negation(question, invariants)
+            except Unsupported as why:
+                return f"a rule has no translation: {why}"
+            result = solve(machine.theory, goal, QUICK).result
+            if result == "unknown":
+                # A small counterexample is easier to find than one of any size.
+                small, refuted = self._small(question, invariants)
+                result = solve(small.machine.theory, refuted, SMALL).result
+                result = result if result == "sat" else solve(machine.theory, goal, RLIMIT).result
+            if result != "sat":
+                break
+        return result
+
+    def example(self, question: Question, other: Callable[[ir.Type], Any]) -> Example | None:
+        """Return a small state and two calls that may break a condition.  `other`: see `Small`."""
+        try:
+            small, goal = self._small(question.canonical(), self.invariants(question))
+        except Unsupported:
+            return None
+        return small.example(goal, SMALL, other)
+
+    def _small(self, question: Question, invariants: tuple[str, ...]) -> tuple[Small, Term]:
+        machine, goal = self.negation(question, invariants, ROWS)
+        return Small(machine), goal
+
+    def invariants(self, question: Question, steps: int = -1) -> tuple[str, ...]:
+        """Return the invariants that share tables with the calls, within so many steps, or any."""
+        footprints = self.footprints
+        calls = [footprints.of(name) for name in question[1:]]
+        tables = {table for one in calls for table in (*one.reads, *one.changes)}
+        found: tuple[str, ...] = ()
+        while steps:
+            near = tuple(name for name in footprints.invariants if tables & footprints.below(name))
+            if near == found:
+                break
+            found, steps = near, steps - 1
+            tables |= footprints.tables(found)
+        return found
+
+    def negation(
+        self, question: Question, invariants: tuple[str, ...], rows: int = 0
+    ) -> tuple[Machine, Term]:
+        """Return that two calls break the condition of a canonical question; raise Unsupported."""
+        machine, start = Machine(self.footprints, self._checker, rows), State()
+        calls = [machine.call(name) for name in question[1:]]
+        f, g = (Outcome(machine, call, start) for call in calls)
+        given = and_(machine.legal(invariants, start), g.succeeds())
+        if question.condition == "commuting":
+            return machine, and_(given, f.succeeds(), f.races(g))
+        later = Outcome(machine, calls[0], g.after)
+        known, asked = (f, later) if question.condition == "stable" else (later, f)
+        return machine, and_(given, known.succeeds(), not_(and_(asked.succeeds(), f.same(later))))

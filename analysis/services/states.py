@@ -1,0 +1,311 @@
+"""The states of a service as formulas, and what its rules derive in them.
+
+A state maps each table to a relation.  In the first state, a table is a predicate on its key, and
+each other column is a function of the key.  A later state is a formula over the one before.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import combinations_with_replacement
+
+from bloomish import ir
+from bloomish.analysis.logic.clauses import (
+    EMPTY,
+    Clause,
+    Encoder,
+    Moment,
+    Relation,
+    cell_places,
+    plain_places,
+)
+from bloomish.analysis.logic.failures import fails
+from bloomish.analysis.logic.formulas import (
+    TRUE,
+    Function,
+    Sort,
+    Term,
+    all_equal,
+    and_,
+    equal,
+    exists,
+    forall,
+    implies,
+    let,
+    not_,
+    or_,
+)
+from bloomish.analysis.logic.values import Unsupported, Value
+from bloomish.analysis.services.footprints import Footprints, atoms
+from bloomish.analysis.services.keys import key_size, one_row_per_key
+from bloomish.analysis.services.totals import ZERO, Totals
+from bloomish.checks.type_relations import STR
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.service import ID, part
+from bloomish.ir.walk import mentions
+
+FACTS = 50
+"""A constant with more rows is an unknown relation."""
+
+
+@dataclass(frozen=True, eq=False)
+class Table:
+    """A table in one state.  `has` tests a key, and `count` is the value of a counter."""
+
+    relation: Relation
+    has: Function
+    count: Function | None = None
+
+
+@dataclass(frozen=True, eq=False)
+class Call:
+    """An unknown call of an operation.  Each call has its own `tick`, and so its own `now()`."""
+
+    operation: str
+    id: Term
+    args: Sequence[Value]
+    tick: int
+
+
+@dataclass(frozen=True, eq=False)
+class State:
+    """The tables that calls have written, and the call that the rules see."""
+
+    written: Mapping[str, Table] = field(default_factory=dict)
+    call: Call | None = None
+
+
+class Machine:
+    """The states and calls of one question.
+
+    With `rows`, each table of the first state has at most that many rows: its `slots`.
+    """
+
+    def __init__(self, footprints: Footprints, checker: RuleChecker, rows: int = 0) -> None:
+        self.footprints, self.written, self.checker = footprints, footprints.written, checker
+        self.encoder = Encoder(integers=True)
+        self.theory, self.values = self.encoder.theory, self.encoder.values
+        self.rows = rows
+        self._arguments: dict[Term, Term] = {}
+        """The variables of rules that range over a call, and the argument that each holds."""
+        self._totals = Totals(self.encoder)
+        self.first: dict[str, Table] = {}
+        self.slots: dict[str, list[tuple[Term, list[Value]]]] = {}
+        """The rows that a table may have in the first state, each with the formula that it has."""
+        self.calls: list[Call] = []
+        self._views: dict[Hashable, Relation] = {}
+        self._clauses: dict[Hashable, Clause] = {}
+
+    # ------------------------------------------------------------------ the first state
+
+    def call(self, operation: str) -> Call:
+        """Return any call of an operation.  Its id differs from those of the other calls."""
+        theory, columns = self.theory, self.written.collections[operation].columns
+        args = [self.values.of_type(column.type, theory.constant) for column in columns]
+        call = Call(operation, theory.constant(), args, len(self.calls))
+        for other in self.calls:
+            theory.assume(not_(equal(call.id, other.id)))
+        self.calls.append(call)
+        return call
+
+    def table(self, name: str, state: State) -> Table:
+        """Return a table in a state."""
+        if name not in state.written and name not in self.first:
+            self.first[name] = self._any_table(name)
+        return state.written.get(name) or self.first[name]
+
+    def key(self, table: str) -> list[Term]:
+        """Return new variables for a key of a table."""
+        collection, size = self.written.collections[table], self.written.key_size(table)
+        if any(place < size for place in cell_places(collection)):
+            raise Unsupported("a key is a lattice")
+        return self.theory.variables(self.encoder.sorts(collection)[:size])
+
+    def _any_table(self, name: str) -> Table:
+        theory, collection = self.theory, self.written.collections[name]
+        sorts = [x.sort for x in self.key(name)]
+        size, has = len(sorts), theory.function(sorts, "Bool")
+
+        def cell(place: int, key: Sequence[Term]) -> Value:
+            return self._unknown_value((name, place), collection.columns[place].type, key)
+
+        if self.rows:
+            slots = self.slots[name] = []
+            for _ in range(self.rows):
+                row = [self.values.of_type(c.type, theory.constant) for c in collection.columns]
+                key = [value.term for value in row[:size]]
+                row[size:] = [cell(place, key) for place in range(size, len(row))]
+                slots.append((theory.constant("Bool"), row))
+            xs = self.key(name)
+            found = (and_(is_, all_equal(xs, [v.term for v in row[:size]])) for is_, row in slots)
+            has = theory.define(xs, or_(*found))
+        for table, place in self.footprints.minted:
+            for call in self.calls if table == name else ():
+                key = self.key(name)
+                id = self.values.cast(Value(call.id, STR), collection.columns[place].type).term
+                others = key[:place] + key[place + 1 :]
+                theory.assume(forall(others, not_(has(*key[:place], id, *key[place + 1 :]))))
+
+        def has_row(*plain: Term) -> Term:
+            stored = [cell(place, plain[:size]).term for place in plain_places(collection)[size:]]
+            return and_(has(*plain[:size]), all_equal(plain[size:], stored))
+
+        def reader(place: int) -> Callable[..., Value]:
+            return lambda *plain: cell(place, plain[:size])
+
+        relation = Relation(has_row, {place: reader(place) for place in cell_places(collection)})
+        return Table(relation, has, lambda *key: cell(size, key).term)
+
+    def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> Value:
+        terms = iter(range(2))
+
+        def term(sort: Sort) -> Term:
+            return self.theory.unknown((name, next(terms)), args, sort)
+
+        return self.values.of_type(type_, term)
+
+    # ------------------------------------------------------------------ rules in a state
+
+    def relation(self, name: str, state: State) -> Relation:
+        """Return the rows of any collection."""
+        collection = self.written.collections[name]
+        if collection.kind == "table":
+            return self.table(name, state).relation
+        key = name, self._version([name], state)
+        if key not in self._views:
+            self._views[key] = self._derived(collection, state, key)
+        return self._views[key]
+
+    def _version(self, names: Iterable[str], state: State, timed: bool = False) -> Hashable:
+        """Return what these collections depend on in a state.  Equal versions have equal rows."""
+        below = frozenset[str]().union(*map(self.footprints.below, names))
+        tables = frozenset(table for name, table in state.written.items() if name in below)
+        timed |= any(self.written.collections[name].kind == "input" for name in below)
+        timed |= any(mentions(r, ir.Now) for name in below for r in self.footprints.rules[name])
+        return tables, state.call if timed else None
+
+    def _derived(self, collection: ir.Collection, state: State, key: Hashable) -> Relation:
+        name, call = collection.name, state.call
+        if collection.kind == "input":
+            if call is None or name not in (call.operation, part(call.operation, ID)):
+                return EMPTY
+            row = call.args if name == call.operation else [Value(call.id, STR)]
+            relation = self.encoder.union(collection, [Clause((), TRUE, row)])
+            args = [row[place].term for place in plain_places(collection)]
+
+            def has(*variables: Term) -> Term:
+                self._arguments.update(zip(variables, args, strict=True))
+                return relation.has(*variables)
+
+            return relation._replace(has=has)
+        facts = [
+            row for one in self.written.program.facts if one.collection == name for row in one.rows
+        ]
+        if name in self.footprints.recursive or len(facts) > FACTS * (collection.kind == "const"):
+            return self._any_relation(collection, key)
+        clauses = [self.clause(rule, state) for rule in self.footprints.rules[name]]
+        return self.encoder.union(
+            collection, [*clauses, *(self.encoder.fact(collection, row) for row in facts)]
+        )
+
+    def _any_relation(self, collection: ir.Collection, key: Hashable) -> Relation:
+        def reader(place: int) -> Callable[..., Value]:
+            type_ = collection.columns[place].type
+            return lambda *plain: self._unknown_value((key, place), type_, plain)
+
+        has = self.theory.function(self.encoder.sorts(collection), "Bool", key)
+        return Relation(has, {place: reader(place) for place in cell_places(collection)})
+
+    def _moment(self, state: State) -> Moment:
+        tick = state.call.tick if state.call else "no call"
+        return Moment(self.checker, lambda a: self.relation(a.collection, state), ZERO, tick)
+
+    def _rule_version(self, rule: ir.Rule, state: State) -> Hashable:
+        read = (atom.collection for atom in atoms(rule.body))
+        return rule, self._version(read, state, mentions(rule, ir.Now))
+
+    def clause(self, rule: ir.Rule, state: State, copy: int = 0) -> Clause:
+        """Return the rows that a rule derives.  Each `copy` has variables of its own."""
+        version = self._rule_version(rule, state)
+        if (version, copy) not in self._clauses:
+            try:
+                clause = self._totals.clause(rule, self._moment(state))
+            except Unsupported:
+                if rule.op != "<=":
+                    raise
+                head = self.written.collections[rule.head]
+                clause = self.encoder.rows(head, self._any_relation(head, version))
+            self._clauses[version, copy] = self._with_arguments(clause)
+        return self._clauses[version, copy]
+
+    def _with_arguments(self, clause: Clause) -> Clause:
+        """Replace the variables that hold the call's arguments.  Most writes have no others."""
+        pairs = [(x, self._arguments[x]) for x in clause.variables if x in self._arguments]
+
+        def filled(value: Value) -> Value:
+            has = value.atoms
+            return Value(
+                self._arguments.get(value.term)
+                or (value.term if value.term in free else let(pairs, value.term)),
+                value.type,
+                let(pairs, value.bottom),
+                has and (lambda *atom: let(pairs, has(*atom))),
+                value.items and tuple(map(filled, value.items)),
+            )
+
+        free = [x for x in clause.variables if x not in self._arguments]
+        return Clause(free, let(pairs, clause.condition), [*map(filled, clause.row)])
+
+    def differ(self, one: Clause, other: Clause, size: int, places: Iterable[int]) -> Term:
+        """Return that two clauses have rows with the same `size` first columns, which differ."""
+        keys = ([value.term for value in clause.row[:size]] for clause in (one, other))
+        unlike = or_(*(not_(self.values.same(one.row[i], other.row[i])) for i in places))
+        both = and_(one.condition, other.condition, all_equal(*keys), unlike)
+        return exists([*one.variables, *other.variables], both)
+
+    def clash(self, rules: Sequence[ir.Rule], state: State, size: int, places: list[int]) -> Term:
+        """Return that rules derive two rows with one key that differ at some of the `places`."""
+        pairs = combinations_with_replacement(rules if places else (), 2)
+        return or_(
+            *(
+                self.differ(self.clause(a, state), self.clause(b, state, int(a is b)), size, places)
+                for a, b in pairs
+                if a is not b or not one_row_per_key(self.written, a, size)
+            )
+        )
+
+    def failing(self, rules: Iterable[ir.Rule], state: State) -> Term:
+        """Return that one of these rules fails, or that two rows of a scratch have one key."""
+        found, heads = [], {}
+        for rule in rules:
+            if mentions(rule, ir.Binary, ir.Call, ir.Method, ir.Field):
+                try:
+                    found.append(fails(self.encoder, rule, self._moment(state)))
+                except Unsupported:
+                    key = "fails", self._rule_version(rule, state)
+                    found.append(self.theory.unknown(key, (), "Bool"))
+            if rule.op == "<=":
+                heads[rule.head] = self.written.collections[rule.head]
+        for name, head in heads.items():
+            size = key_size(head)
+            places = [place for place in plain_places(head) if place >= size]
+            found.append(self.clash(self.footprints.rules[name], state, size, places))
+        return or_(*found)
+
+    def some(self, name: str, state: State) -> Term:
+        """Return that a derived collection has a row."""
+        return self.encoder.rows(self.written.collections[name], self.relation(name, state)).some()
+
+    def legal(self, invariants: Sequence[str], state: State) -> Term:
+        """Return that invariants hold, and can be computed."""
+        rules = (rule for name in invariants for rule in self.footprints.rules[name])
+        broken = or_(*(self.some(name, state) for name in invariants), self.failing(rules, state))
+        return not_(broken)
+
+    def same(self, collection: ir.Collection, one: Relation, other: Relation) -> Term:
+        """Return that two relations have the same rows."""
+        xs = self.theory.variables(self.encoder.sorts(collection))
+        cells = (self.values.same(one.cells[i](*xs), other.cells[i](*xs)) for i in one.cells)
+        there = one.has(*xs)
+        return forall(xs, and_(equal(there, other.has(*xs)), implies(there, and_(*cells))))

@@ -1,0 +1,81 @@
+"""The prover gives each operation the class that it is known to have."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from bloomish import compile
+from bloomish.analysis.services import prover as proving
+from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.prover import Prover, Question
+from bloomish.ir.service import Written
+from tests.services import classified
+
+KNOWN = {
+    name: cls
+    for name, cls in vars(classified).items()
+    if isinstance(cls, type) and (cls.__doc__ or "").startswith("free:")
+}
+
+
+def expected(cls):
+    """Return the operations that are free, and those that `late=True` would free."""
+    free, _, late = cls.__doc__.splitlines()[0].removeprefix("free:").partition("; late:")
+    return set(free.split()), set(late.split())
+
+
+@pytest.mark.parametrize("name", KNOWN)
+def test_classes(name):
+    service = compile(KNOWN[name])
+    free, prover = free_operations(service), Prover(Written(service.program))
+    operations = {o.name for o in service.program.service.operations if o.kind == "operation"}
+    late = {one for one in operations - free if prover.is_free(one, late=True)}
+    assert (free, late) == expected(KNOWN[name])
+
+
+def test_a_late_call_that_enables_an_operation_orders_it():
+    prover = Prover(Written(classified.Enabled.ir))
+    assert [one.question for one in prover.obstacles("use")] == [
+        Question("independent", "use", "allow")
+    ]
+
+
+def test_new_rows_that_only_remove_refusals_need_no_solver(monkeypatch):
+    monkeypatch.setattr(proving, "solve", None)
+    prover = Prover(Written(classified.Feed.ir))
+    assert all(map(prover.is_free, ("delete", "like")))
+
+
+def test_what_the_solver_does_not_decide_is_ordered(monkeypatch):
+    for limit in ("QUICK", "SMALL", "RLIMIT"):
+        monkeypatch.setattr(proving, limit, 10)
+    assert not Prover(Written(classified.Bank.ir)).is_free("deposit")
+
+
+QUESTIONS = """
+from bloomish.analysis.services import prover
+from bloomish.analysis.logic.solver import Answer
+from bloomish.ir.service import Written
+from tests.services import classified as c
+
+def solve(theory, goal, rlimit):
+    print(theory.script([*theory.axioms, goal]))
+    return Answer("sat")
+
+prover.solve = solve
+for cls in (c.Tournament, c.Shop, c.Scheduler, c.Cells, c.ErasingFeed):
+    proving = prover.Prover(Written(cls.ir))
+    print([(*proving.obstacles(name), *proving.stamps.faults(name)) for name in proving.calls])
+"""
+
+
+def test_the_questions_are_the_same_under_every_hash_seed():
+    def questions(seed):
+        environment = os.environ | {"PYTHONHASHSEED": seed}
+        command = [sys.executable, "-c", QUESTIONS]
+        return subprocess.run(command, env=environment, capture_output=True, check=True).stdout
+
+    first = questions("1")
+    assert b"(assert" in first and first == questions("2")
