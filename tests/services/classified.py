@@ -1,5 +1,6 @@
 """Small services whose classes are known.  The docstring of each names its free operations."""
 
+# fmt: off
 from bloomish import (
     Bool,
     Key,
