@@ -413,9 +413,10 @@ class Assume:
     - "sealed": the rows of each `key` are complete when a rule reads them.
     - "ends": a row of this input says that the node's client has no more rows for that `key`.
     - "converged": at rest, all nodes of the role hold the same rows.
+    - "ghost": only tests need the collection, and only other ghosts read it.
     """
 
-    kind: OneOf["fd", "sealed", "injective", "ends", "converged"]
+    kind: OneOf["fd", "sealed", "injective", "ends", "converged", "ghost"]
     collection: str
     key: tuple[str, ...]
     value: tuple[str, ...] = ()

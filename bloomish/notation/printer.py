@@ -174,8 +174,8 @@ class _File(Names):
                 return self._declaration(item, owner)
             case ir.Guard():
                 return self._protocol(item)
-            case ir.Assume("converged", collection):
-                return [f"{self.word('converged')}({self.collection(collection)})"]
+            case ir.Assume("converged" | "ghost" as word, collection):
+                return [f"{self.word(word)}({self.collection(collection)})"]
             case ir.Assume(kind, collection, key, value):
                 written = f'"{kind}", {self.collection(collection)}'
                 written += f', key="{" ".join(key)}"' if key else ""
