@@ -3,6 +3,9 @@
 Each replica counts for itself how much was added and how much was subtracted. Both numbers only
 grow. The value of the counter is the difference, over all replicas.
 
+Replicas cannot refuse together what each of them may add alone, so the value can need more than 64
+bits. It is summed in two halves. A read of such a value gets both, and `total` leaves it out.
+
 Source: Shapiro et al., "A Comprehensive Study of Convergent and Commutative Replicated Data Types"
 (2011), section 3.1.3.
 """
@@ -13,6 +16,9 @@ from bloomish import (
 from bloomish.programs.state.shared import Owned
 
 amount, count, counter, owner, request, sign = variables("amount count counter owner request sign")
+high, low = variables("high low")
+
+HALF = 1 << 32
 
 
 class Counter(Program):
@@ -23,9 +29,11 @@ class Counter(Program):
     read = input(request=str, counter=str)
     added = output(request=str)
     value = output(request=str, value=int)
+    large = output(request=str, high=int, low=int)      # the value is high * HALF + low
     total = output(counter=str, value=int)
 
     sums = scratch(counter=str, sign=int, amount=int)
+    halves = scratch(counter=str, high=int, low=int)
     done = scratch(request=str)
     asked = table(request=str, counter=str)
 
@@ -40,11 +48,20 @@ class Counter(Program):
     done(request) <+ add(request, _, _)
     added(request) <= done(request)
 
-    total(counter, sum_(sign * count)) <= shared.rows(counter, _, sign, count)
+    halves(counter, sum_(sign * (count // HALF)), sum_(sign * (count % HALF))) <= (
+        shared.rows(counter, _, sign, count)
+    )
+    total(counter, amount * HALF + low % HALF) <= (
+        halves(counter, high, low) & (amount == high + low // HALF)
+        & (amount >= -HALF // 2) & (amount < HALF // 2)
+    )
     asked(request, counter) <= read(request, counter)
     asked(request, counter) <- asked(request, counter)      # answered in this tick
     value(request, amount) <= asked(request, counter) & total(counter, amount)
-    value(request, 0) <= asked(request, counter) & notin(total(counter, _))
+    value(request, 0) <= asked(request, counter) & notin(halves(counter, _, _))
+    large(request, high, low) <= (
+        asked(request, counter) & halves(counter, high, low) & notin(total(counter, _))
+    )
 
 
 cluster = Cluster(replica=Counter * 3)

@@ -105,6 +105,13 @@ class Context:
     counters: Counters = field(default_factory=Counters)
     log_rows: bool = False
     """Whether the log may show rows.  They can hold secrets, and logs are read by many."""
+    identity: str | None = None
+    """At a replica: "" in a cluster that was founded, and a new name after each restore.
+
+    Two replicas with different identities refuse each other.
+    """
+    departed: set[str] = field(default_factory=set)
+    """Nodes that have left the log.  Nobody keeps trying to reach them."""
     node: NodeCallbacks = field(init=False)
     """The node puts itself here when it is made."""
 

@@ -40,6 +40,9 @@ class Directory:
         """Return whether the cluster has this node."""
         return address in self.nodes
 
+    def __contains__(self, address: object) -> bool:
+        return isinstance(address, str) and self.knows(address)
+
     def find(self, address: str) -> HostPort:
         """Return the host and port of a node, or raise UnknownNode."""
         try:

@@ -221,6 +221,11 @@ class Outbound:
                 break
             except (OSError, ssl.SSLError, UnknownNode, TimeoutError) as fault:
                 failures += 1
+                if self.peer in context.departed:
+                    self.unreachable = True
+                    self._drop(len(self.queue))
+                    self._update_congestion()
+                    return
                 if failures == 2:  # a single failure is normal when a cluster stops
                     reason = str(fault) or "it does not answer"
                     context.warn("dial", f"cannot reach {self.peer}, retrying: {reason}")

@@ -32,12 +32,12 @@ from bloomish.runtime.evaluator import (
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import EFFECTS, Kind, Malformed, pack
 from bloomish.runtime.node.client_session import ClientSession
+from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.questions import REQUEST, Questions
-from bloomish.runtime.node.rejected_rows import RejectedRow, RejectedRows
+from bloomish.runtime.node.rejected_rows import RejectedRow
 
 WATCHABLE = ("output", "invariant")
-OUTBOX = "outstanding"
 REJECTED_SHOWN = 100
 """Rejected rows that the answer to an insert names; it counts all of them."""
 CHUNK = 20_000
@@ -57,9 +57,9 @@ class RequestError(Exception):
 class NodeState(Protocol):
     """What the answers to clients need from their node."""
 
+    core: Core
     evaluator: Evaluator
     founding: Founding | None
-    rejected_rows: RejectedRows
     values: Values
     tick_number: int
 
@@ -128,11 +128,6 @@ class ClientRequests:
             "introduce": self._introduce,
             "decided": self._decided,
         }
-        names = self._collections.keys()
-        self._outboxes = [
-            n for n in names if n.endswith(OUTBOX) and _sibling(n, "reserved") in names
-        ]
-        """Tables of commands that no log has yet; `programs/ordering.py` declares them."""
         self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
         """Requests that wait until the commands below these numbers are in a log."""
         ephemeral = ephemeral_collections(program)
@@ -297,6 +292,9 @@ class ClientRequests:
         """
         if self._find(collection).columns[0].name != REQUEST:
             raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
+        if self._node.core.suspended.views:
+            for output in self._questions.answering(collection):
+                self._find(output)
         name = f"{session.name or id(session)}.{request}"
         if again:
             self._questions.ask(name, session, request)
@@ -355,7 +353,7 @@ class ClientRequests:
         """Reply with the next page: rejected rows with numbers above `after`."""
         page: list[list[object]] = []
         size = 0
-        for entry in self._node.rejected_rows.rows:
+        for entry in self._node.core.rejected_rows.rows:
             if entry.number > after and size < UPDATE_MAXIMUM // 4:
                 page.append([entry.number, entry.collection, entry.row, entry.tick, entry.reason])
                 size += len(pack(page[-1]))
@@ -363,7 +361,7 @@ class ClientRequests:
 
     def _replay(self, session: ClientSession, request: int, numbers: Sequence[int] | None) -> None:
         """Put rejected rows into the next tick again."""
-        rows = self._node.rejected_rows.take(numbers)
+        rows = self._node.core.rejected_rows.take(numbers)
         arrivals = self._node.evaluator.arrivals()
         arrivals += [(entry.collection, entry.row) for entry in rows]
         self._node.evaluator.set_arrivals(arrivals)
@@ -380,35 +378,17 @@ class ClientRequests:
 
     def _decided(self, client: ClientConnection, request: int) -> None:
         """Reply when all that this node has sent to logs so far has been decided."""
-        if not self._outboxes:
+        if not self._node.core.logs.senders:
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
-        self._undecided.append((client, request, list(map(self._next_number, self._outboxes))))
+        self._undecided.append((client, request, self._node.core.logs.next_numbers()))
         self._answer_decided()
-
-    def _next_number(self, outbox: str) -> int:
-        """Return the number that the next command will get."""
-        base, counted = (self._numbers(outbox, name) for name in ("base", "counted"))
-        return sum(base) + sum(counted)
-
-    def _is_outstanding(self, outbox: str, end: int) -> bool:
-        """Return whether some command below this number is in no log yet.
-
-        This looks at the lowest one only, because there may be a million.
-        """
-        if lowest := self._numbers(outbox, "lowest"):
-            return lowest[0] < end
-        return bool(self._numbers(outbox, "oldest"))  # the next tick knows more
-
-    def _numbers(self, outbox: str, name: str) -> list[int]:
-        rows = self._node.evaluator.contents(_sibling(outbox, name))
-        return [number for (number,) in rows]  # type: ignore[misc]
 
     def _answer_decided(self) -> None:
         waiting = []
         for client, request, ends in self._undecided:
-            if any(map(self._is_outstanding, self._outboxes, ends)):
+            if self._node.core.logs.is_undecided(ends):
                 waiting.append((client, request, ends))
             else:
                 self._reply(client, request, None)
@@ -421,7 +401,17 @@ class ClientRequests:
             raise RequestError(
                 f"{self._program.name} has no collection {collection!r}; it has: {known}"
             )
+        if self._node.core.suspended.views and (why := self._node.core.suspended.why(collection)):
+            raise RequestError(why)
         return declared
+
+    def end_suspended_watches(self) -> None:
+        """End the watches of suspended views, which would look empty."""
+        for name, watchers in tuple(self._watchers.items()):
+            if why := self._node.core.suspended.why(name):
+                for client, watch in tuple(watchers):
+                    client.send(pack([Kind.REPLY, watch, why, None]))
+                    self._end_watch(client, watch)
 
     def congestion_changed(self) -> None:
         """Look at the postponed requests at the end of the event loop's turn.
@@ -496,12 +486,6 @@ class ClientRequests:
         ]
         pairs = [[row, reasons[row]] for row in rows if row in reasons]
         return [len(pairs), pairs[:REJECTED_SHOWN]]
-
-
-def _sibling(name: str, other: str) -> str:
-    """Return the name of another collection of the same module."""
-    path, dot, _ = name.rpartition(".")
-    return f"{path}{dot}{other}"
 
 
 def _a(collection: ir.Collection) -> str:

@@ -255,6 +255,13 @@ class DurableDelivery:
             if (outgoing := self._outgoing.get(receiver)) is not None:
                 outgoing.sent = outgoing.first - 1
 
+    def drop(self, receivers: Iterable[str]) -> None:
+        """Forget the messages to these receivers, because they have left the cluster."""
+        for receiver in receivers:
+            if receiver in self._sent:
+                _, stream, last = self._sent[receiver]
+                self._acknowledged(receiver, stream, last, ())
+
     def _acknowledged(self, receiver: str, stream: str, below: int, beyond: Iterable[int]) -> None:
         """Forget the messages that the receiver has committed."""
         outgoing = self._outgoing.get(receiver)

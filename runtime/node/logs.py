@@ -1,21 +1,27 @@
-"""How far the replicated logs of a node are, for operators.
+"""What the runtime knows about the replicated logs of a node, and about its senders of commands.
 
-A log is what `programs/multipaxos.py` keeps: the program `Log`, inherited or embedded. Its tables
-are read as they are after the last tick.
+A log is what `programs/multipaxos.py` keeps: the program `Log`, inherited or embedded.  A sender is
+`Submitting` in `programs/ordering.py`.  Their collections are read as they are after the last tick.
+The names that appear here are fixed, because replicas also run the stored rules of older releases.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from bloomish import ir
 from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.node.membership import DEMANDED, NEW_DISK, NEWEST, membership_inputs
+from bloomish.runtime.node.membership import DEMANDED, MEMBERS, NEWEST, ROLL, log_prefixes
+from bloomish.runtime.node.sessions import senders
 
 LAGS = 1000
 """A replica that is this many slots behind is not ready."""
+STUCK = 5.0
+"""A node is not ready if one of its commands has waited for so many seconds."""
+HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress")
+"""How the channels end on which nodes send all the time, whether anything happens or not."""
 
 
 @dataclass(frozen=True)
@@ -36,46 +42,122 @@ class LogState:
     quorum: bool
     """A majority of the members seems to be alive."""
     silent: tuple[str, ...]
-    """The members that seem to be down."""
+    """The members that seem to be down.  One without a vote is silent, too."""
     version: str
     """The version of the program that this replica runs."""
     newest: str
     """The newest version that it has. It waits until all members have it."""
     demanded: str
     """The version that the log demands, if this replica runs another one and so applies nothing."""
+    votes: bool = True
+    """The members include this node with this disk."""
+    epoch: int = 0
+    """The first slot with these members and this version; 0 if the replica knows none."""
+    proposed: int = 0
+    """At the leader: the slot after the last one that it has proposed."""
+
+
+class Logs:
+    """The logs and the senders of one node."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+        self._names = {collection.name for collection in program.collections}
+        self.prefixes = log_prefixes(program)
+        self.senders = senders(program)
+        scopes = tuple(guard.scope for guard in program.guards if guard.regained)
+        own = [one for one in program.collections if one.name.startswith(scopes)]
+        self.tables = frozenset(one.name for one in own if one.durable)
+        """The durable tables of the logs."""
+        self.channels = frozenset(one.wire for one in own if one.kind == "channel")
+        self.heartbeats = {c.wire for c in program.collections if c.wire.endswith(HEARTBEATS)}
+        self._oldest: dict[str, tuple[int, float]] = {}
+        """For each sender: its oldest undecided command, and since when that is the oldest."""
+
+    def _rows(self, prefix: str, name: str) -> Sequence[tuple[Any, ...]]:
+        return self._evaluator.contents(prefix + name) if prefix + name in self._names else ()
+
+    def _column(self, prefix: str, name: str, place: int = 0) -> list[Any]:
+        return [row[place] for row in self._rows(prefix, name)]
+
+    # -- logs
+
+    def members(self) -> frozenset[str]:
+        """Return the members of all logs."""
+        return frozenset(node for log in self.prefixes for node in self._column(log, MEMBERS))
+
+    def states(self) -> Iterator[LogState]:
+        """Yield the state of each log."""
+        for log in self.prefixes:
+            slot = max(self._column(log, "current"), default=0)
+            furthest = max(self._column(log, "heard", 1), default=slot)
+            leading = set(self._column(log, "leading")) & set(self._column(log, "established"))
+            members = set(self._column(log, MEMBERS))
+            silent = members.intersection(self._column(log, "detector.suspect"))
+            yield LogState(
+                log.rstrip("."),
+                slot,
+                max(0, furthest - slot),
+                min(self._column(log, "detector.leader"), default=""),
+                bool(leading),
+                tuple(sorted(members)),
+                2 * len(members - silent) > len(members),
+                tuple(sorted(silent)),
+                max(self._column(log, "running", 1), default=""),
+                max(self._column(log, NEWEST, 1), default=""),
+                max(self._column(log, DEMANDED), default=""),
+                bool(self._rows(log, "voting")),
+                max((epoch for epoch, _, _ in self._column(log, ROLL)), default=0),
+                max(self._column(log, "free", 1), default=0) if leading else 0,
+            )
+
+    # -- senders
+
+    def next_numbers(self) -> list[int]:
+        """Return the number that the next command of each sender will get."""
+        return [
+            sum(self._column(one, "base") + self._column(one, "counted")) for one in self.senders
+        ]
+
+    def is_undecided(self, ends: Sequence[int]) -> bool:
+        """Return whether a command below one of these `next_numbers` is in no log yet.
+
+        This looks at the lowest one only, because there may be a million.
+        """
+        for sender, end in zip(self.senders, ends, strict=True):
+            lowest = self._column(sender, "lowest")
+            # Without a lowest one, the next tick knows more.
+            if lowest[0] < end if lowest else self._rows(sender, "oldest"):
+                return True
+        return False
+
+    def waited(self, now: float) -> float:
+        """Return for how many seconds no command has got through, as far as earlier calls show."""
+        before, self._oldest = self._oldest, {}
+        for sender in self.senders:
+            for number in self._column(sender, "lowest"):
+                same = sender in before and before[sender][0] == number
+                self._oldest[sender] = before[sender] if same else (number, now)
+        return max((now - since for _, since in self._oldest.values()), default=0.0)
+
+    def why_not_ready(self, now: float) -> str:
+        """Return why the node should get no requests now, or ""."""
+        why = why_not_ready(self.states())
+        if not why and (waited := self.waited(now)) > STUCK:
+            return f"no command of this node has got through the log for {waited:.0f} s"
+        return why
 
 
 def log_states(program: ir.Program, evaluator: Evaluator) -> Iterator[LogState]:
     """Yield the state of each log."""
-    for name in membership_inputs(program, NEW_DISK):
-        path = name.removesuffix(NEW_DISK)
-
-        def rows(name: str, path: str = path) -> list[tuple[Any, ...]]:
-            return list(evaluator.contents(f"{path}{name}"))
-
-        slot = max((int(row[0]) for row in rows("current")), default=0)
-        furthest = max((int(row[1]) for row in rows("heard")), default=slot)
-        established = {row[0] for row in rows("established")}
-        members = {str(row[0]) for row in rows("members")}
-        suspects = {str(row[0]) for row in rows("detector.suspect")}
-        yield LogState(
-            path.rstrip("."),
-            slot,
-            max(0, furthest - slot),
-            str(min((row[0] for row in rows("detector.leader")), default="")),
-            any(row[0] in established for row in rows("leading")),
-            tuple(sorted(members)),
-            2 * len(members - suspects) > len(members),
-            tuple(sorted(members & suspects)),
-            max((str(row[1]) for row in rows("running")), default=""),
-            max((str(row[1]) for row in rows(NEWEST)), default=""),
-            max((str(row[0]) for row in rows(DEMANDED)), default=""),
-        )
+    return Logs(program, evaluator).states()
 
 
 def why_not_ready(logs: Iterable[LogState]) -> str:
     """Return why a replica should get no requests now, or ""."""
     for log in logs:
+        if not log.votes:
+            return "this replica has no vote, because its disk is no member of the log"
         if not log.quorum:
             return f"a majority of the replicas is missing: {', '.join(log.silent)}"
         if log.demanded:

@@ -22,17 +22,24 @@ RUNS, OFFERS = "runs", "offers"
 INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS)
 ROLL = "roll"
 """Has one row: the epoch, with its replicas and the version that applies its commands."""
+FOUNDERS, MEMBERS = "replicas", "members"
+"""Have the nodes of the first epoch, and those of the current one."""
 NEWEST = "newest"
 """Has one row: 0, and the version that was offered last."""
 SWITCH, ABLE, DEMANDED = "switch", "able", "demanded"
 """Have the version that a node should run, those that it can run, and the one of the log."""
 
 
+def log_prefixes(program: ir.Program) -> list[str]:
+    """Return how the names of each log's collections begin: "" if the program inherits the log."""
+    names = {collection.name for collection in program.collections}
+    prefixes = {f"{guard.scope}." if guard.scope else "" for guard in program.guards}
+    return sorted(prefix for prefix in prefixes if prefix + NEW_DISK in names)
+
+
 def membership_inputs(program: ir.Program, *names: str) -> tuple[str, ...]:
     """Return the collections with these names, one for each log of the program."""
-    scopes = {guard.scope for guard in program.guards}
-    logs = {s for s in scopes if any(c.name == _name(s, NEW_DISK) for c in program.collections)}
-    return tuple(_name(scope, name) for scope in sorted(logs) for name in names)
+    return tuple(prefix + name for prefix in log_prefixes(program) for name in names)
 
 
 def demanded_version(
@@ -57,7 +64,3 @@ def demanded_version(
 def _rows(evaluator: Evaluator, switch: str, name: str) -> Sequence[Row]:
     """Return the rows of another collection of the log that a switch belongs to."""
     return evaluator.contents(switch.removesuffix(SWITCH) + name)
-
-
-def _name(scope: str, name: str) -> str:
-    return f"{scope}.{name}" if scope else name

@@ -7,9 +7,9 @@ wait for that if the node has few peers and no disk.  A tick may want another on
 any new rows; such ticks follow each other directly and share one commit.  Nothing is
 polled: a node without work sleeps.
 
-The way of a row from the network: `rows_arrived` checks it and keeps it for the next
-tick.  `batch_arrived` starts the tick.  `_take_tick` runs the rules, commits what has
-changed, and only then sends rows to peers and answers to clients.
+This is the driver of `core.py` on a real machine: it has the sockets, the disk and the timers.
+`rows_arrived` checks a row from the network and keeps it for the next tick.  `batch_arrived` starts
+the tick.  `_take_tick` lets the core run the rules, and then writes, syncs and sends as it says.
 """
 
 from __future__ import annotations
@@ -19,13 +19,11 @@ import time
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
-from operator import itemgetter
 from secrets import token_hex
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import command_steps, has_standing_sends, works_in_steps
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.ephemeral import has_standing_sends
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
@@ -34,7 +32,6 @@ from bloomish.runtime.evaluator import (
     Evaluator,
     Refusal,
     Row,
-    Series,
     Tick,
     TickFailed,
 )
@@ -46,32 +43,19 @@ from bloomish.runtime.network.framing import (
     channels_in_frame,
     count_rows,
     rows_in_frame,
-    unpack,
 )
 from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.node.durable_delivery import DurableDelivery
+from bloomish.runtime.node.core import Core, Ready, Sync, Writes
 from bloomish.runtime.node.founding import Founding
-from bloomish.runtime.node.logs import log_states, why_not_ready
 from bloomish.runtime.node.membership import SWITCH, demanded_version, membership_inputs
-from bloomish.runtime.node.rejected_rows import (
-    RejectedRow,
-    RejectedRows,
-    UnrecoverableTick,
-    recover,
-    skip_inputs,
-)
+from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
+from bloomish.runtime.node.suspended import RETRY, SuspendedViews
 from bloomish.runtime.node.timers import Periodic, Resend
-from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace import trace as tracing
 from bloomish.runtime.trace.tables import TableChanges
 
-SERIES_SECONDS = 0.002
-"""After this time no further tick joins a series, so that new arrivals get their turn."""
-WHOLE_SERIES_SECONDS = 0.1
-"""The same for nodes with durable channels, whose commits should hold the whole effect of a row."""
 RESEND_ROUND_TRIPS = 4
 """The first repetition waits for this many round trips, or half of it: see `Resend`."""
 LONGEST_FIRST_RESEND = 1.0
@@ -81,8 +65,6 @@ FEW_NODES = 5
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
 
-SIGNS_OF_LIFE = ("FailureDetector.heartbeat", "MultiPaxos.progress")
-"""How the channels end on which nodes send all the time, whether anything happens or not."""
 LOOK_AGAIN = 0.1
 """How many seconds after the last progress a node looks whether what it sends is news."""
 
@@ -106,6 +88,7 @@ class Node:
         values: Values,
         store: Store | None = None,
         founding: Founding | None = None,
+        suspended: SuspendedViews | None = None,
         trace: tracing.TraceFile | None = None,
         on_stop: Callable[[str], None] = lambda reason: None,
     ) -> None:
@@ -118,7 +101,18 @@ class Node:
         self.values = values
         self.counters = context.counters
         self.founding = founding
-        self.rejected_rows = RejectedRows()
+        self.core = Core(
+            program,
+            evaluator,
+            context.directory,
+            token_hex(4),
+            has_disk=store is not None,
+            send_early=self._send,
+            timer=time.monotonic,
+            stepwise=trace is not None,  # the trace has a record for every tick
+            suspended=suspended,
+        )
+        self.rejected_rows = self.core.rejected_rows
         self.tick_number = 0
         self.stopped: str | None = None
         """Why the node has stopped: "" if it was told to, None while it runs."""
@@ -133,7 +127,6 @@ class Node:
         self._on_stop = on_stop
         self.next_version = ""
         """The node has stopped because its log demands this version of the program."""
-        self._skip_inputs = skip_inputs(program)
         self._invariants = {c.name for c in program.collections if c.kind == "invariant"}
         self._channels = {c.wire for c in program.collections if c.kind == "channel"}
         # When to tick.
@@ -146,36 +139,11 @@ class Node:
         self._last_progress = time.monotonic()
         self._commit_scheduled = False
         self._commits_when_scheduled = 0
+        self._suspended: set[str] = set()
+        """The views that the log has called suspended."""
+        self._retry: asyncio.TimerHandle | None = None
         # Durable channels.
-        self._delivery = DurableDelivery(
-            program, self.address, context.directory.nodes, token_hex(4)
-        )
-        self._regained = regained_tables(program)
-        """Durable tables that a crash may cut short."""
-        self._must_commit = False
-        """Whether the node could forget something that others must not hear of before."""
-        scopes = tuple(guard.scope for guard in program.guards if guard.regained)
-        self._votes = {
-            c.name
-            for c in program.collections
-            if c.durable and c.name.startswith(scopes) and c.name not in self._regained
-        }
-        """Durable tables of logs that a crash must not cut short."""
-        self._has_voted = False
-        """Whether one of them has changed.  Then the disk works while the others vote."""
-        in_steps = store is not None and works_in_steps(program)
-        self._commits_series = self._delivery.sends or in_steps
-        """Whether all effects of a row are committed together, although they take several ticks."""
-        self._command_steps = command_steps(program) if trace is None else []
-        self._frames: list[tuple[str, bytes]] = []
-        """Frames of the current series, if they wait for its end."""
-        self._log_channels = {
-            c.wire for c in program.collections if c.kind == "channel" and c.name.startswith(scopes)
-        }
-        self._signs_of_life = {
-            c.wire for c in program.collections if c.wire.endswith(SIGNS_OF_LIFE)
-        }
-        """Channels of failure detectors and logs on which nodes send all the time."""
+        self._delivery = self.core.delivery
         self._repeated: dict[str, int] = {}
         """For each receiver, the oldest unacknowledged message when the timer last looked."""
         self._repeat = Resend(
@@ -201,9 +169,7 @@ class Node:
                 self._first_resend,
                 context.limits.resend_last,
             )
-        # The trace has a record for every tick, so traced ticks do not form series.
         self._trace = trace
-        self._series_ticks = SERIES_TICKS if trace is None else 1
         self._frames_to_self = 0
         self._table_changes = TableChanges(program)
         self._trace_inserts: dict[str, list[Row]] = {}
@@ -218,7 +184,7 @@ class Node:
         if self._store is not None:
             rows = self._store.rows()
             if rows is not None:
-                self.evaluator.load(self._delivery.load(rows))
+                self.core.load(rows)
         self.clients.hide_unread_outputs()
         self._trace_event("start")
         for periodic in self._periodics:
@@ -285,12 +251,12 @@ class Node:
             return  # the tables are not loaded yet, and the sender repeats its message
         if self.stopped:
             return  # the outbox of a node that has failed may hold messages that the disk lacks
-        self._delivery.receive(sender, unpack(body))
+        due = self.core.durable_arrived(sender, body)
         if self._delivery.waiting:
             self._has_new_rows = True
         if self._delivery.unfinished:
             self._commit_soon()
-        self._send(self._delivery.due())
+        self._send(due)
         self.congestion_changed()
 
     def _report_refused(self, sender: str, refused: Sequence[Refusal]) -> None:
@@ -343,38 +309,28 @@ class Node:
 
     def _take_tick(self) -> None:
         self._tick_wanted = self._has_new_rows = False
-        delivery = self._delivery
-        if delivery.waiting:
-            for sender, frame in delivery.take():
-                self._report_refused(sender, self.evaluator.receive(frame).refused)
-        now = time.time()
-        rejected: Sequence[RejectedRow] = ()
-        try:
-            done = self._series(now)
-        except TickFailed as failure:
-            done, rejected = self._recover(failure, now)
-            self._keep(done)
-        unfinished = delivery.unfinished
-        if self._store is not None or unfinished:
-            told = done.rows_out or rejected or self.clients.concerned_by(done)
-            must = self._must_commit or unfinished
-            if self._trace is not None or self._has_voted or (told and must):
-                self._commit()
-            elif unfinished or (self._store and self._store.uncommitted):
-                self._commit_soon()
+        core, now = self.core, time.time()
+        ready = core.tick(now, self.clients.concerned_by)
+        done = ready.done
+        rejected = self._report(ready)
+        if ready.sync is Sync.NOW or (ready.sync is Sync.SOON and self._trace is not None):
+            self._commit()
+        elif ready.sync is Sync.SOON:
+            self._write(core.writes())
+            self._commit_soon()
         # What the node could forget is committed now, so rows, outputs and answers may leave it.
         self.tick_number = done.number
         counters = self.counters
         counters.ticks += done.count
         counters.rows_in += done.rows_in
-        frames: Sequence[tuple[str, bytes]] = ()
-        if done.rows_out:
-            if self._commits_series:
-                later = delivery.due()
+        frames = core.frames(ready)
+        if done.rows_out or ready.rows_early:
+            counters.rows_out += done.rows_out + ready.rows_early
+            self._send(frames)
+            if core.commits_series:
                 self._repeat.sent_something()
-            else:
-                later = self.evaluator.frames()
-            frames = self._send_rows(done.rows_out, later)
+            if self._resend is not None:
+                self._resend.sent_something()
         if self._invariants:
             for tick in done.shown:
                 self._report_violations(tick)
@@ -384,117 +340,55 @@ class Node:
             self.clients.after_ticks(done.shown, rejected)
         if self._switches and done.shown:
             self._follow_log(done.shown)
-        if done.again or delivery.waiting:
+        if ready.again or self._delivery.waiting:
             self.wake()
         if done.again or done.shown or done.packed or rejected or self._says_news(frames):
             self._last_progress = time.monotonic()
-
-    def _send_rows(self, count: int, frames: list[tuple[str, bytes]]) -> list[tuple[str, bytes]]:
-        """Send the frames that have waited, and these later ones.  Return all of them."""
-        if self._frames:
-            frames, self._frames = sorted(self._frames + frames, key=itemgetter(0)), []
-        self.counters.rows_out += count
-        self._send(frames)
-        if self._resend is not None:
-            self._resend.sent_something()
-        return frames
 
     def _says_news(self, frames: Sequence[tuple[str, bytes]]) -> bool:
         """Return whether the node sends more than signs of life.
 
         A busy node looks only now and then, because that takes time.
         """
-        if not frames or not self._signs_of_life:
+        heartbeats = self.core.logs.heartbeats
+        if not frames or not heartbeats:
             return bool(frames)
         return time.monotonic() - self._last_progress > LOOK_AGAIN and not all(
-            body.startswith(START_OF_ROWS)
-            and self._signs_of_life.issuperset(channels_in_frame(body))
+            body.startswith(START_OF_ROWS) and heartbeats.issuperset(channels_in_frame(body))
             for _, body in frames
         )
 
-    def _series(self, now: float) -> Series:
-        """Take a tick and the ticks that it wants, and pass their changes to the store.
+    def _report(self, ready: Ready) -> Sequence[RejectedRow]:
+        """Log what was unusual about a series.  Return the rows that it has rejected."""
+        for sender, refused in ready.refused:
+            self._report_refused(sender, refused)
+        departed = self.transport.context.departed
+        if ready.departed or departed:
+            departed.update(ready.departed)
+            departed.difference_update(self.core.members)
+        if self.core.suspended.views or self._suspended:
+            self._report_suspended()
+        return self._report_recovery(ready.recovery) if ready.recovery else ()
 
-        If the rows of the first tick need no commit, they leave before that of later ticks.  Then
-        peers work on them while the disk does.
-        """
-        if self._commits_series:
-            return self._whole_series(now)
-        store = self._store
-        if store is None:
-            return self.evaluator.series(now, self._series_ticks, SERIES_SECONDS)
-        first = self.evaluator.series(now, 1, SERIES_SECONDS)
-        self._write(first)
-        if not first.again or self._series_ticks == 1:
-            return first
-        if first.rows_out and not self._must_commit:
-            self._frames = self.evaluator.frames()
-        try:
-            more = self.evaluator.series(now, self._series_ticks - 1, SERIES_SECONDS)
-        except TickFailed:
-            return first  # the next series starts with this tick and reports the failure
-        self._write(more)
-        if self._frames and self._must_commit:
-            self._send_rows(first.rows_out, [])
-            first.rows_out = 0
-        return followed(first, more)
+    def _report_suspended(self) -> None:
+        """Log which views are suspended or work again, and try the former again soon."""
+        views = self.core.suspended.views
+        for view in views.keys() - self._suspended:
+            self.warn("suspended", f"suspended {view}: {self._explained(views[view])}")
+        for view in self._suspended - views.keys():
+            self.warn("resumed", f"{view} works again")
+        self._suspended = set(views)
+        self.clients.end_suspended_watches()
+        if views and self._retry is None:
+            self._retry = asyncio.get_running_loop().call_later(RETRY, self._try_suspended)
 
-    def _whole_series(self, now: float) -> Series:
-        """Take ticks until nothing changes, so that one commit has all effects of a row.
+    def _try_suspended(self) -> None:
+        self._retry = None
+        self.core.suspended.try_again(self.evaluator, time.time())
+        self._tick_wanted = True
+        self._tick()
 
-        Otherwise a crash could leave half of its effects, and the row would not come again.
-        """
-        limit, end = self._series_ticks, time.monotonic() + WHOLE_SERIES_SECONDS
-        done = self.evaluator.series(now, 1, WHOLE_SERIES_SECONDS)
-        self._keep(done)
-        while done.again and done.count < 2 * limit:
-            ticks, seconds = limit - done.count, end - time.monotonic()
-            if ticks <= 0 or seconds <= 0:
-                if not any(map(self.evaluator.contents, self._command_steps)):
-                    break
-                ticks = 1  # only finish the current command
-            try:
-                more = self.evaluator.series(now, ticks, seconds)
-            except TickFailed:
-                break  # as above
-            self._keep(more)
-            done = followed(done, more)
-        return done
-
-    def _keep(self, done: Series) -> None:
-        """Pass changes to the store, and keep the rows to be sent until they are committed.
-
-        Equal rows of two ticks are two messages, so each tick needs frames of its own.
-        """
-        self._write(done)
-        if not (self._commits_series and done.rows_out):
-            return
-        self._frames += self._delivery.keep(self.evaluator.frames())
-        if not (self._must_commit or self._delivery.unfinished) and all(
-            self._log_channels.issuperset(channels_in_frame(body)) for _, body in self._frames
-        ):
-            # A log asks the others for their votes before it writes its own.
-            frames, self._frames = self._frames, []
-            self._send(frames)
-
-    def _write(self, done: Series) -> None:
-        """Pass the changes of durable tables to the store."""
-        if self._store is not None:
-            self._store.apply(done.packed)
-            if not self._regained.issuperset(done.packed):
-                self._must_commit = True
-                self._has_voted |= not self._votes.isdisjoint(done.packed)
-
-    def _recover(self, failure: TickFailed, now: float) -> tuple[Series, Sequence[RejectedRow]]:
-        """Take the failed tick without the rows that make it fail."""
-        recovery = recover(
-            self.evaluator,
-            self.rejected_rows,
-            failure,
-            now,
-            self.tick_number + 1,
-            self._skip_inputs,
-        )
+    def _report_recovery(self, recovery: Recovery) -> Sequence[RejectedRow]:
         rejected, failures = recovery.rejected, recovery.failures
         self.counters.ticks_failed += len(failures)
         if (skipped := recovery.skipped) is not None:
@@ -515,7 +409,7 @@ class Node:
             self.log.warning("rejected a whole batch: %s rows", f"{len(rejected):,}")
         for entry in rejected:
             self._trace_event("rejected", f"{entry.collection}{entry.row!r}: {entry.reason}")
-        return alone(recovery.tick), rejected
+        return rejected
 
     def _follow_log(self, ticks: Sequence[Tick]) -> None:
         """Stop if a log demands another version of the program, and this node has it."""
@@ -550,17 +444,18 @@ class Node:
 
     def _commit(self) -> None:
         """Commit the pending changes, because results that depend on them are about to be sent."""
-        store, delivery = self._store, self._delivery
-        changes = delivery.changes() if delivery.unfinished else {}
-        if store is not None:
-            if changes:
-                store.apply(pack_changes(changes))
-            if store.uncommitted:
-                store.commit()
-                self.counters.commits += 1
-            self._must_commit = self._has_voted = False
-        if delivery.unfinished and self.stopped is None:
-            self._send(delivery.acknowledgements())
+        self._write(self.core.writes(syncing=True))
+        if self._store is not None and self._store.uncommitted:
+            self._store.commit()
+            self.counters.commits += 1
+        acknowledgements = self.core.synced()
+        if self.stopped is None:
+            self._send(acknowledgements)
+
+    def _write(self, writes: Writes) -> None:
+        if self._store is not None:
+            for packed in writes:
+                self._store.apply(packed)
 
     def _commit_soon(self) -> None:
         """Let the pending changes share the next commit, because nobody has seen their results."""
@@ -747,7 +642,7 @@ class Node:
         """Return why this node should get no requests now, or ""."""
         if self.founding is not None and not self.founding.begun:
             return self.founding.waits_for()
-        return why_not_ready(log_states(self.program, self.evaluator))
+        return self.core.logs.why_not_ready(time.time())
 
     def status(self) -> dict[str, Any]:
         """Return counters and queues, and whether the node has work to do."""
@@ -773,7 +668,10 @@ class Node:
             "rejected_rows": len(self.rejected_rows.rows),
             "clients": self.clients.connections,
             "why_not_ready": self.why_not_ready(),
-            "logs": [asdict(log) for log in log_states(self.program, self.evaluator)],
+            "logs": [asdict(log) for log in self.core.logs.states()],
+            "undecided_seconds": self.core.logs.waited(time.time()),
+            "suspended": sorted(self.core.suspended.views),
+            "identity": self.transport.context.identity,
             "memory_bytes": psutil.Process().memory_info().rss,
             "store_bytes": self._store.size if self._store is not None else 0,
             "disk_free_bytes": self._store.disk_free if self._store is not None else None,

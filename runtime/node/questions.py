@@ -28,6 +28,7 @@ class Questions:
         ]
         self.outputs = tuple(answering)
         """The outputs that may have answers."""
+        self._program = program
         self._views = [name for name in answering if name in views]
         self._asked: dict[str, tuple[ClientSession, int]] = {}
 
@@ -36,6 +37,23 @@ class Questions:
 
     def __contains__(self, name: str) -> bool:
         return name in self._asked
+
+    def answering(self, question: str) -> list[str]:
+        """Return the outputs that rules may pass the name of such a question to."""
+        carriers = {
+            one.name
+            for one in self._program.collections
+            if any(column.name == REQUEST for column in one.columns)
+        }
+        reached, before = {question}, 0
+        while before != len(reached):
+            before = len(reached)
+            reached |= carriers.intersection(
+                rule.head
+                for rule in self._program.rules
+                if any(isinstance(one, ir.Atom) and one.collection in reached for one in rule.body)
+            )
+        return [output for output in self.outputs if output in reached]
 
     def ask(self, name: str, session: ClientSession, number: int) -> None:
         """Wait for the answer to a request."""

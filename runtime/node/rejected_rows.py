@@ -11,7 +11,7 @@ A tick may also fail without any arrived row.  If it fails because of commands t
 delivers, the log skips these.  A module with a log has an input `skip` for this purpose,
 which only this file fills: see `programs/turns.py`.  All replicas of a log skip the same
 commands, because a replica's ticks depend only on the log.  If this does not help, the
-node stops.
+node suspends the view that fails (`suspended.py`).  If it cannot, it stops.
 
 A tick that exceeds the limit of its size is not searched: each try would take seconds.  All its
 arrived rows are rejected.  A log never skips commands for this reason, because the work that a tick
@@ -109,20 +109,20 @@ def recover(
     now: float,
     number: int,
     skips: Sequence[str] = (),
+    suspend: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
 ) -> Recovery:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
     `number` is the tick's number, and `skips` are the program's `skip_inputs`.
-    Raise UnrecoverableTick if the tick fails without any row, and skipping does not help.
+    `suspend` returns the rows that suspend a view which fails.  Raise UnrecoverableTick if the tick
+    fails without any row, and neither helps.
     """
     arrivals = evaluator.arrivals()
-    failure_without_rows = evaluator.probe(now, [])
-    skipping: list[Arrival] = []
-    if failure_without_rows is not None:
-        skipping = _skipping_rows(evaluator, now, failure_without_rows, skips)
+    skipping, skipped = _remedies(evaluator, now, skips, suspend)
+    if skipping:
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
-            return Recovery(evaluator.tick(now), [], [], failure_without_rows)
+            return Recovery(evaluator.tick(now), [], [], skipped)
         except TickFailed as other:
             failure = other
     rejected: list[RejectedRow] = []
@@ -141,7 +141,7 @@ def recover(
             rejected += rejected_rows.add([arrivals.pop(length - 1)], number, str(why))
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
-            return Recovery(evaluator.tick(now), rejected, failures, failure_without_rows)
+            return Recovery(evaluator.tick(now), rejected, failures, skipped)
         except TickFailed as again:
             if not arrivals:
                 raise UnrecoverableTick(again) from again
@@ -152,21 +152,49 @@ def _too_large(failure: TickFailed) -> bool:
     return failure.message.startswith(TOO_MANY_ROWS)
 
 
+def _remedies(
+    evaluator: Evaluator,
+    now: float,
+    skips: Sequence[str],
+    suspend: Callable[[TickFailed], list[Arrival]],
+) -> tuple[list[Arrival], TickFailed | None]:
+    """Return the rows with which a tick without arrivals succeeds, and why commands are skipped."""
+    suspending: list[Arrival] = []
+    while (failure := evaluator.probe(now, suspending)) is not None:
+        more = [row for row in suspend(failure) if row not in suspending]
+        if not more:
+            try:
+                skipping = _skipping_rows(evaluator, now, failure, skips, suspending)
+                return suspending + skipping, failure
+            except UnrecoverableTick as stuck:  # a view may fail as well
+                more = [row for row in suspend(stuck.failure) if row not in suspending]
+                if not more:
+                    raise
+        suspending += more
+    return suspending, None
+
+
 def _skipping_rows(
-    evaluator: Evaluator, now: float, failure: TickFailed, skips: Sequence[str]
+    evaluator: Evaluator,
+    now: float,
+    failure: TickFailed,
+    skips: Sequence[str],
+    suspending: Sequence[Arrival],
 ) -> list[Arrival]:
     """Return the rows that let the tick succeed, because the logs skip the commands to blame."""
     ranges = {name: [(0, ALL)] for name in skips}
 
     def succeeds(name: str, skipped: list[tuple[int, int]]) -> bool:
         rows = _rows_of({**ranges, name: skipped})
-        found = evaluator.probe(now, rows)
+        found = evaluator.probe(now, [*suspending, *rows])
         if found is not None and _too_large(found):
             raise UnrecoverableTick(found)
         return found is None
 
-    if not skips or _too_large(failure) or not succeeds(skips[0], [(0, ALL)]):
+    if not skips or _too_large(failure):
         raise UnrecoverableTick(failure)
+    if (without_commands := evaluator.probe(now, [*suspending, *_rows_of(ranges)])) is not None:
+        raise UnrecoverableTick(without_commands)
     for name in skips:
         ranges[name] = _to_blame(partial(succeeds, name))
     return _rows_of(ranges)

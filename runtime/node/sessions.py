@@ -14,13 +14,16 @@ NEW_SESSION = "-new_session"
 """The input that gets the session before the first tick.  No other collection is named so."""
 SESSION, RESERVED = "disk_session", "reserved"
 """Durable tables of a sender: the session of its disk, and the numbers that it may have used."""
+OUTSTANDING = "outstanding"
+"""The commands of a sender that no log has yet."""
 
 
 def senders(program: ir.Program) -> list[str]:
     """Return the prefixes of the modules that send commands to a log."""
     names = {collection.name for collection in program.collections}
-    prefixes = {f"{guard.scope}." if guard.scope else "" for guard in program.guards}
-    return sorted(one for one in prefixes if {one + RESERVED, f"{one}outstanding"} <= names)
+    outboxes = (name for name in names if name.rpartition(".")[2] == OUTSTANDING)
+    prefixes = (name.removesuffix(OUTSTANDING) for name in outboxes)
+    return sorted(prefix for prefix in prefixes if prefix + RESERVED in names)
 
 
 def session_tables(program: ir.Program) -> list[str]:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from secrets import token_hex
 
+from bloomish import ir
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluators import make_evaluator
@@ -26,7 +27,9 @@ from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.membership import NEW_DISK, OFFERS, RUNS, membership_inputs
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.rosters import following_members
 from bloomish.runtime.node.sessions import NEW_SESSION, session_of, session_tables, with_sessions
+from bloomish.runtime.node.suspended import SuspendedViews, suspendable
 from bloomish.runtime.node.versions import Version, open_version, version_of
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
@@ -76,8 +79,9 @@ def make_node(
         Credentials.of(file.tls, name) if file.tls else None,
         log_rows=options.log_rows,
     )
+    rules, suspended = rules_of_node(program)
     evaluator = make_evaluator(
-        with_sessions(program),
+        rules,
         version.externals,
         node=name,
         rosters=declared,
@@ -105,9 +109,15 @@ def make_node(
         values=version.values,
         store=store,
         founding=Founding(context, replicas, store, version.name) if keeps_log else None,
+        suspended=suspended,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )
+
+
+def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+    """Return a program with the rules that the runtime adds, and the views that it may suspend."""
+    return suspendable(following_members(with_sessions(program)))
 
 
 def node_program(file: ClusterFile, name: str) -> Loaded:

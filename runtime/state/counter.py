@@ -19,4 +19,6 @@ class Counter:
     async def value(self) -> int:
         """Return the sum of all numbers that this replica has heard of."""
         answer = await self._node.ask("counter.read", self.name, read_only=True)
+        if answer.collection.endswith("large"):
+            return int((answer.high << 32) + answer.low)
         return int(answer.value)

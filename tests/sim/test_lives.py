@@ -222,11 +222,10 @@ class Applying(Program):
 
 def test_a_disk_has_the_first_tick_and_never_half_of_a_command() -> None:
     world = started(Applying)
-    disk = world.nodes["a"].disk
     for name, number, written in (("learn", 1, [0]), ("propose", 2, [0, 1, 2])):
         world.insert("a", f"log.{name}", [(number,)])
         world.run()
-        assert [value for (value,) in disk["applied"]] == written
+        assert [value for (value,) in world.nodes["a"].disk["applied"]] == written
 
 
 class Telling(Program):

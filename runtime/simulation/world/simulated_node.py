@@ -1,21 +1,23 @@
-"""One simulated node: its evaluator, its clock, and what its disk keeps across a crash."""
+"""One simulated node: a driver of `node/core.py`, with a virtual clock and a simulated disk.
+
+It takes one tick at a time, so that a trace and a story show each of them.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, field
 
-from bloomish.checks.ephemeral import command_steps, has_standing_sends, works_in_steps
-from bloomish.checks.regained import regained_tables
-from bloomish.runtime.evaluator import Evaluator, Row, Tick, TickFailed
-from bloomish.runtime.network.framing import START_OF_DURABLE, unpack
-from bloomish.runtime.node.durable_delivery import TABLES, DurableDelivery, Frames
-from bloomish.runtime.node.rejected_rows import RejectedRow, RejectedRows, recover, skip_inputs
+from bloomish.checks.ephemeral import command_steps, has_standing_sends
+from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.network.framing import START_OF_DURABLE
+from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.durable_delivery import Frames
+from bloomish.runtime.node.rejected_rows import RejectedRow, RejectedRows
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember
+from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
 
-Changes = Mapping[str, tuple[list[Row], list[Row]]]
-"""Removed and added rows of durable tables."""
 EPOCH = 1_700_000_000.0
 """What `now()` returns at virtual time zero, in seconds."""
 
@@ -44,34 +46,39 @@ class SimulatedNode:
     rejected_rows: RejectedRows = field(default_factory=RejectedRows)
     waiting_rows: list[tuple[str, Sequence[Row]]] = field(default_factory=list)
     waiting_frames: Frames = field(default_factory=list)
-    disk: dict[str, dict[Row, None]] = field(default_factory=dict)
-    committed: bool = False
-    """Has the disk been written?"""
-
-    _uncommitted: list[Changes] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         program = self.member.program
         self.name = self.member.node
-        self.delivery = self._new_delivery()
+        self._disk = SimulatedDisk()
+        self._has_disk = any(collection.durable for collection in program.collections)
+        self._early: Frames = []
+        self._new_core()
         self.repeats_messages = has_standing_sends(program) or self.delivery.sends
-        stored = (*program.collections, *(TABLES if self.delivery.sends else ()))
-        self.durable = [c.name for c in stored if c.kind == "table" and c.durable]
         self.invariants = [c.name for c in program.collections if c.kind == "invariant"]
-        self.commits_series = self.delivery.sends or (
-            bool(self.durable) and works_in_steps(program)
-        )
+        self.commits_series = self._core.commits_series
         self._command_steps = command_steps(program)
         self._has_half = False
         """Whether the disk has only the first steps of a command."""
-        self._skips = skip_inputs(program)
-        self._regained = regained_tables(program)
         self._fresh = self.evaluator.snapshot()
 
-    def _new_delivery(self) -> DurableDelivery:
-        return DurableDelivery(
-            self.member.program, self.member.node, self.nodes, str(self.incarnation)
+    def _new_core(self) -> None:
+        self._core = Core(
+            self.member.program,
+            self.evaluator,
+            self.nodes,
+            str(self.incarnation),
+            has_disk=self._has_disk,
+            send_early=self._early.extend,
+            stepwise=True,
         )
+        self._core.rejected_rows = self.rejected_rows
+        self.delivery = self._core.delivery
+
+    @property
+    def disk(self) -> Tables:
+        """The rows that a crash would leave."""
+        return self._disk.tables()
 
     def clock(self, now: int) -> float:
         """Return what the node's clock shows, in seconds."""
@@ -82,9 +89,7 @@ class SimulatedNode:
         if not frame.startswith(START_OF_DURABLE):
             self.evaluator.receive(frame)
             return []
-        self.delivery.receive(sender, unpack(frame))
-        self._commit({})
-        return self.delivery.due() + self.delivery.acknowledgements()
+        return self._core.durable_arrived(sender, frame) + self._commit()
 
     def tick(self, now: int, resend: bool = False) -> tuple[Tick, Sequence[RejectedRow], Frames]:
         """Run one tick.  Return it, the rows that it had to reject, and the frames to send.
@@ -92,19 +97,16 @@ class SimulatedNode:
         `resend` adds all standing sends.  Raise `UnrecoverableTick` if the tick fails without any
         rows.
         """
-        for _, frame in self.delivery.take():
-            self.evaluator.receive(frame)
-        time = self.clock(now)
-        rejected: Sequence[RejectedRow] = ()
-        try:
-            tick = self.evaluator.tick(time)
-        except TickFailed as failure:
-            saved = recover(self.evaluator, self.rejected_rows, failure, time, 0, self._skips)
-            tick, rejected = saved.tick, saved.rejected
-        sent = tick.rows_out + (self.evaluator.resend() if resend else 0)
-        frames = self.delivery.keep(self.evaluator.frames()) if sent else []
-        self._commit(tick.durable)
-        return tick, rejected, frames + self.delivery.due() + self.delivery.acknowledgements()
+        ready = self._core.tick(self.clock(now), lambda done: True)
+        done = ready.done
+        if resend:
+            done.rows_out += self.evaluator.resend()
+        acknowledgements = self._commit()
+        frames = [*self._early, *self._core.frames(ready), *acknowledgements]
+        self._early.clear()
+        tick = done.shown[0] if done.shown else Tick(done.number)
+        tick.again = done.again
+        return tick, ready.recovery.rejected if ready.recovery else (), frames
 
     def is_amid_command(self) -> bool:
         """Return whether a command of a log needs further ticks to take full effect."""
@@ -116,26 +118,19 @@ class SimulatedNode:
         self.delivery.repeat(self.delivery.unacknowledged())
         return [*standing, *self.delivery.due()]
 
-    def _commit(self, changes: Changes) -> None:
-        """Write changes to the disk, together with those of the durable channels.
+    def _commit(self) -> Frames:
+        """Sync what the core must not lose, and return the acknowledgements.
 
-        What the node can get again waits until something else must be written.  So a crash loses
-        as much as it ever could.
+        What is recoverable from peers waits for that.  So a crash loses as much of it as it can.
         """
-        if not self.durable:
-            return
-        self._uncommitted.append({**changes, **self.delivery.changes()})
-        can_wait = self.committed and not self._has_half
-        if can_wait and self._regained.issuperset(self._uncommitted[-1]):
-            return
-        self.committed, self._has_half = True, self.is_amid_command()
-        for one in self._uncommitted:
-            for name, (removed, added) in one.items():
-                table = self.disk.setdefault(name, {})
-                for row in removed:
-                    table.pop(row, None)
-                table.update(dict.fromkeys(added))
-        self._uncommitted.clear()
+        core, disk = self._core, self._disk
+        is_first = self._has_disk and disk.is_new
+        if not (core.must_sync or core.delivery.unfinished or self._has_half or is_first):
+            return []
+        disk.write(core.writes(syncing=True))
+        disk.sync()
+        self._has_half = self.is_amid_command()
+        return core.synced()
 
     def crash(self) -> None:
         """Lose everything that is not on disk."""
@@ -143,7 +138,6 @@ class SimulatedNode:
         self.next_tick = -1
         self.waiting_rows.clear()
         self.waiting_frames.clear()
-        self._uncommitted.clear()
         self.evaluator.restore(self._fresh)
 
     def restart(self, disk_lost: bool) -> None:
@@ -151,8 +145,7 @@ class SimulatedNode:
         self.up = True
         self.incarnation += 1
         if disk_lost:
-            self.disk, self.committed = {}, False
-        self.delivery = self._new_delivery()
-        if self.committed:
-            stored = {name: list(self.disk.get(name, ())) for name in self.durable}
-            self.evaluator.load(self.delivery.load(stored))
+            self._disk = SimulatedDisk()
+        self._new_core()
+        if not self._disk.is_new:
+            self._core.load(self._disk.stored(self.member.program))

@@ -217,7 +217,7 @@ async def test_decided_is_answered_when_all_earlier_commands_are_in_the_log(
     series: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The node may answer after each tick, or after a series of ticks."""
-    monkeypatch.setattr("bloomish.runtime.node.node.SERIES_TICKS", series)
+    monkeypatch.setattr("bloomish.runtime.node.core.SERIES_TICKS", series)
     node = started(Undecided)
     caller, other = Caller(node), Caller(node)
     caller.ask(1, "decided")

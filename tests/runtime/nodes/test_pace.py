@@ -23,6 +23,7 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.node import core
 from bloomish.runtime.node import node as nodes
 from bloomish.runtime.node.node import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
@@ -172,8 +173,8 @@ async def test_a_long_series_gives_others_their_turn_and_goes_on_until_nothing_c
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A command of a log may make it twice as long.  The last tick finds nothing to change."""
-    monkeypatch.setattr(nodes, "SERIES_TICKS", 4)
-    monkeypatch.setattr(nodes, "WHOLE_SERIES_SECONDS", seconds)
+    monkeypatch.setattr(core, "SERIES_TICKS", 4)
+    monkeypatch.setattr(core, "WHOLE_SERIES_SECONDS", seconds)
     node = started(program, tmp_path if disk else None)
     await asyncio.sleep(1)
     before = node.tick_number

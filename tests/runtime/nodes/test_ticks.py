@@ -24,6 +24,7 @@ from bloomish import (
 )
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
+from bloomish.runtime.node import core
 from bloomish.runtime.node import node as nodes
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.errors import StoreError
@@ -96,7 +97,8 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "queues": {"b-0": [1, 5], "z-0": [0, 0]}, "unreachable": ["b-0"],
         "outstanding": {"b-0": 9, "z-0": 0}, "received": {}, "unacknowledged": [],
         "pending": False, "rejected_rows": 0, "clients": 0, "why_not_ready": "", "logs": [],
-        "store_bytes": 0, "disk_free_bytes": None,
+        "store_bytes": 0, "disk_free_bytes": None, "identity": None, "suspended": [],
+        "undecided_seconds": 0.0,
     }  # fmt: skip
     node.wake()
     assert node.status()["pending"]
@@ -345,7 +347,7 @@ class Chain(Program):
 async def test_rows_leave_before_a_commit_that_only_later_ticks_need(
     order: int, commits_before_it_leaves: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(nodes, "works_in_steps", lambda program: False)
+    monkeypatch.setattr(core, "works_in_steps", lambda program: False)
     node = started(Chain, tmp_path)
     await asyncio.sleep(1)
     before, left = node.counters.commits, []

@@ -165,3 +165,21 @@ def test_nobody_waits_for_a_majority() -> None:
 def test_verdicts(structure: str) -> None:
     words = {one.word for one in check(f"bloomish.programs.state.{structure}").verdicts}
     assert "convergent" in words and words <= {"convergent", "monotone", "local"}
+
+
+@pytest.mark.parametrize("amount", [1 << 62, -(1 << 62) - 1])
+def test_a_counter_may_outgrow_64_bits_and_come_back(amount: int) -> None:
+    values = list[int]()
+
+    async def instance(node: Any, number: int) -> None:
+        likes = Counter(node, "likes")
+        await likes.add(amount)
+        await asyncio.sleep(1)
+        values.append(await likes.value())
+        await asyncio.sleep(1)
+        await likes.add(-amount)
+        await asyncio.sleep(1)
+        values.append(await likes.value())
+
+    world = serve(load_cluster("bloomish.programs.state.counter"), "", 0, instance, count=3)
+    assert values == [3 * amount] * 3 + [0] * 3 and not world.violations

@@ -1,0 +1,286 @@
+"""What a node decides, without sockets, files, clocks or an event loop.
+
+A *driver* does the I/O: `node.py` on a real machine, and the simulator in virtual time.  It hands
+rows to the core, calls `tick`, and then does what the returned `Ready` says, in this order:
+
+1. Send the *early* frames.  They depend on nothing that is not on disk, so the core hands them over
+   while the tick still runs.  A leader's peers vote while its own disk works.
+2. Write `writes()`.
+3. If `Ready.sync` is `NOW`, sync the disk, call `synced`, and send the acknowledgements that it
+   returns.  If it is `SOON`, do the same within a moment.  A driver may always sync earlier.
+4. Send `frames(ready)`, and answer the clients.
+5. If `Ready.again` holds, call `tick` again without waiting for anything.
+
+So nothing leaves a node that a crash could make untrue.  `frames` asserts that.  Only tables that
+are *recoverable from peers* may lag behind what others have heard: see `checks/regained.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from operator import itemgetter
+
+from bloomish import ir
+from bloomish.checks.ephemeral import command_steps, works_in_steps
+from bloomish.checks.regained import regained_tables
+from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
+from bloomish.runtime.network.framing import channels_in_frame, unpack
+from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
+from bloomish.runtime.node.logs import Logs
+from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
+from bloomish.runtime.node.suspended import SuspendedViews
+from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
+from bloomish.runtime.store.changes import pack_changes
+
+SERIES_SECONDS = 0.002
+"""After this time no further tick joins a series, so that new arrivals get their turn."""
+WHOLE_SERIES_SECONDS = 0.1
+"""The same for nodes with durable channels, whose commits should hold the whole effect of a row."""
+LOOK_EVERY = 0.5
+"""Seconds between two looks at the logs: who the members are, and whether commands get through."""
+
+Writes = list[Mapping[str, bytes]]
+"""Changes of durable tables, in order, as `pack_changes` makes them."""
+
+
+class Sync(Enum):
+    """When the disk must have the writes."""
+
+    NO = "there are none"
+    SOON = "nobody hears of them yet"
+    NOW = "before anything else leaves the node"
+
+
+@dataclass(slots=True)
+class Ready:
+    """What a series of ticks has done, and what the driver must do next."""
+
+    done: Series
+    sync: Sync = Sync.NO
+    again: bool = False
+    recovery: Recovery | None = None
+    """What the first tick left out, if it failed."""
+    refused: Sequence[tuple[str, Sequence[Refusal]]] = ()
+    """Rows of durable channels that do not fit this program, by sender."""
+    rows_early: int = 0
+    """Rows that have left early, and that `done` does not count."""
+    departed: Sequence[str] = ()
+    """Nodes that have left the log, and whose messages were dropped."""
+
+
+class Core:
+    """The state of one node between two starts.
+
+    `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
+    measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
+    takes one tick at a time.
+    """
+
+    def __init__(
+        self,
+        program: ir.Program,
+        evaluator: Evaluator,
+        nodes: Container[str],
+        stream: str,
+        *,
+        has_disk: bool,
+        send_early: Callable[[Frames], None],
+        timer: Callable[[], float] | None = None,
+        stepwise: bool = False,
+        suspended: SuspendedViews | None = None,
+    ) -> None:
+        self.evaluator = evaluator
+        self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
+        self.logs = Logs(program, evaluator)
+        self.rejected_rows = RejectedRows()
+        self.suspended = suspended or SuspendedViews()
+        self.tick_number = 0
+        self.members: frozenset[str] = frozenset()
+        """The members of the node's logs, as of the last look."""
+        self.must_sync = False
+        """Whether a crash could take something that others must not hear of before it is safe."""
+        self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
+        """Whether all effects of a row are committed together, although they take several ticks."""
+        self._nodes = nodes
+        self._has_disk = has_disk
+        self._send_early = send_early
+        self._timer = timer
+        self._limit = 1 if stepwise else SERIES_TICKS
+        self._command_steps = [] if stepwise else command_steps(program)
+        self._skips = skip_inputs(program)
+        self._recoverable = regained_tables(program)
+        self._votes = self.logs.tables - self._recoverable
+        self._has_voted = False
+        """Whether a vote has changed.  Then the disk works while the others vote."""
+        self._writes: Writes = []
+        self._unsynced = False
+        self._sync_is_due = False
+        self._held: Frames = []
+        """Frames of the current series that wait for its end."""
+        self._rows_early = 0
+        self._looked = 0.0
+
+    def load(self, stored: Mapping[str, Iterable[Row]]) -> None:
+        """Go on from the tables on the disk.  Call this before the first tick."""
+        self.evaluator.load(self.delivery.load(stored))
+
+    # -- events
+
+    def durable_arrived(self, sender: str, frame: bytes) -> Frames:
+        """Take a message of a durable channel, or its acknowledgement.  Return what to send now.
+
+        Afterwards, `delivery` says whether a message waits for a tick, or is owed a sync.
+        """
+        self.delivery.receive(sender, unpack(frame))
+        return self.delivery.due()
+
+    def tick(self, now: float, is_seen: Callable[[Series], bool]) -> Ready:
+        """Take a tick, and those that follow it directly.
+
+        `is_seen` says whether clients will be told something about these ticks.  Raise
+        `UnrecoverableTick` if the node cannot go on.
+        """
+        delivery, receive = self.delivery, self.evaluator.receive
+        refused = []
+        if delivery.waiting:
+            refused = [(sender, receive(frame).refused) for sender, frame in delivery.take()]
+        self._rows_early, recovery = 0, None
+        try:
+            done = self._whole_series(now) if self.commits_series else self._series(now)
+        except TickFailed as failure:
+            number, rows = self.tick_number + 1, self.rejected_rows
+            recovery = recover(
+                self.evaluator, rows, failure, now, number, self._skips, self.suspended.suspend
+            )
+            done = alone(recovery.tick)
+            self._keep(done)
+        self.tick_number = done.number
+        again = done.again or bool(delivery.waiting)
+        ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
+        if abs(now - self._looked) >= LOOK_EVERY:
+            ready.departed = self._look(now)
+        if self._unsynced or delivery.unfinished:
+            is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
+            urgent = self._has_voted or (is_told and (self.must_sync or delivery.unfinished))
+            ready.sync = Sync.NOW if urgent else Sync.SOON
+            self._sync_is_due = bool(urgent)
+        return ready
+
+    def writes(self, syncing: bool = False) -> Writes:
+        """Return what to write.  Before a sync, this includes the state of durable channels."""
+        writes, self._writes = self._writes, []
+        if syncing and self.delivery.unfinished:
+            changes = self.delivery.changes()
+            if changes and self._has_disk:
+                writes.append(pack_changes(changes))
+        return writes
+
+    def synced(self) -> Frames:
+        """Note that the disk has all of `writes(syncing=True)`.  Return the acknowledgements."""
+        assert not self._writes, "a sync has left out some writes"
+        self._unsynced = self._sync_is_due = self.must_sync = self._has_voted = False
+        return self.delivery.acknowledgements()
+
+    def frames(self, ready: Ready) -> Frames:
+        """Return the frames of a series that have not left early."""
+        assert not self._sync_is_due, "rows or answers would leave before the sync"
+        if not ready.done.rows_out:
+            return []
+        later = self.delivery.due() if self.commits_series else self.evaluator.frames()
+        held, self._held = self._held, []
+        return sorted(held + later, key=itemgetter(0)) if held else later
+
+    # -- series of ticks
+
+    def _series(self, now: float) -> Series:
+        """Take a tick and the ticks that it wants.
+
+        If the rows of the first tick need no sync, they leave before that of later ticks.
+        """
+        seconds = SERIES_SECONDS if self._timer else _FOR_EVER
+        if not self._has_disk:
+            return self.evaluator.series(now, self._limit, seconds)
+        first = self.evaluator.series(now, 1, seconds)
+        self._write(first)
+        if not first.again or self._limit == 1:
+            return first
+        if first.rows_out and not self.must_sync:
+            self._held = self.evaluator.frames()
+        try:
+            more = self.evaluator.series(now, self._limit - 1, seconds)
+        except TickFailed:
+            return first  # the next series starts with this tick and reports the failure
+        self._write(more)
+        if self._held and self.must_sync:
+            self._release_early()
+            self._rows_early, first.rows_out = first.rows_out, 0
+        return followed(first, more)
+
+    def _whole_series(self, now: float) -> Series:
+        """Take ticks until nothing changes, so that one commit has all effects of a row.
+
+        Otherwise a crash could leave half of its effects, and the row would not come again.
+        """
+        limit, timer = self._limit, self._timer
+        end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
+        done = self.evaluator.series(now, 1, _FOR_EVER)
+        self._keep(done)
+        while done.again and done.count < 2 * limit:
+            ticks, seconds = limit - done.count, end - timer() if timer else _FOR_EVER
+            if ticks <= 0 or seconds <= 0:
+                if not any(map(self.evaluator.contents, self._command_steps)):
+                    break
+                ticks = 1  # only finish the current command
+            try:
+                more = self.evaluator.series(now, ticks, seconds)
+            except TickFailed:
+                break  # as above
+            self._keep(more)
+            done = followed(done, more)
+        return done
+
+    def _keep(self, done: Series) -> None:
+        """Note the writes of some ticks, and hold their frames until these are synced.
+
+        Equal rows of two ticks are two messages, so each tick needs frames of its own.
+        """
+        self._write(done)
+        if not (self.commits_series and done.rows_out):
+            return
+        self._held += self.delivery.keep(self.evaluator.frames())
+        if not (self.must_sync or self.delivery.unfinished) and all(
+            self.logs.channels.issuperset(channels_in_frame(body)) for _, body in self._held
+        ):
+            self._release_early()  # a log asks the others for their votes before it writes its own
+
+    def _release_early(self) -> None:
+        frames, self._held = self._held, []
+        self._send_early(frames)
+
+    def _write(self, done: Series) -> None:
+        # The first write marks a disk as used, even if it is empty.
+        if self._has_disk and (done.packed or not self.tick_number):
+            self._writes.append(done.packed)
+            self._unsynced = True
+            if not self._recoverable.issuperset(done.packed):
+                self.must_sync = True
+                self._has_voted |= not self._votes.isdisjoint(done.packed)
+
+    # -- following the logs
+
+    def _look(self, now: float) -> list[str]:
+        """Look at the logs.  Return the nodes that have left, and drop their messages."""
+        self._looked = now
+        self.logs.waited(now)
+        before, self.members = self.members, self.logs.members()
+        if self.members in (before, frozenset()):
+            return []
+        unknown = {one for one in self.delivery.unacknowledged() if one not in self._nodes}
+        departed = sorted((before | unknown) - self.members - {self.evaluator.node})
+        self.delivery.drop(departed)
+        return departed
+
+
+_FOR_EVER = 1e6

@@ -1,0 +1,53 @@
+"""A disk in memory that loses what was not synced."""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.node.core import Writes
+from bloomish.runtime.store.changes import join_changes, unpack_changes
+
+Tables = dict[str, dict[Row, None]]
+"""The rows of each table that has ever had some."""
+
+
+class SimulatedDisk:
+    """The durable tables of a simulated node."""
+
+    def __init__(self) -> None:
+        self.is_new = True
+        """Whether nothing was ever synced."""
+        self._tables: Tables = {}
+        self._written: Writes = []
+        self._synced: Writes = []
+        """What is safe, and not in `_tables` yet.  Most runs never read it."""
+
+    def write(self, writes: Writes) -> None:
+        """Take changes, which a crash loses until `sync` is called."""
+        self._written += writes
+
+    def sync(self) -> None:
+        """Make all writes safe."""
+        self.is_new = self.is_new and not self._written
+        self._synced += self._written
+        self._written = []
+
+    def crash(self) -> None:
+        """Lose what was not synced."""
+        self._written = []
+
+    def tables(self) -> Tables:
+        """Return what is safe."""
+        synced, self._synced = self._synced, []
+        for name, (removed, added) in unpack_changes(b"".join(map(join_changes, synced))):
+            table = self._tables.setdefault(name, {})
+            for row in removed:
+                table.pop(row, None)
+            table.update(dict.fromkeys(added))
+        return self._tables
+
+    def stored(self, program: ir.Program) -> dict[str, list[Row]]:
+        """Return what a node with this program loads."""
+        durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
+        empty: dict[str, list[Row]] = {name: [] for name in durable}
+        return empty | {name: list(rows) for name, rows in self.tables().items()}
