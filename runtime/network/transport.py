@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+from contextlib import suppress
+from functools import partial
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.inbound import UNIDENTIFIED, Inbound, InboundConnection
@@ -22,6 +24,15 @@ def open_listener(host: str, port: int) -> socket.socket:
     return socket.create_server(name[:2], family=family, backlog=BACKLOG)
 
 
+async def _readable(listener: socket.socket) -> None:
+    loop, ready = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(listener, ready.set)
+    try:
+        await ready.wait()
+    finally:
+        loop.remove_reader(listener)
+
+
 class Transport:
     """All connections of a node."""
 
@@ -33,6 +44,7 @@ class Transport:
         self._accepting: list[asyncio.Task[None]] = []
         self._handshakes: dict[asyncio.Task[None], None] = {}
         """The oldest first."""
+        self._closed = False
 
     async def listen(self, listener: socket.socket) -> None:
         """Accept the connections of a socket that listens.  A node can have several."""
@@ -52,7 +64,11 @@ class Transport:
         with listener:
             while True:
                 try:
-                    connection, name = await loop.sock_accept(listener)
+                    # Not `sock_accept`: if that is cancelled, it may keep a connection open.
+                    connection, name = listener.accept()
+                except BlockingIOError:
+                    await _readable(listener)
+                    continue
                 except OSError as fault:
                     # Most often, the process has no file descriptors left.  Nothing tells when
                     # one is free again, so try again soon.
@@ -63,8 +79,14 @@ class Transport:
                     next(iter(self._handshakes)).cancel()
                 task = loop.create_task(self._handshake(connection, str(name), tls))
                 self._handshakes[task] = None
-                task.add_done_callback(self._handshakes.pop)
+                task.add_done_callback(partial(self._handshake_ends, connection))
                 await asyncio.sleep(0)  # existing connections have their turn, too
+
+    def _handshake_ends(self, connection: socket.socket, task: asyncio.Task[None]) -> None:
+        del self._handshakes[task]
+        if task.cancelled():  # perhaps before it began; then the other side would wait for ever
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
 
     async def _handshake(
         self, connection: socket.socket, name: str, tls: ssl.SSLContext | None
@@ -83,9 +105,11 @@ class Transport:
 
     async def accept_local(self, connection: socket.socket) -> None:
         """Accept a connection from this process, which needs no certificate."""
-        await asyncio.get_running_loop().connect_accepted_socket(
+        transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
             lambda: InboundConnection(self.inbound), connection
         )
+        if self._closed:
+            transport.close()
 
     def outbound_to(self, peer: str) -> Outbound:
         """Return the queue and connection to a peer.  Create them on first use."""
@@ -111,6 +135,7 @@ class Transport:
 
         Until then, queued rows can still be sent.
         """
+        self._closed = True
         for task in (*self._accepting, *self._handshakes):
             task.cancel()
         await asyncio.gather(*self._accepting, return_exceptions=True)

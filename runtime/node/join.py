@@ -53,6 +53,8 @@ class JoinedNode(RemoteNode):
 
     async def _dial(self, receiver: Receiver) -> NodeConnection:
         """Connect to the node over a pair of sockets."""
+        if self._node is not None and self._node.stopped is not None:
+            self._starts.clear()  # it may start again, with another version of the program
         starting = asyncio.ensure_future(self._starts.wait())
         await asyncio.wait({starting, self._running}, return_when=asyncio.FIRST_COMPLETED)
         starting.cancel()
