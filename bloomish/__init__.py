@@ -72,6 +72,7 @@ __all__ = [
     "eventually",
     "field",
     "function",
+    "ghost",
     "here",
     "index",
     "input",
@@ -170,7 +171,7 @@ if TYPE_CHECKING:
         morphism,
     )
     from bloomish.notation.program import Program, Service, compile
-    from bloomish.notation.promises import assume, converged, protocol
+    from bloomish.notation.promises import assume, converged, ghost, protocol
     from bloomish.notation.service import (
         counter,
         operation,
@@ -243,7 +244,7 @@ _WORDS = {
     ),
     "bloomish.notation.program": "Program Service compile",
     "bloomish.notation.service": "counter operation partition query remember task timer",
-    "bloomish.notation.promises": "assume converged protocol",
+    "bloomish.notation.promises": "assume converged ghost protocol",
     "bloomish.notation.terms": "either not_",
     "bloomish.readers.sql.embed": "sql",
 }
