@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.result import Report
@@ -47,7 +48,8 @@ def analyse(
                 raise broken.error()
     inference = infer(System(source.data), verbose=explain)
     report = conclude(inference, _replica_counts(source.data, replicas))
-    return inference, replace(report, warnings=source.warnings + report.warnings)
+    apart = local_inputs(inference.system, report.replicas)
+    return inference, replace(report, warnings=(*source.warnings, *report.warnings, *apart))
 
 
 @dataclass(frozen=True, slots=True)
