@@ -1,0 +1,73 @@
+"""When a node must take an empty tick before it sleeps.
+
+Most rules derive no more without a message than with it.  This one does:
+
+    late(k) <= seen(k) & notin(put(_, k))
+
+So a node that had a row in `put` takes another tick.  Proofs rely on this: a node that sleeps is
+one whose empty tick would do nothing.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
+from bloomish.ir.binding import is_positive
+
+
+def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
+    """Return the rules that may derive more in an empty tick, each with the events that it misses.
+
+    It is None if no row shows that the tick is due, and in protocols, which wake themselves.  The
+    nodes of a Dedalus program take every tick.
+    """
+    ephemeral = ephemeral_collections(program) if program.notation != "dedalus" else frozenset()
+    scopes = tuple(f"{guard.scope}." if guard.scope else "" for guard in program.guards)
+    collections = {c.name: c for c in program.collections}
+    makers: dict[str, list[ir.Rule]] = {name: [] for name in ephemeral}
+    for rule in program.rules:
+        if rule.head in ephemeral and rule.op != "<~":
+            makers[rule.head].append(rule)
+    events: set[str] = set()  # collections that are empty a few ticks after the last arrival
+
+    def is_prompted(rule: ir.Rule) -> bool:
+        return any(is_positive(atom) and atom.collection in events for atom in rule.body)
+
+    unsure = ephemeral.difference(facts.collection for facts in program.facts)
+    while found := {name for name in unsure - events if all(map(is_prompted, makers[name]))}:
+        events |= found
+
+    def behind(names: list[str]) -> frozenset[str] | None:
+        for name in names:
+            rules = [] if name in events else makers[name]
+            if name.startswith(scopes) or any(rule.op != "<=" for rule in rules):
+                return None
+            if name not in events and collections[name].kind in SOURCES:
+                return None
+            read = (atom.collection for rule in rules for atom in rule.body if is_positive(atom))
+            names += [one for one in dict.fromkeys(read) if one in ephemeral and one not in names]
+        return frozenset(events.intersection(names))
+
+    waiting = {}
+    for rule in program.rules if ephemeral else ():
+        totals = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+        missed = [
+            atom.collection
+            for atom in rule.body
+            if isinstance(atom, ir.Atom) and atom.collection in ephemeral
+            if atom.negated or totals or _has_cells(collections[atom.collection])
+        ]
+        if missed and not is_prompted(rule):
+            waiting[rule.name] = None if rule.head.startswith(scopes) else behind(missed)
+    return waiting
+
+
+def waking_events(program: ir.Program) -> tuple[str, ...]:
+    """Return the collections whose rows make a node take another tick."""
+    return tuple(
+        sorted({name for names in waiting_rules(program).values() for name in names or ()})
+    )
+
+
+def _has_cells(collection: ir.Collection) -> bool:
+    return any(isinstance(column.type, ir.Lattice) for column in collection.columns)
