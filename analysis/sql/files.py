@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-import sys
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
-from bloomish.targets.modules import read_text
+from bloomish.readers.text import read_standard_input, read_text, suffix
+
+_UNDOES = re.compile(r"(^|.*[._])down\.sql|U\d[\d._]*__.*", re.I)
+"""Names of migrations that take another one back."""
 
 
 def is_sql(target: str) -> bool:
     """Return whether a target is SQL: a .sql file, standard input, or a folder with such files."""
     path = Path(target)
-    return target == "-" or path.suffix == ".sql" or (path.is_dir() and any(path.rglob("*.sql")))
+    if target == "-" or (suffix(path) == ".sql" and not path.is_dir()):
+        return True
+    return path.is_dir() and any(suffix(one) == ".sql" for one in path.rglob("*"))
 
 
 def texts(targets: Sequence[str]) -> list[tuple[str, str]]:
@@ -22,7 +27,7 @@ def texts(targets: Sequence[str]) -> list[tuple[str, str]]:
     for target in targets:
         path = Path(target)
         if target == "-":
-            found["<stdin>"] = sys.stdin.read()
+            found["<stdin>"] = read_standard_input()
         elif not is_sql(target):
             raise BloomishError(f"{target} is no SQL\n  help: check programs one at a time")
         elif not path.exists():
@@ -34,10 +39,35 @@ def texts(targets: Sequence[str]) -> list[tuple[str, str]]:
 
 
 def _files_in(folder: Path) -> list[Path]:
-    """Return the SQL files of a folder, without those that dbt has written or installed there."""
-    made = {
-        project.with_name(name)
-        for project in folder.rglob("dbt_project.yml")
-        for name in ("target", "dbt_packages")
-    }
-    return sorted(file for file in folder.rglob("*.sql") if made.isdisjoint(file.parents))
+    """Return the SQL files of a folder in the order of migrations, and the models of dbt in it.
+
+    Leave out a dbt project's macros, tests and packages, and the files that dbt has written.
+    """
+    from bloomish.readers.sql.dbt.layout import PROJECT, Layout, absolute
+
+    inside = [one for one in folder.rglob("*") if one.is_file()]
+    roots = [absolute(one.parent) for one in inside if one.name == PROJECT]
+    roots += [one for one in absolute(folder).parents if (one / PROJECT).is_file()][:1]
+    others: set[Path] = set()
+    models: set[Path] = set()
+    for root in sorted(roots):
+        if others.isdisjoint(root.parents):
+            layout = Layout(root)
+            others |= {*layout.without_models()} - {absolute(folder), *absolute(folder).parents}
+            models |= {*layout.models()}
+    names = {one.name.lower() for one in inside}
+
+    def is_wanted(file: Path) -> bool:
+        if absolute(file) in models:
+            return others.isdisjoint(absolute(file).parents)
+        forward = re.sub(r"down(?=\.sql$)", "up", re.sub(r"^u(?=\d)", "v", file.name.lower()))
+        undoes = _UNDOES.fullmatch(file.name) and forward in names
+        return suffix(file) == ".sql" and others.isdisjoint(absolute(file).parents) and not undoes
+
+    return sorted(filter(is_wanted, inside), key=_in_order)
+
+
+def _in_order(file: Path) -> tuple[bool, list[str]]:
+    """Return a key by which `V2` comes before `V10`, and repeatable migrations come last."""
+    padded = (re.sub(r"\d+", lambda found: found[0].zfill(20), one) for one in file.parts)
+    return file.name.startswith("R__"), [one.replace("__", " ") for one in padded]

@@ -6,14 +6,17 @@ column, its whole row; the columns that a query names are computed from it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
+from functools import partial, reduce
 from pathlib import PurePath
 from typing import Literal as OneOf
 
 from sqlglot import exp
 
 from bloomish import ir
+from bloomish.analysis.sql.incremental import incremental
+from bloomish.analysis.sql.schema import Schema
 from bloomish.analysis.sql.writes import (
     CALLS,
     Write,
@@ -24,20 +27,15 @@ from bloomish.analysis.sql.writes import (
     refreshes,
     upsert,
 )
+from bloomish.ir.errors import ProgramError
 from bloomish.readers.sql.builder import Builder
 from bloomish.readers.sql.clauses import Clause
+from bloomish.readers.sql.dbt.model import Model
+from bloomish.readers.sql.declarations import SqlColumn, Table
 from bloomish.readers.sql.model import OTHERS, Relation
 from bloomish.readers.sql.places import Clauses
 from bloomish.readers.sql.queries import defined, query
-from bloomish.readers.sql.script import (
-    Script,
-    SqlColumn,
-    Statement,
-    Table,
-    declares,
-    filled_columns,
-    plain_name,
-)
+from bloomish.readers.sql.script import Script, Statement, declares, filled_columns, plain_name
 from bloomish.readers.sql.tables import table
 
 _CHANGES = (exp.Delete, exp.Update, exp.TruncateTable)
@@ -57,13 +55,17 @@ class Item:
     target: str = ""
     """The collection that a statement fills."""
     reads: tuple[str, ...] = ()
+    shown: bool = True
+    """Otherwise it only matters to those that read it."""
 
 
 class Project:
     """The program of some texts, and the items in it that get a verdict."""
 
-    def __init__(self, scripts: Sequence[Script]) -> None:
-        self.tables = {table.name: table for script in scripts for table in script.tables.values()}
+    def __init__(self, scripts: Sequence[Script], unasked: Container[str] = ()) -> None:
+        """Read some scripts. Those of the files `unasked` get no verdicts of their own."""
+        self.schema = Schema()
+        self.tables = self.schema.tables
         self.tables[CALLS.name] = CALLS
         self.items: list[Item] = []
         self.assumed: dict[str, ir.Span] = {}
@@ -71,69 +73,90 @@ class Project:
         self.collections: dict[str, str] = {}
         """By table: its collection."""
         self.builder = Builder(Clauses(""), False, query, self.find)
+        self.dropped: list[str] = []
+        """Views that get no verdict, because a later statement drops them."""
         self._relations: dict[str, Relation] = {}
-        self._views: dict[str, Statement] = {}
         self._filled: set[str] = set()
         self._several = len(scripts) > 1
-        self._dropped: set[str] = set()
+        self._unasked = unasked
         self._changing: dict[str, Clause] = {}
         """Tables that also lose rows, and what says so."""
         self._deletions: dict[int, exp.Expr] = {}
+        self._incremental: dict[int, Model] = {}
+        """By the id of a statement: the model whose table it fills."""
+        models = [script.model for script in scripts if script.model]
+        self._keys = {name: keys for one in models for name, keys in one.keys.items() if keys}
+        self._models = {one.name for one in models}
+        self._sources = {name for one in models for name in one.sources}
+        statements = [one for script in scripts for one in script.statements]
+        for script in scripts:
+            self._define(script)
         for script in scripts:
             self._deletions |= refreshes(script.statements)
-            queries = [one for one in script.statements if isinstance(one.tree, exp.Query)]
-            for one in script.statements:
-                self._announce(one, script, queries == [one] and bool(script.model or scripts[1:]))
+        self._refreshing = {*map(id, self._deletions.values())}
+        for one in statements:
+            self._announce(one)
+        self._views = dict(self.schema.views)
+        """The views that are not translated yet."""
         names = {id(statement): name for name, statement in self._views.items()}
-        for one in (one for script in scripts for one in script.statements):
-            if declares(one.tree):
-                continue
-            if one.error is not None:
-                gap = Clause("not analysed", one.error.what, one.error.span)
-                self.items.append(Item("", "statement", one.span, gaps=(gap,)))
-            elif id(one) not in names:
-                self._statement(one)
-            elif names[id(one)] in self._views:
-                self._view(names[id(one)], self._views.pop(names[id(one)]))
+        for one in statements:
+            if id(one) in names:
+                self._with_its_views(names[id(one)])
+            elif not declares(one) and id(one) not in self.schema.replaced:
+                self._guarded("", one, self._statement)
 
-    def _announce(self, statement: Statement, script: Script, is_model: bool) -> None:
-        """Note which view a statement defines, or which table it fills or changes."""
+    def _define(self, script: Script) -> None:
+        """Add the definitions of a script. The only query of a file is a model with its name."""
+        queries = [one for one in script.statements if isinstance(one.tree, exp.Query)]
+        model = script.model
+        name = model.name if model else PurePath(script.places.filename).stem.lower()
+        for one in script.statements:
+            is_model = len(queries) == 1 and one is queries[0] and bool(model or self._several)
+            if is_model and model is not None and model.storage.strategy:
+                self._incremental[id(one)] = model
+                self._filled.add(name)
+                self.schema.names.add(name)
+            else:
+                self.schema.apply(one, name if is_model and not declares(one) else "")
+
+    def _announce(self, statement: Statement) -> None:
+        """Note which table a statement fills or changes."""
         tree = statement.tree
-        if isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Query):
-            self._views[plain_name(tree.this)] = statement
-        elif is_model:  # it has the name of its file
-            self._views[PurePath(script.places.filename).stem.lower()] = statement
-        elif isinstance(tree, exp.Drop):
-            self._dropped |= {*map(plain_name, tree.args.get("tables") or [tree.this])}
-        elif isinstance(tree, exp.Insert | exp.Merge):
-            self._filled.add(plain_name(tree.this))
+        if isinstance(tree, exp.Insert | exp.Merge):
+            self._filled.add(self._meant(plain_name(tree.this)))
+            self.schema.names.add(self._meant(plain_name(tree.this)))
         elif isinstance(tree, _CHANGES) and not self._refreshes(tree):
-            name = changed_table(tree)
+            name = self._meant(changed_table(tree))
             what = f"{tree.key.upper()[:8]} changes rows of {name}"
             self._changing[name] = Clause("changing table", what, statement.span)
+            self.schema.names.add(name)
 
     def _refreshes(self, tree: exp.Expr) -> bool:
         """Return whether an INSERT fills again what a DELETE has emptied."""
-        return any(tree is one for one in self._deletions.values())
+        return id(tree) in self._refreshing
 
     # --------------------------------------------------------------- relations
 
+    def _meant(self, name: str) -> str:
+        """Return the known name for a name. A source of dbt is never the model of its name."""
+        meant = self.schema.names.meant(name)
+        return name if name in self._sources and meant in self._models else meant
+
     def find(self, name: str, node: exp.Expr, builder: Builder) -> Relation:
         """Return a table or view. What no file declares is assumed to only gain rows."""
-        names = {*self._relations, *self._views, *self.tables}
-        alike = [one for one in names if one.split(".")[-1] == name.split(".")[-1]]
-        if name not in names and len(alike) == 1:  # another schema stands before it
-            (name,) = alike
-        if name not in self._relations and name in self._views:
-            self._view(name, self._views.pop(name))
+        written, name = name, self._meant(name)
+        self._with_its_views(name)
         if name not in self._relations:
             declared = self.tables.get(name)
             if declared is None:
-                declared = Table(name, (SqlColumn(OTHERS),))
-                if name not in self._filled:
+                declared = Table(name, (SqlColumn(OTHERS),), said="const" * (name == "dual"))
+                if name not in self._filled and name != "dual":
                     self.assumed.setdefault(name, builder.places.of(node))
             found = table(declared, builder, self._changing.get(name))
-            self._relations[name] = found
+            keys = self._keys.get(name) or self._keys.get(written, ())
+            self._relations[name] = reduce(builder.keyed, keys, found)
+            if name not in self._sources:
+                self.schema.names.add(name)
             self.collections[name] = found.rows[0].body[0].collection  # type: ignore[union-attr]
         return self._relations[name]
 
@@ -144,6 +167,35 @@ class Project:
 
     # -------------------------------------------------------------- statements
 
+    def _with_its_views(self, name: str) -> None:
+        """Translate a view after those that it reads, in a loop: the chain may be long."""
+        pending: list[tuple[str, Statement | None]] = [(name, None)]
+        while pending:
+            name, statement = pending.pop()
+            if statement is not None:
+                self._guarded(name, statement, partial(self._view, name))
+            elif name in self._views:
+                statement = self._views.pop(name)
+                pending.append((name, statement))
+                pending += [(one, None) for one in self._read(statement)[::-1]]
+
+    def _read(self, statement: Statement) -> list[str]:
+        """Return the tables and views that a statement names."""
+        tree = statement.tree
+        tree = tree.expression or tree if isinstance(tree, exp.Create) else tree
+        names = (plain_name(one) for one in tree.find_all(exp.Table, bfs=False))
+        return [*dict.fromkeys(map(self._meant, names))]
+
+    def _guarded(self, name: str, statement: Statement, judge: Callable[[Statement], None]) -> None:
+        """Judge a statement. If it is not SQL, or beyond a limit, then only it is not analysed."""
+        try:
+            if statement.error is not None:
+                raise statement.error
+            judge(statement)
+        except ProgramError as error:
+            gap = Clause("not analysed", error.what, error.span, error.fix)
+            self._add(statement, Item(name, "statement", statement.span, gaps=(gap,)))
+
     def _view(self, name: str, statement: Statement) -> None:
         tree, builder = statement.tree, self.builder.within(statement, name or "query")
         what: What = "view"
@@ -153,12 +205,16 @@ class Project:
         else:
             what, found = "query", query(tree, None, builder)
         stored = builder.stored(found, builder.view)
-        anew = name in self._dropped or tree.args.get("replace") or tree.args.get("refresh")
+        anew = name.split(" at line ")[0] in self.schema.remade
+        anew = anew or bool(tree.args.get("replace") or tree.args.get("refresh"))
         made = Write("once") if what == "table" and not anew else None
         if not builder.gaps:  # otherwise it is a table about which nothing is known
-            self._relations[name] = stored if what == "table" else found
-        gaps = tuple(builder.gaps)
-        self._add(statement, Item(name, what, statement.span, builder.view, made, gaps))
+            found = stored if what == "table" else found
+            self._relations[name] = reduce(builder.keyed, self._keys.get(name, ()), found)
+        gone = what == "view" and name in self.schema.dropped and not self.schema.is_read(name)
+        self.dropped += [name] * gone
+        item = Item(name, what, statement.span, builder.view, made, tuple(builder.gaps))
+        self._add(statement, replace(item, shown=not gone))
 
     def _statement(self, statement: Statement) -> None:
         """Judge a statement that is no view."""
@@ -167,7 +223,9 @@ class Project:
             fill_parameters(tree)
         if self._refreshes(tree):
             return
-        if isinstance(tree, exp.Query):
+        if id(statement) in self._incremental:
+            self._increment(statement, self._incremental[id(statement)])
+        elif isinstance(tree, exp.Query):
             of = f" of {PurePath(span.file).name}" if self._several else ""
             self._view(f"query at line {span.line}{of}", statement)
         elif isinstance(tree, exp.Merge) or (
@@ -190,7 +248,8 @@ class Project:
         """Judge INSERT ... SELECT and MERGE."""
         tree = statement.tree
         assert isinstance(tree, exp.Insert | exp.Merge)
-        name, table = plain_name(tree.this), self.tables.get(plain_name(tree.this))
+        name = plain_name(tree.this)
+        table = self.tables.get(self._meant(name))
         builder = self.builder.within(statement, f"insert_{name}")
         made = upsert(tree, table.key if table is not None else ())
         if table is not None and table.said == "const":
@@ -198,7 +257,7 @@ class Project:
         target = self._target(name, tree.this, builder)
         found = query(made.query, None, builder)
         if isinstance(tree, exp.Insert) and OTHERS not in found.names:
-            declared = [one.name for one in table.columns] if table is not None else ()
+            declared = [one.name for one in table.columns if one.name != OTHERS] if table else ()
             found = found.named(filled_columns(tree) or declared)
         if table is not None and table.continuous:
             write = Write("refresh")  # the stream also gets what the query takes back
@@ -211,9 +270,21 @@ class Project:
         gaps = tuple(builder.gaps)
         self._add(statement, Item(name, what, statement.span, builder.view, write, gaps, target))
 
+    def _increment(self, statement: Statement, model: Model) -> None:
+        """Judge an incremental model of dbt, or a snapshot."""
+        name, span = model.name, statement.span
+        builder = self.builder.within(statement, f"insert_{name}")
+        target = self._target(name, statement.tree, builder)
+        found = query(statement.tree, None, builder)
+        found, write = incremental(found, model, statement, target, builder)
+        builder.stored(found, builder.view)
+        gaps = tuple(builder.gaps)
+        self._add(statement, Item(name, "insert", span, builder.view, write, gaps, target))
+
     def _add(self, statement: Statement, item: Item) -> None:
         if statement.said != "ignore":
-            known = {*self._relations, *self._filled}
-            read = {plain_name(one) for one in statement.tree.find_all(exp.Table)}
-            alike = (one for one in known if one in read or one.split(".")[-1] in read)
-            self.items.append(replace(item, reads=tuple(sorted(alike))))
+            if item.gaps and item.target:  # those that read the table say what they take it for
+                self.assumed.setdefault(self._meant(item.name), item.span)
+            known = (one for one in self._read(statement) if one in self._relations)
+            shown = item.shown and item.span.file not in self._unasked
+            self.items.append(replace(item, reads=tuple(sorted(known)), shown=shown))

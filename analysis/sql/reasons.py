@@ -38,6 +38,10 @@ DEPENDS = {
         "when it runs: late rows are lost",
         "A statement only looks at new rows, so rows that arrive late are lost.",
     ),
+    "partial": (
+        "when it runs: stored rows are deleted",
+        "A run replaces whole groups of rows, but its query leaves out some of their rows.",
+    ),
     "latch": ("when it runs", "A table keeps rows that its query takes back later."),
     "moment": ("when it runs", "A statement only sees the rows that are there when it runs."),
     "clock": ("when it runs", "A value depends on when the query runs."),
@@ -54,6 +58,11 @@ FIXES = {
     "latch": "make it a view, which follows its query, or replace all rows in each run",
 }
 """What to do about a clause, if it does not say so itself."""
+_REPLACING = {
+    "replace": {"late": "read older rows again, too: rows with the same key are replaced"},
+    "refresh": {"late": "select all rows that the statement replaces, and not only the new ones"},
+}
+"""The same, for statements under which a test for missing rows would not do."""
 
 
 class Reasons:
@@ -67,6 +76,11 @@ class Reasons:
         self.inference = infer(self.system)
         self._ids = {node.collection.name: id for id, node in self.system.nodes.items()}
         self._cases: dict[int, Case] = {}
+        self._fillers: dict[str, list[Item]] = {}
+        """By the collection of a table: the statements that fill it."""
+        for item in project.items:
+            if item.target and item.collection:
+                self._fillers.setdefault(item.target, []).append(item)
         self.found: dict[int, tuple[Clause, ...]] = {}
         """By the id of an item: the clauses to blame for it, the worst first."""
         before = None
@@ -87,8 +101,9 @@ class Reasons:
             if name not in found:
                 found.add(name)
                 pending += self._sources(name)
+                pending += [one.collection for one in self._fillers.get(name, ())]
         made = self.project.collections
-        return tuple(name for name in self.project.assumed if made[name] in found)
+        return tuple(name for name in self.project.assumed if made.get(name) in found)
 
     def _reasons(self, item: Item) -> tuple[Clause, ...]:
         """Return the clauses to blame for an item, given what is known of the others."""
@@ -108,19 +123,26 @@ class Reasons:
         if write.how == "replace":
             if not kinds & {"late", "clock"}:  # the next run replaces each row that has a key
                 lost = self._why(write.keys, item.target) if write.keys else []
-                taken = {one.kind for one in lost} & TAKES_BACK.keys() - {"outer join", "window"}
+                taken = {one.kind for one in lost} & TAKES_BACK.keys() - write.keeps_keys
             else:  # only rows that arrive late change the aggregates
                 taken -= {"aggregate"}
-            again = "read older rows again, too: rows with the same key are replaced"
-            found = [replace(one, fix=again) if one.kind == "late" else one for one in found]
         if write.how == "once" and self.mode(item.collection) is not CONST:
             what = "CREATE TABLE ... AS keeps the rows that exist when it runs"
             fix = "make it a view, which follows its query"
             found.append(Clause("moment", what, item.span, fix))
-        elif taken and write.how != "refresh" and "repeat" not in [x.kind for x in write.clauses]:
-            what = f"{item.name} keeps rows that the query would not give any more"
-            found.append(Clause("latch", what, item.span))
-        return [*found, *write.clauses]
+        elif taken and write.how != "refresh":
+            if write.how != "replace" or "repeat" not in [one.kind for one in write.clauses]:
+                what = f"{item.name} keeps rows that the query would not give any more"
+                found.append(Clause("latch", what, item.span))
+        found += write.clauses
+        if write.otherwise is not None and not any(one.kind in DEPENDS for one in found):
+            found.append(write.otherwise)
+        fixes = {**_REPLACING.get(write.how, {}), **write.fixes}
+        for place, one in enumerate(found):
+            own = one.span.file == item.span.file and one.span.text in item.span.text
+            if own and one.kind in fixes and one not in write.clauses:
+                found[place] = replace(one, fix=fixes[one.kind])
+        return found
 
     # ------------------------------------------------------------------- rules
 
@@ -148,10 +170,9 @@ class Reasons:
                         found += [own] if own and (whole or own.kind in DEPENDS) else []
                     further = whole and moves and own is None and not use.atom.negated
                     pending.append((use.atom.collection, further))
-            for item in self.project.items if name != target else ():
-                if item.target == name and item.collection:
-                    known = self.found.get(id(item), ())
-                    found += [one for one in known if whole or one.kind in DEPENDS]
+            for item in self._fillers.get(name, ()) if name != target else ():
+                known = self.found.get(id(item), ())
+                found += [one for one in known if whole or one.kind in DEPENDS]
         return found
 
     def _moves(self, unit: Unit, use: Use) -> bool:

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from bisect import bisect
+from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish.analysis.sql.reasons import DEPENDS, FIXES
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.ir import Span
+from bloomish.ir.visible import visible
 from bloomish.readers.sql.clauses import Clause
 
 MOST_REASONS = 3
+WIDEST_NAME = 70
 
 
 def sql_text(report: SqlReport, explain: bool = False) -> str:
@@ -18,22 +21,31 @@ def sql_text(report: SqlReport, explain: bool = False) -> str:
 
     `explain` shows all clauses, and not only the worst ones.
     """
-    return "\n".join(_lines(report, explain)) + "\n"
+    return "".join(visible(one).replace("\n", "\\n") + "\n" for one in _lines(report, explain))
 
 
 def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
-    wide = max((len(_label(one)) for one in report.verdicts), default=0)
+    wide = min(max((len(_label(one)) for one in report.verdicts), default=0), WIDEST_NAME)
+    files: dict[str, list[SqlVerdict]] = {}
+    named: dict[str, list[SqlVerdict]] = {}
+    for verdict in sorted(report.verdicts, key=_start):
+        files.setdefault(verdict.span.file, []).append(verdict)
+        named.setdefault(verdict.name, []).append(verdict)
     for verdict in report.verdicts:
         yield f"{_label(verdict):<{wide}}  {said(verdict)}"
-        own = [one for one in verdict.reasons if _home(one, report) is verdict]
+        own = [one for one in verdict.reasons if _is_own(one, verdict, files)]
         most = len(own) if explain else MOST_REASONS
         for reason in (*verdict.gaps, *own[:most]):
             yield from _reason(reason)
         if own[most:]:
             yield f"    and {len(own) - most} more (--explain shows them)"
-        yield from _from_elsewhere(verdict, [x for x in verdict.reasons if x not in own], report)
+        read = [one for name in verdict.reads for one in named.get(name, ()) if one is not verdict]
+        yield from _from_elsewhere([one for one in verdict.reasons if one not in own], read)
     if not report.verdicts:
-        yield "no views"
+        yield "nothing was checked: there is no view, query or statement that fills a table"
+    for why in ("dropped", "disabled"):
+        if names := ", ".join(name for name, one in report.left_out if one == why):
+            yield f"{why}, so not checked: {names}"
     if report.assumed:
         names = ", ".join(name for name, _ in report.assumed)
         yield f"not known, so taken for tables that only gain rows: {names}"
@@ -51,22 +63,23 @@ def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
     yield ", ".join([f"{len(found)} checked", *parts])
 
 
-def _home(reason: Clause, report: SqlReport) -> SqlVerdict | None:
-    """Return the statement that a clause is in: the last one that begins before it."""
-    place = (reason.span.line, reason.span.column)
-    files = [one for one in report.verdicts if one.span.file == reason.span.file]
-    before = [one for one in files if (one.span.line, one.span.column) <= place]
-    return max(before, key=lambda one: (one.span.line, one.span.column), default=None)
+def _start(one: SqlVerdict | Clause) -> tuple[int, int]:
+    return one.span.line, one.span.column
 
 
-def _from_elsewhere(
-    verdict: SqlVerdict, reasons: Sequence[Clause], report: SqlReport
-) -> Iterator[str]:
+def _is_own(reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]) -> bool:
+    """Return whether a clause is in a statement, or in a model that the report does not show."""
+    if reason.kind == "changing table":
+        return False
+    found = files.get(reason.span.file, [verdict])
+    return found[max(bisect(found, _start(reason), key=_start) - 1, 0)] is verdict
+
+
+def _from_elsewhere(reasons: Sequence[Clause], others: Sequence[SqlVerdict]) -> Iterator[str]:
     """Yield a line for each table that a statement reads, if it gets its reasons from there."""
     for reason in reasons:
         if reason.kind == "changing table":
             yield f"    {_place(reason.span)}: {reason.what}"
-    others = [one for one in report.verdicts if one is not verdict and one.name in verdict.reads]
     views = [one for one in others if one.what not in ("update", "delete")]
     flagged = {one.name: one for one in views if one.verdict != "append-only"}
     for name, other in flagged.items() if reasons else ():
@@ -101,7 +114,8 @@ def _label(verdict: SqlVerdict) -> str:
 
 def _reason(reason: Clause) -> Iterator[str]:
     yield f"    {_place(reason.span)}: {reason.what}"
-    yield f"        {_short(reason.span.text)}"
+    if reason.span.text:
+        yield f"        {_short(reason.span.text)}"
     fix = reason.fix or FIXES.get(reason.kind)
     if fix:
         yield f"        help: {fix}"
@@ -112,7 +126,7 @@ def _place(span: Span) -> str:
     if os.path.isabs(file):
         relative = os.path.relpath(file)
         file = file if relative.startswith(os.pardir) else relative
-    return f"{file}:{span.line}:{span.column}" if file else f"{span.line}:{span.column}"
+    return ":".join(str(one) for one in (file, span.line, span.column) if one)
 
 
 def _short(text: str, most: int = 100) -> str:

@@ -29,6 +29,7 @@ def sql_json(report: SqlReport) -> str:
         "status": report.status,
         "verdicts": [asdict(one) | {"says": said(one)} for one in report.verdicts],
         "functions": report.functions,
+        "left_out": [{"name": name, "why": why} for name, why in report.left_out],
         "assumed": [{"name": name, "span": asdict(span)} for name, span in report.assumed],
     }
     return json.dumps(data, indent=2, ensure_ascii=False) + "\n"

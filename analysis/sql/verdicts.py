@@ -6,12 +6,17 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal as OneOf
 
+from sqlglot import exp
+
 from bloomish.analysis.sql.project import Item, Project, What
 from bloomish.analysis.sql.reasons import DEPENDS, Reasons
 from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
+from bloomish.readers.places import sql_refusal as refusal
 from bloomish.readers.sql.clauses import Clause
-from bloomish.readers.sql.script import read_script
+from bloomish.readers.sql.dbt.process import rendered
+from bloomish.readers.sql.limits import deep_recursion
+from bloomish.readers.sql.script import Script, known_dialect, read_script
 
 Verdict = OneOf["append-only", "retracting", "needs coordination", "not analysed"]
 
@@ -41,17 +46,20 @@ class SqlReport:
     """What `check` says about some SQL texts.
 
     `assumed` are tables that none of them declares, and `functions` those that nothing is known
-    about.
+    about. `left_out` says by name why something has no verdict: it is dropped, disabled or ignored.
     """
 
     verdicts: tuple[SqlVerdict, ...]
     assumed: tuple[tuple[str, Span], ...] = ()
     functions: tuple[str, ...] = ()
+    left_out: tuple[tuple[str, str], ...] = ()
 
     @property
     def status(self) -> int:
-        """The exit status: 2 if something was not analysed, 1 if something needs coordination."""
+        """The exit status: 1 for coordination, 2 if something is not analysed, 3 if nothing is."""
         found = {one.verdict for one in self.verdicts}
+        if not found and all(why != "ignored" for _, why in self.left_out):
+            return 3
         return 2 if "not analysed" in found else int("needs coordination" in found)
 
 
@@ -60,21 +68,46 @@ def check_sql(text: str, filename: str = "", dialect: str = "") -> SqlReport:
     return check_sql_texts([(filename, text)], dialect)
 
 
+@deep_recursion()
 def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlReport:
     """Judge several texts, given with their file names, as one."""
-    scripts, unread = [], []
-    for name, text in texts:
+    texts = list(texts)
+    models = rendered(texts, dialect and known_dialect(dialect))
+    unasked = dict.fromkeys(sorted(models.keys() - dict(texts).keys()), "")
+    scripts, unread, left_out = [], [], []
+    for name, text in (*texts, *unasked.items()):
+        model = models.get(name)
         try:
-            scripts.append(read_script(text, name, dialect))
+            if model is None or model.enabled:
+                scripts.append(_one_query(read_script(text, name, dialect, model=model)))
+            elif name not in unasked:
+                left_out.append((model.name, "disabled"))
         except ProgramError as error:  # the other texts still get their verdicts
-            gap = Clause("not analysed", error.what, error.span, error.fix)
-            gaps = (gap,)
-            unread.append(SqlVerdict(name, "statement", "not analysed", "", error.span, gaps=gaps))
-    project = Project(scripts)
+            gaps = (Clause("not analysed", error.what, error.span, error.fix),)
+            shown = model.name if model else name
+            verdict = SqlVerdict(shown, "statement", "not analysed", "", error.span, gaps=gaps)
+            unread += [verdict] * (name not in unasked)
+    project = Project(scripts, unasked)
     reasons = Reasons(project)
-    verdicts = (_verdict(item, reasons) for item in project.items)
+    verdicts = (_verdict(item, reasons) for item in project.items if item.shown)
     assumed, functions = tuple(project.assumed.items()), tuple(project.builder.functions)
-    return SqlReport((*verdicts, *unread), assumed, functions)
+    left_out += [(name, "dropped") for name in project.dropped]
+    ignored = (one for script in scripts for one in script.statements if one.said == "ignore")
+    left_out += [(f"{one.span.file}:{one.span.line}", "ignored") for one in ignored]
+    return SqlReport((*verdicts, *unread), assumed, functions, tuple(left_out))
+
+
+def _one_query(script: Script) -> Script:
+    """Return a script. Raise an error if it is a model of a dbt project, and not one query."""
+    if script.model is not None and (script.model.in_project or script.model.storage.strategy):
+        for one in script.statements:
+            if one.error is not None and one.said != "ignore":
+                raise one.error
+        checked = [one for one in script.statements if one.said != "ignore"]
+        queries = sum(isinstance(one.tree, exp.Query) for one in checked)
+        if queries != 1 and (checked or not script.statements):
+            raise refusal(Span(script.places.filename, 1), "this model is not one SELECT")
+    return script
 
 
 def _verdict(item: Item, reasons: Reasons) -> SqlVerdict:

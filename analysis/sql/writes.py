@@ -7,17 +7,19 @@ arrival decides which, unless both are equal.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf
 
 from sqlglot import exp
 
 from bloomish import ir
+from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.builder import Builder
 from bloomish.readers.sql.clauses import Clause, determined
-from bloomish.readers.sql.model import OTHERS, Relation, Row, Value
-from bloomish.readers.sql.script import SqlColumn, Statement, Table, column_name, plain_name
+from bloomish.readers.sql.declarations import SqlColumn, Table
+from bloomish.readers.sql.model import NULL, OTHERS, Relation, Row, Value
+from bloomish.readers.sql.script import Statement, column_name, plain_name
 from bloomish.readers.sql.values import PARAMETERS
 
 How = OneOf["append", "replace", "refresh", "once"]
@@ -39,6 +41,12 @@ class Write:
     clauses: tuple[Clause, ...] = ()
     keys: str = ""
     assumes: tuple[str, ...] = ()
+    keeps_keys: frozenset[str] = frozenset()
+    """The kinds of clauses that change rows of this query, but take no key back."""
+    otherwise: Clause | None = None
+    """What is wrong with it, unless a clause of its query says that more exactly."""
+    fixes: Mapping[str, str] = field(default_factory=dict)
+    """By the kind of a clause: advice that fits this way to fill a table."""
 
 
 @dataclass(frozen=True)
@@ -138,18 +146,24 @@ def checked(
     Also return the rows without the test that the table does not have them yet.
     """
     rows, clauses, assumes, keys = [], [], [], []
-    for row in found.rows:
-        row, denied = _without_test(row, target, builder)
+    how, keeps = made.how, {"window", *(() if _tests_partners(made.query) else ["outer join"])}
+    for whole in found.rows:
+        row, denied = without_test(whole, target, builder)
         rows.append(row)
-        given = {name: one.expr for name, one in zip(found.names, row.values, strict=True)}
-        if OTHERS in given:
-            computed = {k: ir.Call("sql_column", (ir.Const(k), given[OTHERS])) for k in made.key}
-            given = {**computed, **given}
-        key = denied or [given[one] for one in made.key if one in given]
+        key = found.columns(row, made.key)
         keys.append(Row(row.body, tuple(map(Value, key))))
-        names = ", ".join(builder.shown(denied) or made.key or ("key",))
-        kind = made.rivals
-        if key and (kind in ("merge", "repeat", "removal") or not _decides(key, row, builder)):
+        keeps -= {"window"} if _picks_keys(row, key, builder) else set()
+        keeps -= {"outer join"} if NULL in key else set()
+        rivalries = [(key, made.key, made.rivals)]
+        if denied:  # such a row is stored once, and never computed again
+            same = made.how == "append" or all(map(determined(key, row.body, builder.keys), denied))
+            rivalries = [(denied, builder.shown(denied), "key race"), *(() if same else rivalries)]
+            how = "append" if how == "replace" else how
+        for values, columns, kind in rivalries:
+            names = ", ".join(columns or made.key or ("key",))
+            always = kind in ("merge", "repeat", "removal")
+            if not values or not kind or (not always and _decides(values, row, builder)):
+                continue
             if kind == "key race" and _undeclared(row, builder):
                 assumes.append(f"there is one row for each {names}")
             else:
@@ -157,12 +171,31 @@ def checked(
                 kind = "overwrite" if kind == "removal" else kind
                 clauses.append(Clause(kind, what.format(names), span, fix))
     named = ""
-    if made.how != "append" and all(one.values for one in keys):
+    if how != "append" and all(one.values for one in keys):
         named = builder.part("keys")
         columns = tuple(f"k{n}" for n in range(len(keys[0].values)))
         builder.stored(Relation(columns, tuple(keys)), named)
-    write = Write(made.how, tuple(dict.fromkeys(clauses)), named, tuple(dict.fromkeys(assumes)))
-    return replace(found, rows=tuple(rows)), write
+    said = (tuple(dict.fromkeys(clauses)), named, tuple(dict.fromkeys(assumes)))
+    return replace(found, rows=tuple(rows)), Write(how, *said, frozenset(keeps))
+
+
+def _tests_partners(query: exp.Expr) -> bool:
+    """Return whether a query may keep only those rows of an outer join that have no partner."""
+    tests = (x for one in query.find_all(exp.Where) for x in one.find_all(exp.Is, exp.Coalesce))
+    asks = any(not isinstance(one.parent, exp.Not) and not one.args.get("negate") for one in tests)
+    return any(one.kind == "ANTI" or (asks and one.side) for one in query.find_all(exp.Join))
+
+
+def _picks_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
+    """Return whether a window decides which keys there are, and not only which row each has."""
+    tests = [one for one in row.body if isinstance(one, ir.Condition)]
+    deciding = frozenset().union(*map(variables_of, (*tests, *key)))
+    for atom in row.body:
+        if isinstance(atom, ir.Atom) and variables_of(atom.args[-1]) & deciding:
+            if (size := builder.partitions.get(atom.collection)) is not None:
+                if not all(map(determined(atom.args[:size], row.body, builder.keys), key)):
+                    return True
+    return False
 
 
 _RIVALS = {
@@ -216,17 +249,21 @@ def _decides(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
     return all(covers(one.expr) for one in row.values)
 
 
-def _without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
+def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
     """Leave out the test that the table does not have a row yet, and return what it compares."""
+
+    def is_whole_table(part: ir.Literal) -> bool:
+        match part:
+            case ir.Condition(ir.Unary("not", ir.Binary("==", _, ir.Const(None)))):
+                return True
+        return isinstance(part, ir.Atom) and part.collection == target
+
     kept: list[ir.Literal] = []
     denied: list[ir.Expr] = []
     for literal in row.body:
         if isinstance(literal, ir.Atom) and literal.negated:
-            rules = [rule for rule in builder.rules if rule.head == literal.collection]
-            read = {
-                one.collection for rule in rules for one in rule.body if isinstance(one, ir.Atom)
-            }
-            if read == {target}:
+            read = [x for rule in builder.rules_of.get(literal.collection, ()) for x in rule.body]
+            if any(isinstance(one, ir.Atom) for one in read) and all(map(is_whole_table, read)):
                 denied += literal.args
                 continue
         kept.append(literal)
@@ -235,10 +272,8 @@ def _without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir
 
 def _undeclared(row: Row, builder: Builder) -> bool:
     """Return whether a row comes from a table without a known key."""
-    return any(
-        isinstance(one, ir.Atom) and not one.negated and not builder.keys.get(one.collection)
-        for one in row.body
-    )
+    read = [one.collection for one in row.body if isinstance(one, ir.Atom) and not one.negated]
+    return sum(not builder.keys.get(one) for one in read) > len(builder.beliefs.intersection(read))
 
 
 def refreshes(statements: Sequence[Statement]) -> dict[int, exp.Expr]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import keyword
-import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import reduce
 
 from sqlglot import exp
 
@@ -58,6 +58,11 @@ class Builder:
     """Functions that nothing is known about."""
     lookups: set[str] = field(default_factory=set)
     """Collections with one row for each reader, which matter only by their last column."""
+    beliefs: set[str] = field(default_factory=set)
+    """Names of atoms that only say that some values identify a row. No rule keeps them."""
+    partitions: dict[str, int] = field(default_factory=dict)
+    """By the collection of a window: how many first columns name its partition."""
+    rules_of: dict[str, list[ir.Rule]] = field(default_factory=dict)
     labels: dict[ir.HeadArg, str] = field(default_factory=dict)
     """By variable or computed column: its name in SQL."""
     view: str = "query"
@@ -101,7 +106,9 @@ class Builder:
 
     def name(self, wanted: str) -> str:
         """Return a collection name that is an identifier, and that nothing else has."""
-        return unique(_identifier(wanted), self.taken)
+        stem = _identifier(wanted)
+        number = self._ordinals[f"name {stem}"] = self._ordinals[f"name {stem}"] + 1
+        return unique(f"{stem}_{number}" if number > 100 else stem, self.taken)  # no long search
 
     def part(self, what: str) -> str:
         """Return a name for a helper of the current view."""
@@ -142,7 +149,8 @@ class Builder:
     ) -> None:  # fmt: skip
         """Add a rule in a short form, unless it can never derive anything."""
         args, body = tuple(args), tuple(body)
-        short = tidy(args, body, self.lookups)
+        real = tuple(one for one in body if getattr(one, "collection", "") not in self.beliefs)
+        short = tidy(args, real, self.lookups)
         if short is None:
             return
         self._ordinals[f"rule {head}"] += 1
@@ -155,6 +163,20 @@ class Builder:
         if self.exact and not any(map(is_positive, body)):
             body = (ir.Atom(self._one(), (ir.Const(1),)), *body)
         self.rules.append(ir.Rule(name, head, args, op, body, "sql", self.span))
+        self.rules_of.setdefault(head, []).append(self.rules[-1])
+
+    def keyed(self, relation: Relation, key: Sequence[str]) -> Relation:
+        """Return a relation whose rows say that some columns identify them, if it has these."""
+        name = f"key {len(self.beliefs)}"
+        self.beliefs.add(name)
+        self.lookups.add(name)
+        self.keys[name] = [tuple(range(len(key)))]
+        rows = []
+        for row in relation.rows:
+            columns = relation.columns(row, key)
+            atom = ir.Atom(name, (*columns, ir.TupleExpr(tuple(one.expr for one in row.values))))
+            rows.append(replace(row, body=(*row.body, atom)) if len(columns) == len(key) else row)
+        return replace(relation, rows=tuple(rows), keys=(*relation.keys, tuple(key)))
 
     def volatile(self, reason: Clause) -> ir.Expr:
         """Return an expression that has another value each time."""
@@ -207,9 +229,8 @@ class Builder:
 
     def leave_to_chance(self, head: str, ties: Iterable[Clause]) -> None:
         """Note for the rules of a collection what they leave to chance."""
-        for rule in self.rules:
-            if rule.head == head:
-                self.notes[rule.name] += tuple(dict.fromkeys(ties))
+        for rule in self.rules_of.get(head, ()):
+            self.notes[rule.name] += tuple(dict.fromkeys(ties))
 
     def missing(self, given: Sequence[ir.HeadArg], needed: list[ir.Expr], body: Body) -> list[str]:
         """Return the columns that would make an order unique, or nothing if no key says so."""
@@ -225,6 +246,9 @@ class Builder:
 
     def label(self, expr: ir.HeadArg) -> str:
         """Return the column that an expression stands for, or "" if it is none."""
+        match expr:
+            case ir.Call("sql_column", (ir.Const(str(name)), _)) if expr not in self.labels:
+                return name
         return self.labels.get(expr, "")
 
     def shown(self, exprs: Iterable[ir.Expr]) -> list[str]:
@@ -285,7 +309,8 @@ class Builder:
             self.keys[name] = self._keys(relation.rows[0], len(compared))
         variables = tuple(one.expr for one in values)
         atom = ir.Atom(name, (*compared, *variables, *ids))
-        return Relation(relation.names, (Row((atom,), values, ids or variables),))
+        found = Relation(relation.names, (Row((atom,), values, ids or variables),))
+        return reduce(self.keyed, relation.keys, found)
 
     def _any_of(self, name: str, values: Sequence[Value]) -> Value:
         """Return a variable that can have each of some values."""
@@ -353,8 +378,9 @@ class Builder:
 
 
 def _identifier(wanted: str) -> str:
-    stem = re.sub(r"\W", "_", wanted).strip("_") or "x"
-    if stem[0].isdigit():
+    letters = (one if f"_{one}".isidentifier() else "_" for one in wanted)
+    stem = "".join(letters).strip("_") or "x"
+    if not stem.isidentifier():
         return f"t{stem}"
     return f"{stem}_" if keyword.iskeyword(stem) or stem in ("ir", "mro") else stem
 

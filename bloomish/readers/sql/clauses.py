@@ -6,6 +6,7 @@ chance, and two databases may pick differently. `determined` says which values a
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -30,6 +31,11 @@ def shortened(node: exp.Expr, most: int = 50) -> str:
     return text if len(text) <= most else f"{text[: most - 4]} ..."
 
 
+PICKING = (
+    exp.FirstValue, exp.LastValue, exp.NthValue, exp.First, exp.Last, exp.AnyValue, exp.ArgMax,
+    exp.ArgMin, exp.Mode, exp.GroupConcat, exp.ArrayAgg, exp.ArrayConcatAgg, exp.JSONArrayAgg,
+)  # fmt: skip
+"""Functions that pick or list values in the order of their rows."""
 _CLOCKS = {
     "now", "sysdate", "getdate", "clock_timestamp", "statement_timestamp", "today", "timeofday",
     "transaction_timestamp", "get_current_timestamp", "localtime", "localtimestamp", "systimestamp",
@@ -38,7 +44,7 @@ _CLOCKS = {
 }  # fmt: skip
 _CHANCES = {
     "rand", "randn", "randstr", "random", "uuid", "gen_random_uuid", "newid", "nextval", "setseed",
-    "next_value_for", "generate_uuid", "uuid_string", "monotonically_increasing_id",
+    "next_value_for", "generate_uuid", "uuid_string", "monotonically_increasing_id", "sys_guid",
 }  # fmt: skip
 _MOMENTS = {"now", "today", "tomorrow", "yesterday"}
 """Texts that stand for a moment where a date or time is expected."""
@@ -100,6 +106,7 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
     body, size = tuple(body), -1
     while size != len(known):
         size = len(known)
+        known |= {x for one in known if isinstance(one, ir.TupleExpr) for x in one.items}
         for literal in body:
             match literal:
                 case ir.Condition(ir.Binary("==", left, right)) if covers(left) or covers(right):
@@ -118,6 +125,9 @@ def volatile(node: exp.Expr, places: Clauses) -> Clause | None:
     if name in _CLOCKS or name.startswith("current_") or _is_moment(node):
         fix = "take the time from a column of the data"
         return Clause("clock", f"{node.sql()} depends on when it runs", places.of(node), fix)
+    if name == "rownum":
+        fix = "write ORDER BY ... FETCH FIRST n ROWS ONLY"
+        return Clause("tie", "ROWNUM numbers rows as they come", places.of(node), fix)
     if name in _CHANCES:
         fix = "compute it from columns of the data, such as a hash of the key"
         return Clause("chance", f"{node.sql()} differs in each run", places.of(node), fix)
@@ -126,8 +136,9 @@ def volatile(node: exp.Expr, places: Clauses) -> Clause | None:
 
 def _is_moment(node: exp.Expr) -> bool:
     """Return whether a text becomes the current time, as in `date('now')` and `'now'::date`."""
-    if not isinstance(node, exp.Literal) or str(node.this).lower() not in _MOMENTS:
-        return False
+    text = str(node.this).lower() if isinstance(node, exp.Literal) else ""
+    if text not in _MOMENTS:
+        return re.search(r"\{\s*run_started_at\b", text) is not None  # of dbt
     parent = node.parent
     if isinstance(parent, exp.Cast):
         return parent.to.this in exp.DataType.TEMPORAL_TYPES

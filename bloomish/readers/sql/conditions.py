@@ -13,7 +13,10 @@ from bloomish import ir
 from bloomish.readers.sql.builder import Builder
 from bloomish.readers.sql.clauses import Clause, shortened
 from bloomish.readers.sql.model import NULL, Frame, Value
-from bloomish.readers.sql.values import value
+from bloomish.readers.sql.values import of_own_row, value
+
+MOST_FRAMES = 8
+"""A query with more ways to give a row becomes a collection, before others multiply them."""
 
 
 def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder) -> list[Frame]:
@@ -21,7 +24,11 @@ def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder)
     frames = list(frames)
     if clause is None:
         return frames
-    kept = [one for frame in frames for one in holds(clause.this, frame, builder)]
+    kept, test = frames, clause.this.unnest()
+    for part in test.flatten(unnest=False) if isinstance(test, exp.And) else [clause.this]:
+        if len(kept) > max(MOST_FRAMES, len(frames)):
+            kept = [builder.one_frame(kept, "kept")]
+        kept = [one for frame in kept for one in holds(part, frame, builder)]
     return kept or [frames[0].also(ir.Condition(ir.Const(False)))]
 
 
@@ -43,7 +50,8 @@ def holds(node: exp.Expr, frame: Frame, builder: Builder, want: bool = True) -> 
             high = exp.LTE(this=node.this, expression=node.args["high"])
             return holds(exp.and_(low, high), frame, builder, want)
         case exp.Exists() | exp.In() | exp.Binary() if (asked := _asked(node)) is not None:
-            return [frame.also(_asks(node, *asked, frame, builder, want))]
+            if not of_own_row(asked[0], builder):
+                return [frame.also(_asks(node, *asked, frame, builder, want))]
     frame = frame.also()
     test = _test(node if want else exp.not_(node), frame, builder)
     if test == ir.Const(False):

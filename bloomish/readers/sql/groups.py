@@ -15,10 +15,9 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.readers.sql.builder import Builder, Columns
-from bloomish.readers.sql.clauses import Choice, Clause, determined, shortened
+from bloomish.readers.sql.clauses import PICKING, Choice, Clause, determined, shortened
 from bloomish.readers.sql.conditions import holds
 from bloomish.readers.sql.model import NULL, Frame, Items, Value
-from bloomish.readers.sql.opaque import PICKING
 from bloomish.readers.sql.script import identifier
 from bloomish.readers.sql.streaming import bounds, closes
 from bloomish.readers.sql.values import (

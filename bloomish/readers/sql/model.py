@@ -11,12 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from typing import Any
 
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import variables_of, walk
 
 OTHERS = "*"
 """The column that stands for all columns of a table that nothing declares."""
@@ -55,12 +56,23 @@ class Row:
 class Relation:
     """A table, view or query, with a name for each value of its rows.
 
-    `distinct` rows only form a set together. So other queries read them from a collection.
+    `distinct` rows only form a set together. So other queries read them from a collection. `keys`
+    are columns that the tests of a dbt project declare unique.
     """
 
     names: tuple[str, ...]
     rows: tuple[Row, ...]
     distinct: bool = False
+    keys: tuple[tuple[str, ...], ...] = ()
+
+    def columns(self, row: Row, names: Iterable[str]) -> list[ir.Expr]:
+        """Return the values of those of some columns that a row has."""
+        given = {name: one.expr for name, one in zip(self.names, row.values, strict=True)}
+        return [
+            given[name] if name in given else ir.Call("sql_column", (ir.Const(name), given[OTHERS]))
+            for name in names
+            if name in given or OTHERS in given
+        ]
 
     def named(self, names: Iterable[str]) -> Relation:
         """Return a copy with other names for the first columns."""
@@ -99,6 +111,11 @@ class Frame:
     def around(self) -> Body:
         """Return the literals of this frame, and of those around it."""
         return (*(self.outer.around() if self.outer else ()), *self.body)
+
+
+def is_larger(expr: ir.Expr, parts: int) -> bool:
+    """Return whether an expression has more than some parts, without looking at all of them."""
+    return next(islice(walk(expr), parts, None), None) is not None
 
 
 def variables_in(nodes: Iterable[ir.Literal | ir.HeadArg]) -> frozenset[str]:

@@ -14,7 +14,7 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.readers.sql.builder import Builder, Columns
-from bloomish.readers.sql.clauses import Choice, Clause, shortened
+from bloomish.readers.sql.clauses import PICKING, Choice, Clause, shortened
 from bloomish.readers.sql.model import Frame, Value, variables_in
 from bloomish.readers.sql.values import value
 
@@ -22,11 +22,6 @@ Chance = OneOf["row", "arguments", ""]
 """What differs if rows are equal in an order: all of the row, the arguments, or nothing."""
 _NUMBERING = (exp.RowNumber, exp.Lag, exp.Lead, exp.Ntile)
 """Windows that number the rows, or count from the current one."""
-PICKING = (
-    exp.FirstValue, exp.LastValue, exp.NthValue, exp.First, exp.Last, exp.AnyValue, exp.ArgMax,
-    exp.ArgMin, exp.Mode, exp.GroupConcat, exp.ArrayAgg, exp.ArrayConcatAgg, exp.JSONArrayAgg,
-)  # fmt: skip
-"""Functions that pick or list values in the order of their rows."""
 
 
 def picked(
@@ -75,6 +70,7 @@ def _over_all(
     builder.clauses[name] = clause
     builder.lookups.add(name)
     first, last = len(compared) + len(by), len(compared) + len(columns) - 1
+    builder.partitions[name] = first
     if chance:
         by_row, text = chance == "row", ", ".join(order)
         choice = Choice(first + len(order), len(arguments), by_row, text, clause.span)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from sqlglot import exp
@@ -27,6 +27,16 @@ class Clauses(Places):
     """A text with its tokens."""
 
     tokens: tuple[Token, ...] = ()
+    origins: Sequence[int] = ()
+    """If a template has made the text: for each line, the line of the template."""
+
+    def origin(self, line: int) -> int:
+        """Return the line in the file that a line of the text comes from."""
+        return (self.origins[line - 1] if line <= len(self.origins) else line) + self.first_line - 1
+
+    def at(self, start: int, end: int) -> Span:
+        """Return the span of the characters from `start` to `end`."""
+        return replace(super().at(start, end), line=self.origin(self.line(start)))
 
     @cached_property
     def _starts(self) -> list[int]:

@@ -187,11 +187,18 @@ def _first(
     count = clause.args.get("expression") or clause.args.get("count")
     if isinstance(clause, exp.Limit) and isinstance(count, exp.Literal) and count.name == "0":
         return [frames[0].also(ir.Condition(ir.Const(False)))]
+    options = clause.args.get("limit_options")
+    if (
+        options is not None
+        and options.args.get("percent")
+        and count
+        and count.unnest().name == "100"
+    ):
+        return frames  # SQL Server writes this before an ORDER BY in a view
     if not by and is_grouped(select) and not select.args.get("group"):
         return frames  # there is one row
     ordered = select.args.get("order") or exp.Order(expressions=[])
     order = {one.this.sql(): meant(one.this, frames[0].items) for one in ordered.expressions}
-    options = clause.args.get("limit_options")
     ties = options is None or not options.args.get("with_ties")
     what = "replaces the row of a key" if by else "drops a row"
     span = builder.places.of(clause, words.split()[0], "TOP")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from pathlib import PurePath
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
@@ -12,6 +13,9 @@ from bloomish.ir.externals import Externals
 from bloomish.readers.names import program_name
 from bloomish.readers.places import sql_refusal as refusal
 from bloomish.readers.sql.builder import Builder
+from bloomish.readers.sql.declarations import Table, changed, extended
+from bloomish.readers.sql.lexical import is_template
+from bloomish.readers.sql.limits import deep_recursion
 from bloomish.readers.sql.model import Frame, Relation, Row, Value
 from bloomish.readers.sql.queries import defined, query
 from bloomish.readers.sql.scalar import sql_value
@@ -20,7 +24,6 @@ from bloomish.readers.sql.script import (
     Statement,
     declares,
     filled_columns,
-    is_table,
     plain_name,
     read_script,
 )
@@ -35,6 +38,7 @@ DIALECTS = ("duckdb", "postgres", "sqlite")
 """The dialects whose semantics the rules follow."""
 
 
+@deep_recursion()
 def read_sql(text: str, filename: str = "", dialect: str = "") -> Compiled:
     """Return the program of a text.
 
@@ -43,11 +47,14 @@ def read_sql(text: str, filename: str = "", dialect: str = "") -> Compiled:
     from bloomish.notation.elaborate import Compiled  # the notation imports its readers
 
     reader = _Reader(text, filename, dialect)
-    for declared in reader.script.tables.values():
+    for declared in reader.tables.values():
         reader.relations[declared.name] = table(declared, reader.builder)
     for number, statement in enumerate(reader.script.statements):
-        if not is_table(statement.tree) and statement.said != "ignore":
+        if statement.said != "ignore":
             reader.statement(statement, number)
+    if not reader.builder.collections:
+        fix = "write CREATE TABLE, CREATE VIEW or SELECT"
+        raise refusal(ir.Span(filename, 1), "this text has no table, view or query", fix)
     program = ir.Program(
         name=program_name(filename, "Views"),
         collections=tuple(reader.builder.collections),
@@ -60,6 +67,7 @@ def read_sql(text: str, filename: str = "", dialect: str = "") -> Compiled:
     return Compiled(program, Externals({"sql_value": sql_value.__wrapped__}))
 
 
+@deep_recursion()
 def embedded(
     text: str,
     known: Mapping[str, ir.Collection],
@@ -74,6 +82,7 @@ def embedded(
     """
     reader = _Reader(text, span.file, dialect, span.line)
     reader.builder.taken |= {*taken}
+    reader.outputs = outputs
     reader.relations |= {
         name.lower(): _relation(one, reader.builder) for name, one in known.items()
     }
@@ -81,8 +90,7 @@ def embedded(
         if not isinstance(statement.tree, exp.Create) or statement.tree.kind != "VIEW":
             fix = "declare tables in Python, and write CREATE VIEW name AS SELECT ..."
             raise refusal(statement.span, "`sql(...)` only accepts CREATE VIEW", fix)
-        shown = plain_name(statement.tree.this) in outputs
-        reader.view(statement, "output" if shown else "scratch")
+        reader.view(statement)
     for name in outputs - reader.views:
         raise refusal(span, f"`outputs` names {name}, but this text has no such view")
     made = reader.builder
@@ -108,21 +116,50 @@ class _Reader:
     """The program of one text."""
 
     def __init__(self, text: str, filename: str, dialect: str, first_line: int = 1) -> None:
-        self.script: Script = read_script(text, filename, dialect, first_line)
+        model = None
+        if is_template(text, dialect):
+            from bloomish.readers.sql.dbt.process import rendered
+
+            name = f"{PurePath(filename).stem}.sql"
+            model = rendered([(name, text)], dialect)[name]
+        self.script: Script = read_script(text, filename, dialect, first_line, model, runs=True)
         if self.script.dialect not in DIALECTS:
             what = (
                 f"SQL of the dialect {self.script.dialect} cannot run: its types and NULLs differ"
             )
             fix = f"use {', '.join(DIALECTS)}; `bloomish check` accepts all dialects"
             raise refusal(ir.Span(filename, first_line, 1), what, fix)
-        for statement in self.script.statements:
-            if statement.error is not None:
-                raise statement.error
+        self.tables: dict[str, Table] = {}
+        self._latest: dict[str, Statement] = {}
+        """By view that is not translated yet: the last statement that defines it."""
+        self._done: set[int] = set()
+        """The ids of the statements whose views are translated or replaced."""
+        self._declare()
         self.relations: dict[str, Relation] = {}
         self.views: set[str] = set()
+        self.outputs: frozenset[str] | None = None
+        """The views that are outputs, if not all are."""
         self.builder = Builder(self.script.places, True, query, self._find)
 
+    def _declare(self) -> None:
+        """Find the tables with all their columns and keys, and the views that others replace."""
+        for one in self.script.statements:
+            tree = one.tree
+            if one.error is not None:
+                raise one.error
+            if one.table is not None:
+                self.tables[one.table.name] = one.table
+            elif (altered := changed(one.words)) and (known := self.tables.get(altered[0])):
+                self.tables[known.name] = extended(known, tree, one.words, one.places)
+            elif isinstance(tree, exp.Create) and tree.kind == "VIEW" and one.said != "ignore":
+                name = plain_name(tree.this)
+                if tree.args.get("replace") and name in self._latest:
+                    self._done.add(id(self._latest.pop(name)))
+                self._latest.setdefault(name, one)
+
     def _find(self, name: str, node: exp.Expr, builder: Builder) -> Relation:
+        if name not in self.relations and name in self._latest:
+            self.view(self._latest[name])
         if name not in self.relations:
             fix = "declare it with CREATE TABLE before this statement"
             raise builder.error(node, f"there is no table or view {name}", fix)
@@ -132,20 +169,25 @@ class _Reader:
         """Translate a statement that declares no table."""
         match statement.tree:
             case exp.Create(kind="VIEW"):
-                self.view(statement, "output")
+                self.view(statement)
             case exp.Insert() as tree:
                 self._insert(tree, number, self.builder.within(statement, "insert"))
             case exp.Query() as tree:
                 builder = self.builder.within(statement, f"query_{number + 1}")
                 builder.stored(query(tree, None, builder), builder.view, kind="output")
-            case tree if not declares(tree):
+            case tree if not declares(statement) or _copies_rows(tree):
                 words = " ".join(statement.span.text.split()[:2]).upper()
                 fix = "use CREATE TABLE, CREATE VIEW, INSERT and SELECT"
                 raise refusal(statement.span, f"{words} cannot be translated into rules", fix)
 
-    def view(self, statement: Statement, kind: ir.Kind) -> None:
-        """Translate CREATE VIEW into a collection of its name."""
+    def view(self, statement: Statement) -> None:
+        """Translate CREATE VIEW into a collection of its name, unless a later one replaces it."""
         tree, name = statement.tree, plain_name(statement.tree.this)
+        if id(statement) in self._done:
+            return
+        self._done.add(id(statement))
+        self._latest.pop(name, None)
+        kind: ir.Kind = "output" if self.outputs is None or name in self.outputs else "scratch"
         if name in self.relations and not tree.args.get("replace"):
             fix = "choose another name, or write CREATE OR REPLACE VIEW"
             raise self.builder.error(tree.this, f"there is already a table or view {name}", fix)
@@ -157,7 +199,7 @@ class _Reader:
     def _insert(self, tree: exp.Insert, number: int, builder: Builder) -> None:
         """Translate INSERT ... VALUES into facts, and INSERT ... SELECT into a rule."""
         name = plain_name(tree.this)
-        if name not in self.script.tables:
+        if name not in self.tables:
             raise builder.error(tree.this, f"there is no table {name}")
         for clause in ("conflict", "returning", "overwrite", "alternative", "by_name", "where"):
             if tree.args.get(clause):
@@ -194,7 +236,7 @@ class _Reader:
     ) -> dict[str, Value]:
         """Return what an INSERT stores in each column if it gives no value."""
         defaults: dict[str, Value] = {}
-        for column in self.script.tables[table].columns:
+        for column in self.tables[table].columns:
             default = exp.null() if column.name in given else column.default or exp.null()
             while isinstance(default, exp.Cast | exp.Paren):  # a dump has DEFAULT 'new'::text
                 default = default.this
@@ -215,6 +257,11 @@ class _Reader:
         if what:
             raise self.builder.error(tree, what)
         return self.builder.widened(new, place.type)
+
+
+def _copies_rows(tree: exp.Expr) -> bool:
+    """Return whether a statement is COPY with rows in the text, which would be lost."""
+    return isinstance(tree, exp.Copy) and "stdin" in (x.name.lower() for x in tree.args["files"])
 
 
 def _constant(expr: ir.Expr) -> object:

@@ -67,6 +67,12 @@ def _substring(text: str, start: int, length: int | None = None) -> str:
     return text[first:] if length is None else text[first : max(start - 1 + length, 0)]
 
 
+def _among(value: Any, *values: Any) -> bool | None:
+    if value is not None and value in values:
+        return True
+    return None if value is None or None in values else False
+
+
 def _settled(decisive: bool) -> Callable[[Any, Any], bool | None]:
     """Return OR or AND: one decisive value settles it, otherwise NULL makes it NULL."""
 
@@ -120,8 +126,7 @@ def _compile(node: exp.Expr) -> Compute:
                 exp.Not(this=node.__class__(this=node.this, expression=node.expression))
             )
         case exp.In() if node.expressions:
-            tests = [exp.EQ(this=node.this, expression=one) for one in node.expressions]
-            return _compile(exp.or_(*tests, copy=True))
+            return _called(_among, [node.this, *node.expressions], strict=False)
         case exp.Between() if not node.args.get("symmetric"):
             low = exp.GTE(this=node.this, expression=node.args["low"])
             return _compile(exp.and_(low, exp.LTE(this=node.this, expression=node.args["high"])))

@@ -9,17 +9,17 @@ from sqlglot import exp
 from bloomish import ir
 from bloomish.readers.sql.builder import Builder
 from bloomish.readers.sql.clauses import Clause
-from bloomish.readers.sql.conditions import equal, holds
-from bloomish.readers.sql.model import NULL, OTHERS, Frame, Relation, Row, Slot, Value
+from bloomish.readers.sql.conditions import MOST_FRAMES, equal, holds
+from bloomish.readers.sql.model import NULL, OTHERS, Frame, Relation, Row, Slot, Value, is_larger
 from bloomish.readers.sql.opaque import picked
 from bloomish.readers.sql.script import identifier, plain_name
 from bloomish.readers.sql.streaming import WINDOWS
 from bloomish.readers.sql.values import value
 
-MOST_FRAMES = 8
-"""A query with more ways to give a row becomes a collection, before joins multiply them."""
 MOST_LITERALS = 40
 """A longer query becomes a collection, before others copy it."""
+MOST_PARTS = 100
+"""So does a query with a larger expression, because each use of a column copies its expression."""
 _KNOWN: dict[type[exp.Expr], str] = {
     exp.Select: "with_ expressions distinct from_ laterals joins where group having windows qualify"
     " order limit offset hint locks operation_modifiers kind",
@@ -106,6 +106,7 @@ def _rows(
         relation = Relation((*names, OTHERS), rows)
     relation = relation.named(names)
     long = sum(len(row.body) for row in relation.rows) > MOST_LITERALS
+    long |= any(is_larger(one.expr, MOST_PARTS) for row in relation.rows for one in row.values)
     if relation.distinct or long or len(relation.rows) > MOST_FRAMES:
         relation = builder.stored(relation, builder.part(f"{alias or 'part'}"), outer)
     frames = builder.read(relation, alias or f"#{len(left.columns)}", outer)
@@ -177,6 +178,7 @@ def _join(lefts: list[Frame], node: exp.Expr, join: exp.Join, builder: Builder) 
     """Return the ways in which rows and another source give a row together."""
     side, kind, method = (join.text(part).upper() for part in ("side", "kind", "method"))
     side = "" if kind in ("SEMI", "ANTI") else side
+    side = "LEFT" if node.args.get("cross_apply") is False else side  # OUTER APPLY
     if method not in ("", "NATURAL", "ASOF"):
         builder.gap(node, f"{method} JOIN is not supported")
     known_clauses(join, builder)

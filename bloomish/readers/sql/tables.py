@@ -13,8 +13,8 @@ from bloomish import ir
 from bloomish.readers.places import sql_refusal as refusal
 from bloomish.readers.sql.builder import ROWID, Builder
 from bloomish.readers.sql.clauses import Clause
+from bloomish.readers.sql.declarations import SqlColumn, Table
 from bloomish.readers.sql.model import Relation, Row, Value
-from bloomish.readers.sql.script import SqlColumn, Table
 
 _TYPES: dict[str, ir.PlainName] = {
     "INT": "int", "BIGINT": "int", "SMALLINT": "int", "TINYINT": "int", "DOUBLE": "float",
@@ -59,7 +59,7 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
         builder.clauses[gone] = changing
         body.append(replace(atom, collection=gone, negated=True))
     names = [column.name for column in columns]
-    keys = (one for one in (key, *declared.unique) if one)
+    keys = (one.columns for one in sorted(declared.keys, key=lambda one: not one.primary))
     builder.keys[name] = [tuple(map(names.index, one)) for one in keys]
     by_name = dict(zip(names, values, strict=True))
     shown = tuple(column.name for column in declared.columns)

@@ -6,6 +6,8 @@ analysis sees how a result changes. All else calls `sql_value`, which computes a
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import cache
 from typing import Any
@@ -14,8 +16,9 @@ from sqlglot import Dialect, exp
 
 from bloomish import ir
 from bloomish.readers.sql.builder import Builder
-from bloomish.readers.sql.clauses import Clause, shortened, text_of, volatile
-from bloomish.readers.sql.model import NULL, OTHERS, Frame, Relation, Value
+from bloomish.readers.sql.clauses import PICKING, Clause, shortened, text_of, volatile
+from bloomish.readers.sql.limits import EXPRESSION
+from bloomish.readers.sql.model import NULL, OTHERS, Frame, Relation, Value, is_larger
 from bloomish.readers.sql.scalar import Unsupported, compiled, constant
 from bloomish.readers.sql.script import OTHER_DIALECTS, identifier
 from bloomish.readers.sql.streaming import WINDOWS
@@ -24,6 +27,8 @@ _OPERATORS: dict[type[exp.Expr], str] = {
     exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.EQ: "==", exp.NEQ: "!=", exp.LT: "<",
     exp.LTE: "<=", exp.GT: ">", exp.GTE: ">=", exp.And: "and", exp.Or: "or",
 }  # fmt: skip
+_VARIABLE = re.compile(r"\$\{\w+\}|\{\{")
+"""A literal with a variable, whose value is not known."""
 PARAMETERS = (exp.Parameter, exp.Placeholder, exp.SessionParameter)
 AGGREGATES = (exp.AggFunc, exp.Filter, exp.WithinGroup)
 _AROUND = (exp.Filter, exp.WithinGroup, exp.IgnoreNulls, exp.RespectNulls)
@@ -43,7 +48,14 @@ def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
         case exp.Paren() | exp.Alias():
             return value(node.this, frame, builder)
         case exp.Column() if not isinstance(node.this, exp.Star):
+            if node.args.get("join_mark"):
+                builder.gap(node, "an outer join with (+) is not supported; write LEFT JOIN")
             return _column(node, frame, builder)
+        case exp.Literal() if not builder.exact and _VARIABLE.search(node.name):
+            return _opaque(node, [])
+        case exp.Anonymous(name="dbt_surrogate_key") if not builder.exact:  # it identifies them
+            parts = (value(one, frame, builder).expr for one in node.expressions)
+            return Value(ir.TupleExpr(tuple(parts)))
         case exp.Null() | exp.Boolean() | exp.Literal() | exp.Neg(this=exp.Literal()):
             try:
                 return _constant(constant(node))
@@ -51,16 +63,27 @@ def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
                 builder.gap(node, f"{node.name} is not a number")
         case exp.Parameter() | exp.Placeholder() | exp.SessionParameter():
             builder.judged_only(node, "a parameter")
-            return Value(ir.Call("sql_value", (ir.Const(node.sql()), ir.TupleExpr(()))))
+            return _opaque(node, [])
         case exp.Subquery() | exp.Query():
+            if of_own_row(node, builder):
+                return _from_own_row(node, frame, builder)
             return _subquery(node, frame, builder)
         case exp.Exists(this=query) | exp.In(args={"query": exp.Expr() as query}):
+            if of_own_row(query, builder):
+                tested = [value(node.this, frame, builder)] if query is not node.this else []
+                return _opaque(node, [*tested, _from_own_row(query, frame, builder)])
             return _asked(node, query, frame, builder)
         case exp.Cast() | exp.Filter() if not builder.exact:
             return value(node.this, frame, builder)
         case exp.AggFunc() | exp.Window() if not isinstance(node, exp.Grouping):
             builder.gap(node, f"{node.sql()} is not allowed here")
     return _operation(node, frame, builder) or _called(node, frame, builder)
+
+
+def _opaque(node: exp.Expr, parts: Iterable[Value]) -> Value:
+    """Return a value of which only is known what it is computed from."""
+    values = ir.TupleExpr(tuple(dict.fromkeys(one.expr for one in parts)))
+    return Value(ir.Call("sql_value", (ir.Const(text_of(node)), values)))
 
 
 def _constant(found: Any) -> Value:
@@ -112,7 +135,8 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
         return exp.Parameter(this=exp.Literal.number(len(leaves)))
 
     for part in () if builder.exact else node.find_all(exp.Anonymous):
-        known = part.name.lower().split("_")[0] in WINDOWS or part.name.upper() in _functions()
+        known = part.name.lower().split("_")[0] in (*WINDOWS, "dbt")
+        known = known or part.name.upper() in _functions()
         if not known and not volatile(part, builder.places):
             builder.functions.setdefault(part.name.lower())
     if any(one.args.get("symmetric") for one in node.find_all(exp.Between)):
@@ -121,7 +145,7 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
     text = text_of(copy.transform(leaf, copy=False), "duckdb" if builder.exact else "")
     values = tuple(one.expr for one in leaves)
     constants = [one.value for one in values if isinstance(one, ir.Const)]
-    if builder.exact or len(constants) == len(values):
+    if builder.exact or (len(constants) == len(values) and not _VARIABLE.search(text)):
         try:
             compute = compiled(text)
             if len(constants) == len(values):
@@ -140,6 +164,16 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
 
 
 def _column(node: exp.Column, frame: Frame, builder: Builder) -> Value:
+    """Return the value of a column, or report that there is none."""
+    if (found := _named(node, frame, builder)) is not None:
+        return found
+    if frame.grouped:
+        builder.judged_only(node, "{}, which is neither grouped nor aggregated,")
+    builder.gap(node, f"this query reads no table with a column {node.sql()}")
+    return Value(NULL, null=True)
+
+
+def _named(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
     """Return the value of a column: of this query, or of the queries around it."""
     for find in (own_column, field_of):
         for scope in frame.scopes():
@@ -149,11 +183,12 @@ def _column(node: exp.Column, frame: Frame, builder: Builder) -> Value:
     name, table = identifier(node.this), identifier(node.args.get("table"))
     if not table and (meant := dict(frame.items).get(name)) is not None:
         others = [one for one in frame.items if one[0] != name]  # a name does not see itself
-        return value(meant, replace(frame, items=others), builder)
-    if frame.grouped:
-        builder.judged_only(node, "{}, which is neither grouped nor aggregated,")
-    builder.gap(node, f"this query reads no table with a column {node.sql()}")
-    return Value(NULL, null=True)
+        found = value(meant, replace(frame, items=others), builder)
+        if is_larger(found.expr, EXPRESSION):
+            what = f"{name} exceeds the limit of {EXPRESSION:,} parts of an expression"
+            raise builder.error(node, what, "compute it in a query of WITH")
+        return found
+    return None
 
 
 def own_column(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
@@ -200,6 +235,34 @@ def is_called(alias: str, table: str) -> bool:
 
 
 # ---------------------------------------------------------------------- subqueries
+
+
+def of_own_row(query: exp.Expr, builder: Builder) -> bool:
+    """Return whether a subquery only reads arrays of the outer row, and picks none by chance."""
+    lists = [*query.find_all(exp.Unnest)]
+    if builder.exact or not lists or query.find(exp.Table, exp.Window, *PICKING):
+        return False
+    if any(one.find(exp.AggFunc) for one in lists):  # it belongs to the query around
+        return False
+    for cut in query.find_all(exp.Limit, exp.Fetch, exp.Offset):
+        select = cut.parent
+        order = select.args.get("order") if isinstance(select, exp.Select) else None
+        if select is None or order is None:
+            return False
+        if {one.unalias() for one in select.expressions} - {one.this for one in order.expressions}:
+            return False
+    return True
+
+
+def _from_own_row(query: exp.Expr, frame: Frame, builder: Builder) -> Value:
+    """Return the value of such a subquery, which is a function of the row."""
+    parts: list[Value | None] = []
+    for node in query.walk():
+        if volatile(node, builder.places):
+            parts.append(value(node, frame, builder))
+        elif isinstance(node, exp.Column) and not isinstance(node.this, exp.Star):
+            parts.append(_named(node, frame, builder))  # otherwise it is an item of an array
+    return _opaque(query, filter(None, parts))
 
 
 def _subquery(node: exp.Expr, frame: Frame, builder: Builder) -> Value:

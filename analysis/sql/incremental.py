@@ -1,0 +1,123 @@
+"""What each incremental strategy of dbt does with the rows of a model's query.
+
+`append` adds all of them in each run. `merge` replaces one stored row for each key. `delete+insert`
+and `insert_overwrite` delete all stored rows of each key or partition that the query gives, and so
+the query must give all of these again. `microbatch` does that for the latest spans of time.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from sqlglot import exp, parse_one
+from sqlglot.errors import SqlglotError
+
+from bloomish import ir
+from bloomish.analysis.sql.writes import Upsert, Write, checked, without_test
+from bloomish.readers.sql.builder import Builder
+from bloomish.readers.sql.clauses import Clause, determined
+from bloomish.readers.sql.dbt.model import Model
+from bloomish.readers.sql.model import OTHERS, Relation
+from bloomish.readers.sql.script import Statement
+
+_AS_TABLE = "materialize it as a table"
+_FIXED = {
+    "snapshot": ("moment", "a snapshot records the rows that it sees when it runs", ""),
+    "microbatch": (
+        "late",
+        "a run only computes the latest batches again, so rows that arrive later are lost",
+        "raise `lookback` above the delay of late rows, or backfill with --event-time-start",
+    ),
+}
+"""Strategies that depend on when they run, whatever their query is."""
+
+
+def incremental(
+    found: Relation, model: Model, statement: Statement, target: str, builder: Builder
+) -> tuple[Relation, Write]:
+    """Judge how dbt stores the rows of a query in a table, like `writes.checked`."""
+    storage, span, tree = model.storage, statement.span, statement.tree
+    if storage.strategy in _FIXED:
+        kind, what, fix = _FIXED[storage.strategy]
+        return found, Write("refresh", (Clause(kind, what, span, fix),))
+    key = _key(storage.key, found, tree, builder)
+    tests = [without_test(row, target, builder) for row in found.rows]
+    removed = {x for row in found.rows for x in row.body} - {
+        x for row, _ in tests for x in row.body
+    }
+    reads = sum(one.name.lower() == model.name for one in tree.find_all(exp.Table))
+    reads_stored = reads > len({one.collection for one in removed if isinstance(one, ir.Atom)})
+    if storage.strategy == "append":
+        rows, write = checked(found, Upsert(tree, (), "key race", "append"), target, span, builder)
+        write = _appended(write, model, span, all(denied for _, denied in tests), reads_stored)
+    else:
+        # A test of the table can only speak for a query that gives all rows in each run.
+        unique = not reads and any({*one} <= {*key} for one in model.keys.get(model.name, ()))
+        rivals = "overwrite" if storage.strategy == "merge" and not unique else ""
+        made = Upsert(tree, key, rivals, "replace" if key else "refresh")
+        rows, write = checked(found, made, target, span, builder)
+        write = _replaced(write, found, key, model, span, target, builder)
+    if reads_stored:
+        what = "the query reads rows that earlier runs have stored"
+        write = replace(write, otherwise=Clause("repeat", what, span, _AS_TABLE))
+    return rows, write
+
+
+def _key(written: list[str], found: Relation, tree: exp.Expr, builder: Builder) -> tuple[str, ...]:
+    """Return the columns in the expressions of a key."""
+    names: list[str] = []
+    for text in written:
+        try:
+            names += [one.name.lower() for one in parse_one(f"({text})").find_all(exp.Column)]
+        except SqlglotError:
+            names.append(text.strip('`"[]').lower())
+    for name in names if OTHERS not in found.names else ():
+        if name not in found.names:
+            builder.gap(tree, f"rows are replaced by {name}, but the query has no such column")
+    return tuple(dict.fromkeys(names))
+
+
+def _appended(write: Write, model: Model, span: ir.Span, missing: bool, filters: bool) -> Write:
+    """Judge `append`. The query may only give `missing` rows, or have other `filters` on them."""
+    (key, *_) = model.keys.get(model.name) or [["id"]]
+    names = ", ".join(key)
+    test = f"{f'({names})' if key[1:] else names} NOT IN (SELECT {names} FROM {{{{ this }}}})"
+    add = f"add the rows that are missing: WHERE {test}"
+    keyed = f"set a `unique_key` and a strategy that replaces rows, or {_AS_TABLE}"
+    write = replace(write, fixes={"late": add, "latch": keyed})
+    if missing or filters:
+        return write
+    what = "each run appends all rows of the query again"
+    return replace(write, clauses=(*write.clauses, Clause("repeat", what, span, keyed)))
+
+
+def _replaced(
+    write: Write, found: Relation, key: tuple[str, ...], model: Model, span: ir.Span, target: str,
+    builder: Builder,
+) -> Write:  # fmt: skip
+    """Judge a strategy that replaces stored rows."""
+    storage, clauses = model.storage, [*write.clauses]
+    group = f"of each {', '.join(key)}" if key else "of the table"
+    whole = f"select all rows {group} that may have changed, and not only the new ones"
+    for row in found.rows if storage.strategy != "merge" else ():
+        row, denied = without_test(row, target, builder)
+        covers = determined(found.columns(row, key), row.body, builder.keys)
+        if denied and (storage.coarse or not all(map(covers, denied))):
+            what = (
+                f"{storage.strategy} deletes the stored rows {group}, but the query leaves them out"
+            )
+            clauses.append(Clause("partial", what, span, whole))
+        elif denied and storage.strategy == "insert_overwrite":
+            what = "a stored partition is never written again, so rows that arrive late are lost"
+            clauses.append(Clause("late", what, span, whole))
+    if storage.some_rows:
+        what = (
+            "a stored row outside `incremental_predicates` is not replaced, and so it is repeated"
+        )
+        clauses.append(Clause("repeat", what, span, "remove the predicates"))
+    fixes = {"latch": _AS_TABLE} | ({} if storage.strategy == "merge" else {"late": whole})
+    how = "append" if storage.some_columns else write.how  # the other columns keep old values
+    assumes = () if clauses else write.assumes
+    return replace(
+        write, how=how, clauses=tuple(dict.fromkeys(clauses)), fixes=fixes, assumes=assumes
+    )

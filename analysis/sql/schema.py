@@ -1,0 +1,227 @@
+"""The tables and views that exist after some scripts have run, one after the other.
+
+Migrations replace views, rename tables and drop keys. A verdict is about the schema at the end. A
+statement that has read an older definition still reads that one, under a name with its line.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import replace
+
+from sqlglot import exp
+
+from bloomish.readers.names import unique
+from bloomish.readers.sql.declarations import IF, Key, Table, changed, extended
+from bloomish.readers.sql.script import Statement, plain_name
+from bloomish.readers.sql.words import Words, after, items, named, position, without
+
+_NO_KEY = re.compile(r"(^|_)(fk|fkey|foreign|ck|chk|check|df|default|not_null|idx|ix)(\d*$|_)")
+"""Names of constraints and indexes that are no keys."""
+
+
+class Names:
+    """Names with dots. `shop.orders` and `orders` mean the same, if no other schema has one."""
+
+    def __init__(self) -> None:
+        self._by_last: defaultdict[str, set[str]] = defaultdict(set)
+
+    def add(self, name: str) -> None:
+        """Add a name."""
+        self._by_last[name.split(".")[-1]].add(name)
+
+    def alike(self, name: str) -> set[str]:
+        """Return the names that end in this one, or that this one ends in."""
+        same = self._by_last[name.split(".")[-1]]
+        return {one for one in same if f".{one}".endswith(f".{name}") or name.endswith(f".{one}")}
+
+    def meant(self, name: str) -> str:
+        """Return the known name that a name stands for, or the name itself."""
+        alike = self.alike(name)
+        return alike.pop() if len(alike) == 1 else name
+
+
+class Schema:
+    """The definitions so far."""
+
+    def __init__(self) -> None:
+        self.tables: dict[str, Table] = {}
+        self.views: dict[str, Statement] = {}
+        """The statements that define views, models, and tables by a query."""
+        self.names = Names()
+        self.remade: set[str] = set()
+        """What a script drops at some point."""
+        self.dropped: set[str] = set()
+        """What is dropped at the end."""
+        self.replaced: set[int] = set()
+        """The ids of statements whose views later ones have replaced."""
+        self._readers: defaultdict[str, list[tuple[exp.Table, str]]] = defaultdict(list)
+        """By the last part of a name: where it occurs, and the view there, if it is in one."""
+        self._older: set[str] = set()
+
+    def apply(self, statement: Statement, model: str = "") -> None:
+        """Let a statement change the schema. A query that is a model defines a view."""
+        tree, found = statement.tree, statement.words
+        defines = isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Query)
+        name = model or (self.names.meant(plain_name(tree.this)) if defines else "")
+        if name or not found:
+            self._note_readers(tree, name if model or tree.args.get("kind") == "VIEW" else "")
+        if statement.table is not None:
+            self._create(statement.table, any(one.key == "EXISTS" for one in found[:8]))
+        elif name:
+            self._define(name, statement)
+        elif (altered := changed(found)) is not None:
+            self._alter(self.names.meant(altered[0]), altered[1], statement)
+        elif (dropped := after(found, "DROP")) is not None:
+            self._drop(without(dropped, "MATERIALIZED", "TEMPORARY", "FOREIGN", "EXTERNAL"))
+        for pair in items(after(found, "RENAME TABLE") or ()):
+            old, rest = named(pair)
+            self._rename(self.names.meant(old), named(rest[1:])[0])
+
+    def is_read(self, name: str) -> bool:
+        """Return whether a statement that is no view has used a table or view."""
+        return any(not view for _, view in self._uses(name))
+
+    # ------------------------------------------------------------- definitions
+
+    def _create(self, table: Table, if_missing: bool) -> None:
+        exists = table.name in self.tables and table.name not in self.dropped
+        if not (exists and if_missing):
+            self._retire(table.name, replaces=True)
+            self.tables[table.name] = table
+            self.names.add(table.name)
+
+    def _define(self, name: str, statement: Statement) -> None:
+        args, exists = statement.tree.args, name in self.views and name not in self.dropped
+        if exists and args.get("exists"):
+            self.replaced.add(id(statement))
+            return
+        self._retire(name, replaces=not exists or bool(args.get("replace") or args.get("refresh")))
+        self.views[name] = statement
+        self.names.add(name)
+
+    def _retire(self, name: str, replaces: bool) -> None:
+        """Make room for a new definition. If it `replaces` the old one, then views follow it."""
+        old = self.views.get(name) or self.tables.get(name)
+        self.dropped.discard(name)
+        if old is None:
+            return
+        is_view = isinstance(old, Statement) and old.tree.args.get("kind") == "VIEW"
+        if replaces and is_view and not self.is_read(name):
+            self.replaced.add(id(self.views.pop(name)))
+        else:
+            self._move(name, unique(f"{name} at line {old.span.line}", self._older), not replaces)
+
+    def _rename(self, old: str, new: str) -> None:
+        if old != new and (old in self.tables or old in self.views):
+            schema, dot, _ = old.rpartition(".")
+            new = new if "." in new else f"{schema}{dot}{new}"
+            self._retire(new, replaces=True)
+            self._move(old, new, with_views=True)
+
+    def _move(self, old: str, new: str, with_views: bool) -> None:
+        """Give a definition another name, also where it has been used."""
+        if old in self.views:
+            self.views[new] = self.views.pop(old)
+        if old in self.tables:
+            self.tables[new] = replace(self.tables.pop(old), name=new)
+        for node, view in self._uses(old):
+            if with_views or not view:
+                node.set("alias", node.args.get("alias") or exp.TableAlias(this=node.this.copy()))
+                node.set("db", None)
+                node.set("catalog", None)
+                node.this.set("this", new)
+                self._readers[new.split(".")[-1]].append((node, view))
+        self.names.add(new)
+
+    def _note_readers(self, tree: exp.Expr, view: str) -> None:
+        own = {one.alias.lower() for one in tree.find_all(exp.CTE)}
+        for node in (tree.expression if isinstance(tree, exp.Create) else tree).find_all(exp.Table):
+            if isinstance(node.this, exp.Identifier) and (name := plain_name(node)) not in own:
+                self._readers[name.split(".")[-1]].append((node, view))
+
+    def _uses(self, name: str) -> list[tuple[exp.Table, str]]:
+        found = self._readers[name.split(".")[-1]]
+        return [one for one in found if self.names.meant(plain_name(one[0])) == name]
+
+    def _drop(self, found: Words) -> None:
+        names = [named(one)[0] for one in items(without(found[1:], *IF))]
+        if after(found, "INDEX") is not None:
+            on = position(found, "ON")
+            tables = [self.names.meant(named(found[on + 1 :])[0])] if on else [*self.tables]
+            for table in filter(self.tables.__contains__, tables):
+                for name in names:
+                    self._drop_key(table, name.split(".")[-1], guess=bool(on))
+        elif after(found, "TABLE", "VIEW") is not None:
+            names = [*map(self.names.meant, names)]
+            for name in names:
+                self.remade.add(name)
+                if name not in self.dropped and position(found, "CASCADE"):
+                    names += [view for _, view in self._uses(name) if view]
+                self.dropped.add(name)
+
+    # ------------------------------------------------------------- ALTER TABLE
+
+    def _alter(self, name: str, found: Words, statement: Statement) -> None:
+        for action in items(found if after(statement.words, "ALTER") is not None else ()):
+            if new := after(action, "RENAME TO", "RENAME AS"):
+                self._rename(name, named(new)[0])
+            elif name not in self.tables:
+                continue
+            elif gone := after(
+                action, "DROP CONSTRAINT", "DISABLE CONSTRAINT", "DROP INDEX", "DROP KEY"
+            ):
+                self._drop_key(name, named(without(gone, *IF))[0], guess=True)
+            elif after(action, "DROP PRIMARY KEY", "DROP UNIQUE") is not None:
+                primary = action[1].key == "PRIMARY"
+                self._keep_keys(name, lambda key, primary=primary: key.primary != primary)  # type: ignore[misc]
+            elif gone := after(action, "DROP COLUMN", "DROP"):
+                self._change_column(name, named(without(gone, *IF))[0], "")
+            elif (both := after(action, "RENAME COLUMN", "RENAME")) and both[2:]:
+                self._change_column(name, both[0].name, both[2].name)
+            elif (both := after(action, "CHANGE COLUMN", "CHANGE")) and both[1:]:
+                self._change_column(name, both[0].name, both[1].name)
+        if (table := self.tables.get(name)) is not None:
+            self.tables[name] = extended(table, statement.tree, statement.words, statement.places)
+
+    def _keep_keys(self, name: str, stays: Callable[[Key], bool]) -> None:
+        table = self.tables[name]
+        self.tables[name] = replace(table, keys=tuple(filter(stays, table.keys)))
+
+    def _drop_key(self, table: str, name: str, guess: bool) -> None:
+        """Drop a key. The database names a key that has no name, so `guess` drops all that fit."""
+        keys = self.tables[table].keys
+        if not guess or any(one.name == name for one in keys) or _NO_KEY.search(name):
+            self._keep_keys(table, lambda key: key.name != name)
+            return
+        unnamed = [one for one in keys if not one.name]
+        primary = re.search(r"^pk|pkey|^primary$", name) is not None
+        fitting = [
+            one for one in unnamed
+            if one.primary == primary and (primary or one.columns[0] in name)
+        ]  # fmt: skip
+        self._keep_keys(table, lambda key: key not in (fitting or unnamed))
+
+    def _change_column(self, name: str, old: str, new: str) -> None:
+        """Rename a column, or drop it if it gets no name. It stays for those that have read it."""
+        table = self.tables[name]
+        column = next((one for one in table.columns if one.name == old), None)
+        if column is None or old == new:
+            return
+        mentioned = (
+            x for node, _ in self._uses(name) for x in node.root().find_all(exp.Identifier)
+        )
+        stays = any(one.name.lower() == old for one in mentioned)
+        columns = [replace(one, name=new) if one is column else one for one in table.columns]
+        columns = [one for one in columns if one.name] + [column] * stays
+        keys = [
+            replace(key, columns=tuple(new if one == old else one for one in key.columns))
+            for key in table.keys
+        ]
+        keys = [one for one in keys if "" not in one.columns]
+        keys += [
+            replace(x, primary=False) for x in table.keys if stays and new and old in x.columns
+        ]
+        self.tables[name] = replace(table, columns=tuple(columns), keys=tuple(keys))

@@ -1,0 +1,316 @@
+"""The names that dbt gives a template: `ref`, `var`, `config`, macros, and the others."""
+
+from __future__ import annotations
+
+import datetime
+import itertools
+import json
+import re
+from collections.abc import Callable
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, NoReturn
+
+import yaml
+from jinja2.utils import missing
+
+from bloomish.readers.sql.dbt import standard
+from bloomish.readers.sql.dbt.layout import listed, mapping
+from bloomish.readers.sql.dbt.model import Model, Unreadable
+from bloomish.readers.sql.dbt.project import Package, Project, configure, source_name, version_name
+from bloomish.readers.sql.dbt.sandbox import Kind, Returned, Sandbox
+
+COMPILE = "run `dbt compile`; the check then takes this from target/manifest.json"
+_PARENTS = {"redshift": "postgres", "databricks": "spark", "materialize": "postgres"}
+"""Adapters that inherit the macros of another one."""
+_OPEN = "graph selected_resources invocation_args_dict dbt_metadata_envs context results schemas"
+"""Names of dbt whose values only a run knows."""
+_RESERVED = "order group user table select from all case end to references default check values"
+_EXPRESSION = re.compile(r"\s*\{\{((?:(?!\}\}).)*)\}\}\s*", re.S)
+
+
+class Names:
+    """An object whose attributes a function gives."""
+
+    def __init__(self, find: Callable[[str], Any]) -> None:
+        self._find = find
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_") or (found := self._find(name)) is missing:
+            raise AttributeError(name)
+        return found
+
+
+class Relation:
+    """What `ref`, `source` and `this` give. As a text, it is a name in our SQL."""
+
+    type, is_table, is_view, is_cte = "table", True, False, False
+    database = project = "main"
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+        schema, _, self.name = text.rpartition(".")
+        self.identifier = self.table = self.name
+        self.schema = self.dataset = schema or "main"
+
+    def __str__(self) -> str:
+        return self._text
+
+    def render(self) -> str:
+        """Return the name."""
+        return self._text
+
+    def include(self, **_: Any) -> Relation:
+        """Return the same relation, because our names have no parts to leave out."""
+        return self
+
+    quote = include
+
+
+class Config(dict[str, Any]):
+    """The settings of a model. A template calls it to add some."""
+
+    def __call__(self, *stated: Any, **named: Any) -> str:
+        for settings in (*stated, named):
+            configure(self, settings)
+        return ""
+
+    def get(self, name: str, default: Any = None, **_: Any) -> Any:  # type: ignore[override]
+        """Return a setting."""
+        return super().get(name, default)
+
+    require = get
+
+
+class Context:
+    """The names of the templates of one project, or of those that have no project."""
+
+    def __init__(self, project: Project | None, adapter: str) -> None:
+        self.project = project
+        self.adapter = adapter
+        self.sandbox = Sandbox(self._lookup)
+        self._macros = project.macros if project else {}
+        self._compiled: dict[tuple[str, str], Any] = {}
+        self._fixed = self._names()
+        self.begin(Model("", ""), None, "")
+
+    def begin(self, model: Model, package: Package | None, text: str) -> None:
+        """Make a model the one that is rendered."""
+        self.model, self.package, self._text = model, package, text
+        self.config = Config()
+        self.incremental: bool | None = None
+        """What `is_incremental()` has answered."""
+        self.statements: list[str] = []
+        """The SQL that the template would send to the database while it is rendered."""
+        self.sandbox.postponed = None
+
+    def value(self, setting: Any) -> Any:
+        """Return a setting of a YAML file, which may be a template. What is unknown is a mark."""
+        if not isinstance(setting, str) or not re.search(r"\{[{%]", setting):
+            return setting
+        whole = _EXPRESSION.fullmatch(setting)
+        self.sandbox.postponed = marks = []
+        try:
+            source = f"{{{{ return({whole[1].strip('-')}) }}}}" if whole else setting
+            found = self.sandbox.template(source).render()
+        except Returned as returned:
+            found = returned.value
+        finally:
+            self.sandbox.postponed = None
+        return self.sandbox.worst(marks) or found
+
+    # ------------------------------------------------------------------- names
+
+    def _lookup(self, name: str) -> Any:
+        for package in (self.package, self.project.root) if self.project and self.package else ():
+            if name in package.macros:
+                return self._macro(package.layout.name, name)
+        if name in self._fixed:
+            return self._fixed[name]
+        if name in ("this", "config", "model", "project_name"):
+            return self._of_model(name)
+        if name in self._macros or name in ("dbt", "dbt_utils"):
+            return Names(partial(self._member, name))
+        if (found := self._macro("dbt", name)) is not missing or self.project:
+            return found
+        return self.sandbox.mark(Kind.NAME, name)
+
+    def _of_model(self, name: str) -> Any:
+        package = self.package.layout.name if self.package else ""
+        if name == "model":
+            known = {"name": self.model.name, "alias": self.model.name, "config": self.config}
+            known |= {"package_name": package, "resource_type": "model"}
+            return Names(lambda one: known[one] if one in known else self._code(f"model.{one}"))
+        return {"this": self._relation(self.model.name), "config": self.config}.get(name, package)
+
+    def _member(self, package: str, name: str) -> Any:
+        found = self._macro(package, name)
+        return self.sandbox.macro_mark(f"{package}.{name}") if found is missing else found
+
+    def _macro(self, package: str, name: str) -> Any:
+        """Return a macro of a package, or `missing`."""
+        own = {"dbt": standard.DBT, "dbt_utils": standard.UTILS}.get(package, {})
+        if name in own or (package == "dbt" and name in self._fixed):
+            return own.get(name) or self._fixed[name]
+        if name not in self._macros.get(package, ()):
+            return missing
+        if (package, name) not in self._compiled:
+            module = self.sandbox.template(self._macros[package][name]).module
+            self._compiled[package, name] = getattr(module, name, missing)
+        return self._compiled[package, name]
+
+    def _code(self, name: str) -> str:
+        return self.sandbox.mark(Kind.CODE, name, COMPILE)
+
+    def _variable(self, name: str, fix: str = COMPILE) -> str:
+        return self.sandbox.mark(Kind.VARIABLE, name, fix)
+
+    def _names(self) -> dict[str, Any]:
+        """Return the names whose values are the same for all models."""
+        answer = self.sandbox.mark(Kind.CODE, "the result of a query in a template")
+        moment = self.sandbox.mark(Kind.MOMENT, "the time of the run")
+        adapter = {
+            "dispatch": self._dispatch,
+            "quote": lambda identifier: identifier,
+            "type": lambda: self._target("type"),
+            "get_relation": self._named,
+        }
+        flags = {"FULL_REFRESH": False, "WHICH": "run", "EMPTY": False, "STORE_FAILURES": False}
+        modules = {
+            "datetime": _some(datetime, "date datetime time timedelta timezone"),
+            "re": _some(re, "search match fullmatch sub split findall escape I IGNORECASE S M"),
+            "itertools": _some(itertools, "chain product combinations permutations zip_longest"),
+            "pytz": self._variable("modules.pytz"),
+        }
+        column = SimpleNamespace(translate_type=lambda dtype: dtype)
+        return {
+            **{name: self._code(name) for name in _OPEN.split()},
+            **{name: self._variable(name) for name in ("database", "schema", "dbt_version")},
+            **dict.fromkeys(("run_started_at", "invocation_id"), moment),
+            **dict.fromkeys(("log", "print"), lambda *_, **__: ""),
+            "ref": self._ref,
+            "source": self._source,
+            "function": lambda *names, **_: names[-1],
+            "builtins": SimpleNamespace(ref=self._ref, source=self._source),
+            "var": self._var,
+            "env_var": lambda var, default=None: self._variable(f"env_var('{var}')"),
+            "target": Names(self._target),
+            "is_incremental": self._is_incremental,
+            "execute": True,
+            "return": _return,
+            "render": self.value,
+            "run_query": lambda sql: self._send(sql) or answer,
+            "statement": lambda *_, caller, **__: self._send(caller()),
+            "load_result": lambda name: answer,
+            "load_relation": lambda relation: relation,
+            "adapter": Names(lambda name: adapter.get(name) or self._code(f"adapter.{name}")),
+            "api": SimpleNamespace(Relation=SimpleNamespace(create=self._named), Column=column),
+            "flags": Names(lambda name: flags.get(name, self._variable(f"flags.{name}"))),
+            "exceptions": Names(lambda name: (lambda *_: "") if name == "warn" else _fail),
+            "modules": SimpleNamespace(**modules),
+            "fromjson": json.loads,
+            "tojson": json.dumps,
+            "fromyaml": yaml.safe_load,
+            "toyaml": yaml.safe_dump,
+            **dict.fromkeys(("set", "set_strict"), set),
+            **dict.fromkeys(("zip", "zip_strict"), zip),
+        }
+
+    # --------------------------------------------------------------- functions
+
+    def _relation(self, name: str) -> Relation:
+        """Return a model. A schema before its name tells it from a keyword or a query of WITH."""
+        hidden = re.search(rf"\b{re.escape(name)}\s+as\s*\(", self._text, re.I)
+        name = name if self.sandbox.worst([name]) else re.sub(r"\W|^(?=\d)", "_", name)
+        return Relation(f"main.{name}" if hidden or name in _RESERVED.split() else name)
+
+    def _ref(self, *names: Any, v: Any = None, version: Any = None) -> Relation:
+        name = str(names[-1]).lower()
+        if self.project is not None:
+            name = self._version(self.project, name, v or version)
+            packages = self.project.packages
+            named = [packages[names[0]]] if names[1:] and names[0] in packages else []
+            for package in (*named, *packages.values()):
+                if name in package.models:
+                    self.model.needs.append(str(package.models[name]))
+                    break
+            self.model.keys[name] = self.project.keys(name)
+        return self._relation(name)
+
+    def _version(self, project: Project, name: str, wanted: Any) -> str:
+        """Return the name of the file that has a version of a model, by default the latest."""
+        entry = project.properties(name)
+        versions = {str(one.get("v")): one for one in map(mapping, listed(entry.get("versions")))}
+        latest = max(versions, key=lambda one: (len(one), one), default=None)
+        found = versions.get(str(wanted or entry.get("latest_version") or latest))
+        file = version_name(name, found) if found else name
+        return file if any(file in one.models for one in project.packages.values()) else name
+
+    def _source(self, schema: Any, table_name: Any) -> Relation:
+        name = source_name(schema, table_name)
+        self.model.sources.append(name)
+        if self.project is not None:
+            self.model.keys[name] = self.project.keys(name)
+        return Relation(name)
+
+    def _named(
+        self, database: Any = None, schema: Any = None, identifier: Any = "", **_: Any
+    ) -> Relation:
+        """Return a table by the parts of its name. It is taken to exist."""
+        own = schema in (None, "main")
+        return self._relation(str(identifier)) if own else self._source(schema, identifier)
+
+    def _var(self, name: Any, default: Any = missing) -> Any:
+        stated: dict[str, Any] = {}
+        if self.project is not None and self.package is not None:
+            own = self.package.layout.name
+            stated = self.package.variables(own) | self.project.root.variables(own)
+        found = stated.get(self.sandbox.known(name, "which variable is read"), default)
+        if found is missing:
+            return self._variable(f"var('{name}')", "set it under `vars:` in dbt_project.yml")
+        is_template = name in stated and isinstance(found, str) and "{" in found
+        return self.sandbox.template(found).render() if is_template else found
+
+    def _target(self, name: str) -> Any:
+        if name == "get":
+            return lambda one, default=None: self._target(one)
+        if name == "type":
+            return self.adapter or self._variable("target.type", "name the database with --dialect")
+        return self._variable(f"target.{name}")
+
+    def _is_incremental(self) -> bool:
+        if self.project is None:  # the configuration is elsewhere
+            self.config.setdefault("materialized", "incremental")
+        self.incremental = self.value(self.config.get("materialized")) == "incremental"
+        return self.incremental
+
+    def _send(self, sql: Any) -> str:
+        self.statements.append(str(sql))
+        return ""
+
+    def _dispatch(self, macro_name: str, macro_namespace: Any = None, **_: Any) -> Any:
+        """Return the variant of a macro for this database, or its default variant."""
+        packages = [*self._macros] if macro_namespace is None else [str(macro_namespace)]
+        if self.project is not None:
+            root = self.project.root.layout
+            packages.insert(0, root.name)
+            for one in map(mapping, listed(root.settings.get("dispatch"))):
+                if macro_namespace is not None and one.get("macro_namespace") == macro_namespace:
+                    packages = [*map(str, listed(one.get("search_order")))]
+        prefixes = (self.adapter, _PARENTS.get(self.adapter), "default")
+        for package, prefix in itertools.product(packages, prefixes):
+            if (found := self._macro(package, f"{prefix}__{macro_name}")) is not missing:
+                return found
+        return self.sandbox.macro_mark(macro_name)
+
+
+def _some(module: Any, names: str) -> SimpleNamespace:
+    return SimpleNamespace(**{name: getattr(module, name) for name in names.split()})
+
+
+def _return(value: Any = "") -> NoReturn:
+    raise Returned(value)
+
+
+def _fail(message: Any = "", *_: Any) -> NoReturn:
+    raise Unreadable(f"this template raises an error: {message}")

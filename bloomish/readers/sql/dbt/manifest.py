@@ -1,0 +1,92 @@
+"""Reads `manifest.json`, in which dbt has written what it knew when it last ran.
+
+That includes what the files leave open: the target, variables of the command line, and packages.
+A manifest that is older than the project's settings only says which database the project is for.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from bloomish.readers.sql.dbt.layout import absolute, listed, mapping
+from bloomish.readers.text import BadText, read_text
+
+_OF_ONE_RUN = re.compile(
+    r"\b(run_query|statement|run_started_at|datetime|invocation_id"
+    r"|get_single_value|get_query_results_as_dict)\b"
+)
+"""Words of templates whose compiled code holds the time or the data of one run as constants."""
+
+
+class Manifest:
+    """The manifest of a project. It is empty if there is none, or if it is not JSON."""
+
+    def __init__(self, folders: Sequence[Path], root: Path, settings: Sequence[Path]) -> None:
+        file = folders[0] / "manifest.json" if folders else root / "target" / "manifest.json"
+        try:
+            data = mapping(json.loads(read_text(file)))
+        except (BadText, ValueError, RecursionError):
+            data = {}
+        self.adapter = str(mapping(data.get("metadata")).get("adapter_type") or "")
+        if data and file.stat().st_mtime + 1 < max(one.stat().st_mtime for one in settings):
+            data = {}
+        self._all = {
+            name: mapping(node)
+            for section in ("nodes", "sources", "macros")
+            for name, node in mapping(data.get(section)).items()
+        }
+        disabled = (x for one in mapping(data.get("disabled")).values() for x in listed(one))
+        self._models: dict[Path, dict[str, Any]] = {}
+        self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        """By package: the source of each macro."""
+        self.tests: defaultdict[str, list[tuple[str, dict[str, Any]]]] = defaultdict(list)
+        """By model: the name of each test, with its arguments and settings."""
+        for node in (*map(mapping, disabled), *self._all.values()):
+            if "macro_sql" in node:
+                self.macros[str(node.get("package_name"))][str(node.get("name"))] = str(
+                    node["macro_sql"]
+                )
+            elif test := mapping(node.get("test_metadata")):
+                tested = self._all.get(str(node.get("attached_node")), {})
+                given = mapping(test.get("kwargs")) | mapping(node.get("config"))
+                self.tests[str(tested.get("name")).lower()].append((str(test.get("name")), given))
+            elif node.get("resource_type") == "model":
+                self._models[absolute(root / str(node.get("original_file_path")))] = node
+
+    def node(self, file: Path, text: str) -> dict[str, Any]:
+        """Return what dbt knew about a model, unless its file has changed since."""
+        node = self._models.get(file, {})
+        known = str(node.get("raw_code", node.get("raw_sql", text)))
+        return node if known.split() == text.split() else {}
+
+    def compiled(self, node: dict[str, Any]) -> str:
+        """Return the SQL that dbt has made of a model, or "" if later runs would make other SQL."""
+        sql = str(node.get("compiled_code") or "")
+        sources = "\n".join((str(node.get("raw_code")), *self._macros_of(node)))
+        incremental = mapping(node.get("config")).get("materialized") == "incremental"
+        first_run = "is_incremental" in sources and str(node.get("relation_name")) not in sql
+        return "" if (incremental and first_run) or _OF_ONE_RUN.search(sources) else sql
+
+    def read_by(self, node: dict[str, Any]) -> list[dict[str, Any]]:
+        """Return the models and sources that a model reads."""
+        return [self._all.get(str(one), {}) for one in _needed(node, "nodes")]
+
+    def _macros_of(self, node: dict[str, Any]) -> list[str]:
+        """Return the sources of the macros that a model calls, apart from those of dbt itself."""
+        names = [*map(str, _needed(node, "macros"))]
+        found = []
+        for name in names:
+            macro = self._all.get(name, {})
+            if macro.get("package_name") not in ("dbt", f"dbt_{self.adapter}"):
+                found.append(str(macro.get("macro_sql")))
+                names += [one for one in map(str, _needed(macro, "macros")) if one not in names]
+        return found
+
+
+def _needed(node: dict[str, Any], kind: str) -> list[Any]:
+    return listed(mapping(node.get("depends_on")).get(kind))

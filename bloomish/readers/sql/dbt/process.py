@@ -1,0 +1,95 @@
+"""Renders templates in a child process, whose time and memory are limited.
+
+Jinja's sandbox keeps a template from files and from Python. It does not keep it from computing
+without end: `'x' * 10**12` is one step, which only the operating system can stop.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import resource
+import signal
+import subprocess
+import sys
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import asdict
+from pathlib import Path, PurePath
+
+from bloomish.ir.errors import BloomishError
+from bloomish.readers.sql.dbt.model import Model, Storage
+from bloomish.readers.sql.lexical import is_template
+from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
+
+Texts = dict[str, str | None]
+"""Texts by the names of their files. None stands for a file that is not read yet."""
+
+
+def rendered(texts: Iterable[tuple[str, str]], dialect: str = "") -> dict[str, Model]:
+    """Return the models of those texts that are templates, and the models that these read."""
+    pending = _templates(texts, dialect)
+    found: dict[str, Model] = {}
+    while pending:
+        lines, status = _child(pending, found, dialect)
+        for line in lines:
+            data = json.loads(line)
+            model = Model(**{**data, "storage": Storage(**data["storage"])})
+            found[model.file] = model
+            del pending[model.file]
+            pending |= dict.fromkeys(model.needs)
+        if pending:  # the child takes the files in this order, so it has died of the first
+            file = next(iter(pending))
+            what = f"this template takes longer than the limit of {TEMPLATE_SECONDS} seconds"
+            if status != -signal.SIGPROF:
+                what = "this template exceeds the limits of memory or of nesting"
+            found[file] = Model(file, PurePath(file).stem.lower(), error=what)
+            del pending[file]
+    return found
+
+
+def _templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
+    from bloomish.readers.sql.dbt.layout import Layouts, absolute
+
+    layouts = Layouts()
+    return {
+        name: text
+        for name, text in texts
+        if is_template(text, dialect) or ((one := layouts.of(name)) and one.place(absolute(name)))
+    }
+
+
+def _child(pending: Texts, done: Mapping[str, Model], dialect: str) -> tuple[list[str], int]:
+    """Return a line of JSON for each model that a child finishes, and its exit status."""
+    job = {"texts": pending, "done": [*done], "dialect": dialect, "seconds": TEMPLATE_SECONDS}
+    # Nothing is imported from the working directory, which may hold the files under check.
+    root = Path(os.path.abspath(__file__)).parents[4]
+    code = f"import sys; sys.path.append({str(root)!r}); from {__name__} import main; main()"
+    child = subprocess.run(
+        [sys.executable, "-P", "-c", code], input=json.dumps(job), capture_output=True, text=True
+    )
+    if child.returncode > 0:
+        raise BloomishError(f"templates cannot be rendered: {child.stderr.strip()[-2000:]}")
+    return child.stdout.split("\n")[:-1], child.returncode
+
+
+def main() -> None:
+    """Render the texts on the standard input, and write their models to the standard output."""
+    from bloomish.readers.sql.dbt.layout import absolute
+    from bloomish.readers.sql.dbt.render import Projects
+
+    job = json.load(sys.stdin)
+    with suppress(ValueError, OSError):  # the limit is lower already, or the system has none
+        resource.setrlimit(resource.RLIMIT_AS, (TEMPLATE_MEMORY, TEMPLATE_MEMORY))
+    signal.signal(signal.SIGPROF, signal.SIG_DFL)
+    projects, queue = Projects(job["dialect"]), [*job["texts"].items()]
+    known = {str(absolute(one)) for one in (*job["texts"], *job["done"])}
+    for file, text in queue:
+        signal.setitimer(signal.ITIMER_PROF, 12 * job["seconds"])
+        projects.prepare(file)
+        signal.setitimer(signal.ITIMER_PROF, job["seconds"])
+        model = projects.model(file, text)
+        model.needs = [one for one in dict.fromkeys(model.needs) if one not in known]
+        known.update(model.needs)
+        queue += [(one, None) for one in model.needs]
+        print(json.dumps(asdict(model)), flush=True)

@@ -1,0 +1,174 @@
+"""Reads the files of a dbt project and of its installed packages."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from bloomish.readers.sql.dbt.layout import PROJECT, Layout, absolute, listed, mapping, read_yaml
+from bloomish.readers.sql.dbt.manifest import Manifest
+from bloomish.readers.text import read_text
+
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_MACRO = re.compile(
+    r"\{#.*?(?:#\}|\Z)|\{%[-+]?\s*macro\s+(\w+).*?(?:\{%[-+]?\s*endmacro\s*[-+]?%\}|\Z)", re.S
+)
+_MAPPINGS = ("partition_by", "meta", "grants", "persist_docs", "contract", "docs", "labels")
+"""Settings that are mappings, and so look like folders if they have no plus."""
+Keys = list[list[str]]
+
+
+class Package:
+    """The root project, or a package that it has installed."""
+
+    def __init__(self, layout: Layout) -> None:
+        self.layout = layout
+        self.models = {one.stem.lower(): one for one in layout.models()}
+        macro_files = layout.files((".sql",), "macro-paths")
+        self.macros = {
+            found[1]: found[0]
+            for file in macro_files
+            for found in _MACRO.finditer(read_text(file))
+            if found[1]
+        }
+        """The source of each macro."""
+        self.properties: dict[str, dict[str, Any]] = {}
+        """What YAML files say about each model, seed and snapshot, and each `source.table`."""
+        files = layout.files((".yml", ".yaml"), "model-paths", "seed-paths", "snapshot-paths")
+        for file in files:
+            self.properties |= _entries(read_yaml(file, _LOADER))
+        self.files = [layout.root / PROJECT, *files, *macro_files]
+        """The files that all models depend on."""
+
+    def configured(self, place: tuple[str, ...], section: str) -> dict[str, Any]:
+        """Return what `dbt_project.yml` sets for a model: in a package, its folders, its name."""
+        found: dict[str, Any] = {}
+        level = mapping(self.layout.settings.get(section))
+        for step in (*place, None):
+            for name, value in level.items():
+                if str(name).startswith("+") or name in _MAPPINGS or not isinstance(value, dict):
+                    configure(found, {str(name).lstrip("+ "): value})
+            level = mapping(level.get(step))
+        return found
+
+    def variables(self, package: str) -> dict[str, Any]:
+        """Return the `vars` that this project sets for the models of a package."""
+        stated = mapping(self.layout.settings.get("vars"))
+        return stated | mapping(stated.get(package))
+
+
+def configure(config: dict[str, Any], more: dict[str, Any]) -> None:
+    """Add settings to a configuration. Hooks add up, and all others replace older ones."""
+    for name, value in more.items():
+        if str(name).replace("-", "_") in ("pre_hook", "post_hook"):
+            config["hooks"] = [*listed(config.get("hooks")), *listed(value)]
+        else:
+            config[name] = [*listed(config.get(name)), *listed(value)] if name == "hooks" else value
+
+
+def _entries(data: dict[Any, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield each table that a file of properties describes, by its name in our SQL."""
+    for section in ("models", "seeds", "snapshots"):
+        for entry in map(mapping, listed(data.get(section))):
+            name = str(entry.get("name")).lower()
+            yield name, entry
+            for version in map(mapping, listed(entry.get("versions"))):
+                config = mapping(entry.get("config")) | mapping(version.get("config"))
+                yield version_name(name, version), entry | {"config": config, "versions": None}
+    for source in map(mapping, listed(data.get("sources"))):
+        for table in map(mapping, listed(source.get("tables"))):
+            yield source_name(source.get("name"), table.get("name")), table
+
+
+def version_name(model: str, version: dict[str, Any]) -> str:
+    """Return the name of the file that has a version of a model."""
+    return str(version.get("defined_in") or f"{model}_v{version.get('v')}").lower()
+
+
+def source_name(source: Any, table: Any) -> str:
+    """Return the name of a source's table in our SQL."""
+    return ".".join(re.sub(r"[-. *]|^(?=\d)", "_", str(one).lower()) for one in (source, table))
+
+
+def _keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
+    """Yield the columns that the tests and constraints of a table or a column declare unique."""
+    for test in (*listed(entry.get("tests")), *listed(entry.get("data_tests"))):
+        name, given = next(iter(test.items()), ("", {})) if isinstance(test, dict) else (test, {})
+        if "test_name" in mapping(test):
+            name, given = test["test_name"], test
+        given = mapping(given)
+        given = given | mapping(given.get("config")) | mapping(given.get("arguments"))
+        if key := tested_key(str(name), {"column_name": column} | given):
+            yield key
+    for constraint in map(mapping, listed(entry.get("constraints"))):
+        if constraint.get("type") in ("primary_key", "unique"):
+            if names := listed(constraint.get("columns") or column):
+                yield [str(one).lower() for one in names]
+    for one in map(mapping, listed(entry.get("columns")) if column is None else ()):
+        yield from _keys(one, str(one.get("name")))
+
+
+def tested_key(test: str, given: dict[str, Any]) -> list[str]:
+    """Return the columns that are unique if a test passes. A test that may pass anyhow has none."""
+    lenient = given.get("where") or str(given.get("error_if", "!=0")).replace(" ", "") != "!=0"
+    if lenient or str(given.get("severity", "error")).lower() != "error":
+        return []
+    argument = {"unique": "column_name", "unique_combination_of_columns": "combination_of_columns"}
+    names = [str(one).lower() for one in listed(given.get(argument.get(test.split(".")[-1], "")))]
+    plain = given.get("enabled", True) is True and all(one.isidentifier() for one in names)
+    return names if plain else []
+
+
+class Project:
+    """A root project with its packages, and what its manifest adds to them."""
+
+    def __init__(self, layout: Layout) -> None:
+        self.root = Package(layout)
+        installed = [
+            one.parent
+            for folder in layout.folders("packages-install-path")
+            for one in sorted(folder.glob(f"*/{PROJECT}"))
+        ]
+        for name in ("packages.yml", "dependencies.yml"):
+            for one in map(mapping, listed(read_yaml(layout.root / name).get("packages"))):
+                folder = absolute(layout.root / str(one.get("local")))
+                if (folder / PROJECT).is_file() and folder != layout.root:
+                    installed.insert(0, folder)
+        others = (Package(Layout(one)) for one in installed)
+        self.packages = {layout.name: self.root} | {one.layout.name: one for one in others}
+        self.packages[layout.name] = self.root
+        self.manifest = Manifest(layout.folders("target-path"), layout.root, self.root.files)
+        self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict, self.manifest.macros)
+        """By package: the source of each macro."""
+        self.macros |= {name: one.macros for name, one in self.packages.items()}
+        self.adapter = self.manifest.adapter or _adapter(layout)
+
+    def package_of(self, file: Path) -> Package:
+        """Return the package in which a file is a model; or the root project."""
+        return next((one for one in self.packages.values() if one.layout.place(file)), self.root)
+
+    def properties(self, name: str) -> dict[str, Any]:
+        """Return what YAML files say about a table."""
+        found = (one.properties[name] for one in self.packages.values() if name in one.properties)
+        return next(found, {})
+
+    def keys(self, name: str) -> Keys:
+        """Return the columns of a table that are declared unique."""
+        return [*_keys(self.properties(name))] or [
+            key
+            for test, given in self.manifest.tests.get(name, ())
+            if (key := tested_key(test, given))
+        ]
+
+
+def _adapter(layout: Layout) -> str:
+    """Return the type of database that the project's own `profiles.yml` names, or ""."""
+    profiles = read_yaml(layout.root / "profiles.yml")
+    outputs = mapping(mapping(profiles.get(str(layout.settings.get("profile")))).get("outputs"))
+    types = {str(mapping(one).get("type")) for one in outputs.values()}
+    return one if len(types) == 1 and (one := types.pop()).isidentifier() else ""

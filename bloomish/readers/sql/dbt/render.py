@@ -1,0 +1,262 @@
+"""Renders one model as dbt does in a run after the first, and reads how dbt stores its rows."""
+
+from __future__ import annotations
+
+import re
+import traceback
+from difflib import SequenceMatcher
+from pathlib import Path, PurePath
+from typing import Any
+
+from bloomish.ir.errors import BloomishError
+from bloomish.readers.sql.dbt.context import Context
+from bloomish.readers.sql.dbt.layout import Layouts, absolute, listed, mapping
+from bloomish.readers.sql.dbt.model import Model, Storage, Unreadable
+from bloomish.readers.sql.dbt.project import Project, configure
+from bloomish.readers.sql.dbt.sandbox import MARK, Kind, Returned
+from bloomish.readers.sql.lexical import blank, in_code, not_code
+from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SIZE
+from bloomish.readers.text import read_text, suffix
+
+MOMENT = "${run_started_at}"
+"""What stands for the time of the run in a literal."""
+_DIALECTS = {"sqlserver": "tsql", "synapse": "tsql", "glue": "spark"}
+"""Adapters whose dialect has another name."""
+_ANEW = ("view", "table", "ephemeral", "materialized_view", "dynamic_table", "streaming_table")
+_STRATEGIES = ("append", "merge", "delete+insert", "insert_overwrite", "microbatch")
+_DEFAULTS = {
+    **dict.fromkeys(("duckdb", "postgres", "redshift", "clickhouse"), "delete+insert"),
+    **dict.fromkeys(("spark", "trino"), "append"),
+    "athena": "insert_overwrite",
+}
+"""The incremental strategy of each adapter whose default is not `merge`."""
+_FOREIGN = re.compile(
+    r"\{%[-+]?\s*(test|materialization|docs)\b.*?(?:\{%[-+]?\s*end\1\s*[-+]?%\}|\Z)", re.S
+)
+_SNAPSHOT = re.compile(r"\{%[-+]?\s*(?:snapshot\s+(\w+)|endsnapshot)\s*[-+]?%\}")
+_CHANGES = r"\b(?:delete|update|insert|merge|truncate)\b(?:\s+(?:from|into|table|overwrite))*\s+"
+
+
+class Projects:
+    """Renders files, each in the context of its project."""
+
+    def __init__(self, dialect: str) -> None:
+        self._adapter = {"tsql": "sqlserver"}.get(dialect, dialect)
+        self._layouts = Layouts()
+        self._contexts: dict[Path | None, Context | str] = {None: Context(None, self._adapter)}
+        """By the root of a project: its context, or why it cannot be read."""
+        self._roots: dict[str, Path | None] = {}
+        """By file: its project. A model of a package belongs to the project that reads it."""
+
+    def prepare(self, file: str) -> None:
+        """Read the project of a file, unless that is done."""
+        if file in self._roots:
+            return
+        layout = self._layouts.of(file)
+        self._roots[file] = layout.root if layout else None
+        if layout is not None and layout.root not in self._contexts:
+            try:
+                project = Project(layout)
+                self._contexts[layout.root] = Context(project, self._adapter or project.adapter)
+            except (BloomishError, OSError, MemoryError, RecursionError) as error:
+                self._contexts[layout.root] = f"the dbt project cannot be read: {_said(error)}"
+
+    def model(self, file: str, text: str | None) -> Model:
+        """Return the model of a prepared file. Whatever goes wrong becomes its error."""
+        model = Model(file, PurePath(file).stem.lower())
+        context = self._contexts[self._roots[file]]
+        try:
+            if isinstance(context, str):
+                raise Unreadable(context)
+            _Rendering(context, model, read_text(file) if text is None else text).run()
+        except Exception as error:  # a template can raise any exception of Python
+            frames = traceback.extract_tb(error.__traceback__)
+            lines = (one.lineno for one in frames if one.filename == "<template>")
+            model.error_line = next(lines, None) or getattr(error, "lineno", None) or 1
+            model.error, model.fix = _said(error), getattr(error, "fix", "")
+            if not isinstance(error, Unreadable):
+                model.error = f"this template cannot be read: {model.error}"
+        for needed in model.needs:
+            self._roots.setdefault(needed, self._roots[file])
+        return model
+
+
+def _said(error: BaseException) -> str:
+    if isinstance(error, MemoryError):
+        return f"it needs more than the limit of {TEMPLATE_MEMORY >> 20:,} MB of memory"
+    if isinstance(error, RecursionError):
+        return "it exceeds the limit of nested macros and expressions"
+    return MARK.sub("?", " ".join(str(error).split())[:300]) or type(error).__name__
+
+
+class _Rendering:
+    """The work on one model."""
+
+    def __init__(self, context: Context, model: Model, text: str) -> None:
+        self.context, self.model, self.text = context, model, text
+        self.project, self.file = context.project, absolute(model.file)
+        self.package = self.project.package_of(self.file) if self.project else None
+        self.node = self.project.manifest.node(self.file, text) if self.project else {}
+        self.snapshots = [name for name in _SNAPSHOT.findall(text) if name]
+        model.name = self.snapshots[0].lower() if self.snapshots else model.name
+        model.dialect = _DIALECTS.get(context.adapter, context.adapter)
+        model.in_project = bool(self.package and self.package.layout.place(self.file))
+
+    def run(self) -> None:
+        """Fill in the model."""
+        model, context = self.model, self.context
+        context.begin(model, self.package, self.text)
+        context.config(mapping(self.node.get("config")), *self._configured())
+        try:
+            sql = self._sql()
+        except Exception as error:
+            if self._enabled():
+                if not isinstance(error, Unreadable) or not (sql := self._compiled()):
+                    raise
+        model.enabled = self._enabled()
+        if model.enabled:
+            self._refuse_hooks()
+            model.storage = self._storage()
+            model.sql, model.lines = sql, _origins(sql, self.text)
+            if self.project is not None:
+                model.keys[model.name] = self.project.keys(model.name)
+
+    def _configured(self) -> list[dict[str, Any]]:
+        """Return the settings of YAML files, the strongest last."""
+        if self.project is None or self.package is None or not self.model.in_project:
+            return []
+        section = "snapshots" if self.snapshots else "models"
+        place = (self.package.layout.name, *self.package.layout.place(self.file))
+        own = mapping(self.package.properties.get(self.model.name, {}).get("config"))
+        found = [self.package.configured(place, section), own]
+        root = self.project.root
+        return found if self.package is root else [*found, root.configured(place, section)]
+
+    def _sql(self) -> str:
+        if suffix(self.file) == ".py":
+            raise Unreadable("this model is Python, and not SQL")
+        if self.snapshots[1:]:
+            raise Unreadable("this file has several snapshots", "give each a file of its own")
+        source = _SNAPSHOT.sub("", _FOREIGN.sub(lambda found: blank(found[0]), self.text))
+        template, context = self.context.sandbox.template(source), self.context
+        for _ in range(2):  # `config` may stand after `is_incremental()`
+            parts, size = [], 0
+            try:
+                for part in template.generate():
+                    parts.append(part)
+                    if (size := size + len(part)) > TEMPLATE_SIZE:
+                        what = f"more SQL than the limit of {TEMPLATE_SIZE:,} characters"
+                        raise Unreadable(f"this template gives {what}")
+            except Returned:
+                raise Unreadable("this template calls `return` outside a macro") from None
+            if self.project is not None and self.package is not self.project.root:
+                configure(context.config, self._configured()[-1])
+            if context.incremental in (None, self._setting("materialized") == "incremental"):
+                break
+        return self._without_marks("".join(parts))
+
+    def _without_marks(self, sql: str) -> str:
+        """Return SQL with a variable in the place of each unknown value."""
+        sandbox, dialect = self.context.sandbox, self.model.dialect
+
+        def shown(found: re.Match[str], quote: str = "") -> str:
+            unknown = sandbox.unknown(found[0])
+            if unknown is None:
+                return found[0]
+            if unknown.kind is Kind.CODE:
+                raise Unreadable(f"{unknown.name} is not known", unknown.fix)
+            if unknown.kind is Kind.MOMENT:
+                around = found.string[max(found.start() - 1, 0) : found.end() + 1]
+                if quote and re.search(r"\w", around) or found.string[0] in '"`':
+                    raise Unreadable("a name depends on the time of the run")
+                return f"{quote}{MOMENT}{quote}"
+            name = re.sub(r"^\w*var\(|\W+", "_", unknown.name).strip("_")
+            return f"{{{{ {name} }}}}" if unknown.kind is Kind.NAME else f"${{{name}}}"
+
+        def quoted(found: re.Match[str]) -> str:
+            return MARK.sub("?" if found["comment"] else shown, found[0])
+
+        if not MARK.search(sql):
+            return sql
+        sql = re.sub(not_code(dialect), quoted, sql)
+        return in_code(sql, dialect, lambda code: MARK.sub(lambda one: shown(one, "'"), code))
+
+    def _compiled(self) -> str:
+        """Return the SQL of the manifest with our names of tables, or "" if it is of no use."""
+        sql = self.project.manifest.compiled(self.node) if self.project else ""
+        if self.project is None or not sql:
+            return ""
+        lookup = self.context.sandbox.lookup("builtins")
+        for node in (self.node, *self.project.manifest.read_by(self.node)):
+            name, source = node.get("name"), node.get("source_name")
+            own = lookup.source(source, name) if source else lookup.ref(name, v=node.get("version"))
+            if written := node.get("relation_name"):
+                sql = re.sub(rf"{re.escape(str(written))}(?!\w)", str(own), sql)
+        return sql
+
+    # ---------------------------------------------------------------- settings
+
+    def _setting(self, name: str) -> Any:
+        """Return a setting. The manifest has those that the files leave open."""
+        found = self.context.value(self.context.config.get(name))
+        if self.context.sandbox.worst(listed(found)) and self.node:
+            return mapping(self.node.get("config")).get(name)
+        for one in listed(found):
+            self.context.sandbox.known(one, f"the setting `{name}`")
+        return found
+
+    def _enabled(self) -> bool:
+        self.context.sandbox.postponed = None
+        return str(self._setting("enabled")).lower() != "false"
+
+    def _storage(self) -> Storage:
+        how = "snapshot" if self.snapshots else self._setting("materialized") or "view"
+        if how in _ANEW or (how == "incremental" and self._setting("full_refresh") is True):
+            return Storage()
+        if how == "snapshot":
+            return Storage(how)
+        if how != "incremental":
+            raise Unreadable(f"the materialization `{how}` is not known")
+        strategy = str(self._setting("incremental_strategy") or "default").lower()
+        if strategy == "default":
+            strategy = _DEFAULTS.get(self.context.adapter, "merge")
+        strategy = strategy.replace("delete_insert", "delete+insert")
+        if strategy not in _STRATEGIES:
+            raise Unreadable(f"the incremental strategy `{strategy}` is not known")
+        if strategy == "insert_overwrite":
+            by = self._setting("partition_by") or self._setting("partitioned_by")
+            key = listed(by.get("field") if isinstance(by, dict) else by)
+            return Storage(strategy, [*map(str, key)], coarse=isinstance(by, dict))
+        key = [*map(str, listed(self._setting("unique_key") or None))]
+        if strategy == "append" or (not key and strategy != "microbatch"):
+            return Storage("append")
+        config = self.context.config
+        columns = config.get("merge_update_columns") or config.get("merge_exclude_columns")
+        rows = config.get("incremental_predicates") or config.get("predicates")
+        return Storage(strategy, key, False, bool(columns) and strategy == "merge", bool(rows))
+
+    def _refuse_hooks(self) -> None:
+        """Raise `Unreadable` if a hook or a query of the template may change the model's rows."""
+        context = self.context
+        hooks = [mapping(one).get("sql", one) for one in listed(context.config.get("hooks"))]
+        changes = re.compile(rf"{_CHANGES}\S*?\b{re.escape(self.model.name)}\b", re.I)
+        for hook in hooks:
+            sql = str(context.value(hook))
+            unknown = context.sandbox.unknown(context.sandbox.worst([sql]))
+            whole = unknown and (unknown.kind is Kind.CODE or len(sql) == 1)
+            if changes.search(sql) or (whole and re.search(r"\bthis\b", str(hook))):
+                raise Unreadable(f"a hook may change the rows of this model: {hook}")
+        if any(map(changes.search, context.statements)):
+            raise Unreadable("a query in the template changes the rows of this model")
+
+
+def _origins(sql: str, template: str) -> list[int]:
+    """Return for each line of some SQL the line of the template that it most likely comes from."""
+    source = [one.strip() for one in template.split("\n")]
+    made = [one.strip() for one in sql.split("\n")]
+    starts = [[re.split(r"\{[{%#]", one)[0][:8] for one in lines] for lines in (source, made)]
+    found: list[int] = []
+    for _, first, end, begin, stop in SequenceMatcher(None, *starts).get_opcodes():
+        last = min(max(end, first + 1), len(source))
+        found += [min(first + 1 + step, last) for step in range(stop - begin)]
+    return found

@@ -1,0 +1,242 @@
+"""Jinja's sandbox, with values that cannot be known before dbt runs.
+
+Such a value is a text of one private character, its mark. The mark survives when a template joins
+texts, and whatever is computed from a mark is that mark again. So the sandbox notices each mark
+that decides a branch, and each one that reaches the SQL.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from enum import IntEnum
+from functools import wraps
+from typing import Any, NoReturn
+
+from jinja2 import Template, Undefined, nodes
+from jinja2.runtime import Context, Macro
+from jinja2.sandbox import SandboxedEnvironment, SecurityError
+from jinja2.utils import missing
+
+from bloomish.readers.sql.dbt.model import Unreadable
+
+_FIRST = 0xF0000
+MARK = re.compile(f"[{chr(_FIRST)}-{chr(_FIRST + 0xFFFD)}]")
+_STORING = ("append", "extend", "insert", "update", "add", "setdefault")
+_DECIDING: dict[type[nodes.Node], tuple[str, ...]] = {
+    nodes.If: ("test",), nodes.CondExpr: ("test",), nodes.For: ("iter", "test"),
+    nodes.Not: ("node",), nodes.And: ("left",), nodes.Or: ("left",),
+    nodes.Compare: ("expr",), nodes.Operand: ("expr",),
+}  # fmt: skip
+"""The parts of Jinja's syntax whose values decide what a template does."""
+
+
+class Kind(IntEnum):
+    """What an unknown value means in SQL. The more harmful kinds are greater."""
+
+    NAME = 0
+    """A name that nothing defines, outside a project. It stays as it is written."""
+    VARIABLE = 1
+    """A value that is the same in each run."""
+    MOMENT = 2
+    """The time of the run."""
+    CODE = 3
+    """Any SQL at all."""
+
+
+@dataclass(frozen=True, order=True)
+class Unknown:
+    """A value that cannot be known, and how to make it known."""
+
+    kind: Kind
+    name: str
+    fix: str = ""
+
+
+class Returned(Exception):
+    """A macro has called `return`."""
+
+    def __init__(self, value: Any) -> None:
+        self.value = value
+
+
+class _Context(Context):
+    def resolve_or_missing(self, key: str) -> Any:
+        found = super().resolve_or_missing(key)
+        assert isinstance(self.environment, Sandbox)
+        return self.environment.lookup(key) if found is missing else found
+
+
+class Sandbox(SandboxedEnvironment):
+    """The environment of templates. `lookup` gives the value of a name, or `missing`."""
+
+    context_class = _Context
+    intercepted_binops = frozenset(("+", "-", "*", "/", "//", "%", "**"))
+    intercepted_unops = frozenset("+-")
+
+    def __init__(self, lookup: Callable[[str], Any]) -> None:
+        super().__init__(extensions=["jinja2.ext.do", "jinja2.ext.loopcontrols"], optimized=False)
+        self.lookup = lookup
+        self._marks: dict[Unknown, str] = {}
+        self._unknowns: dict[str, Unknown] = {}
+        self.postponed: list[str] | None = None
+        """While a setting is computed: the marks that have decided it."""
+        same = dict.fromkeys(("as_text", "as_native", "as_bool"), lambda value: value)
+        filters = {**self.filters, **same, "as_number": float, "_slice": _slice}
+        self.filters = {name: self._passing_marks(one) for name, one in filters.items()}
+        self.filters |= {"_known": self.known, "_true": self._true}
+        self.filters |= {"_postpone": self._postpone, "_setting": self._setting}
+        self.tests = {name: self._refusing_marks(one) for name, one in self.tests.items()}
+
+    # ------------------------------------------------------------------- marks
+
+    def mark(self, kind: Kind, name: str, fix: str = "") -> str:
+        """Return the text that stands for an unknown value."""
+        unknown = Unknown(kind, name, fix)
+        found = self._marks.setdefault(unknown, chr(_FIRST + len(self._marks)))
+        self._unknowns[found] = unknown
+        return found
+
+    def unknown(self, mark: str) -> Unknown | None:
+        """Return what a text stands for, if it is a mark."""
+        return self._unknowns.get(mark)
+
+    def worst(self, values: Iterable[Any]) -> str:
+        """Return the most harmful mark in some texts, or "" if they have none."""
+        found = {x for one in values if isinstance(one, str) for x in MARK.findall(one)}
+        return max(found & self._unknowns.keys(), key=self._unknowns.__getitem__, default="")
+
+    def known(self, value: Any, decides: str = "a branch") -> Any:
+        """Return a value that decides something. Raise `Unreadable` if it cannot be known."""
+        if mark := self.worst([value]):
+            if self.postponed is None:
+                one = self._unknowns[mark]
+                raise Unreadable(f"{one.name} is not known, and it decides {decides}", one.fix)
+            self.postponed.append(mark)
+        return value
+
+    def _true(self, value: Any) -> Any:
+        """Return a value of which only the truth counts. A text with a known part is true."""
+        return (
+            value if isinstance(value, str) and MARK.sub("", value).strip() else self.known(value)
+        )
+
+    def _postpone(self, _: None) -> None:
+        self.postponed = []
+
+    def _setting(self, _: None, value: Any) -> Any:
+        """Return an argument of `config`, or the mark that has decided it: most do not matter."""
+        marks, self.postponed = self.postponed or [], None
+        return self.worst(marks) or value
+
+    def _computed(self, compute: Callable[[], Any], given: Iterable[Any]) -> Any:
+        """Return the result of an operation, or a mark if the operation has consumed one."""
+        if not (mark := self.worst(given)):
+            return compute()
+        try:
+            result = compute()
+        except (TypeError, ValueError, LookupError, AttributeError):
+            return mark
+        return result if self.worst([result]) == mark else mark
+
+    def _passing_marks(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        @wraps(function)
+        def passing(*args: Any, **named: Any) -> Any:
+            return self._computed(lambda: function(*args, **named), (*args, *named.values()))
+
+        return passing
+
+    def _refusing_marks(self, test: Callable[..., Any]) -> Callable[..., Any]:
+        @wraps(test)
+        def refusing(*args: Any, **named: Any) -> Any:
+            return test(*map(self.known, args), **named)
+
+        return refusing
+
+    # ---------------------------------------------------------- Jinja's hooks
+
+    def unsafe_undefined(self, obj: Any, attribute: str) -> NoReturn:
+        raise SecurityError(f"templates may not use the attribute {attribute}")
+
+    def getattr(self, obj: Any, attribute: str) -> Any:
+        if isinstance(obj, Undefined) and attribute[:1] != "_":  # a package that is not installed
+            return self.macro_mark(f"{obj._undefined_name}.{attribute}")
+        if isinstance(obj, str) and obj in self._unknowns:
+            return obj
+        return super().getattr(obj, attribute)
+
+    def getitem(self, obj: Any, argument: Any) -> Any:
+        return self.worst([obj, argument]) or super().getitem(obj, argument)
+
+    def macro_mark(self, name: str) -> str:
+        """Return the mark for what an unknown macro gives."""
+        fix = "check the whole dbt project, after `dbt deps` has installed its packages"
+        return self.mark(Kind.CODE, f"the macro {name}", fix)
+
+    def call(self, context: Context, obj: Any, /, *args: Any, **named: Any) -> Any:  # type: ignore[override]
+        given = (*args, *named.values())
+        if isinstance(obj, Undefined):
+            return self.macro_mark(str(obj._undefined_name))
+        if isinstance(obj, str) and (unknown := self.unknown(obj)):
+            called = self.macro_mark(unknown.name) if unknown.kind is Kind.NAME else obj
+            return self.worst((called, *given))
+        owner, name = getattr(obj, "__self__", None), getattr(obj, "__name__", "")
+        if isinstance(owner, type) and name in ("now", "utcnow", "today"):
+            return self.mark(Kind.MOMENT, "the time of the run")
+
+        def run() -> Any:
+            return super(Sandbox, self).call(context, obj, *args, **named)
+
+        if isinstance(obj, Macro):
+            try:
+                return run()
+            except Returned as returned:
+                return returned.value
+        own = str(getattr(obj, "__module__", "")).startswith(__package__)
+        if own or name in (*_STORING, "Namespace", "dict"):
+            return run()
+        return self._computed(run, (owner, *given))
+
+    def call_binop(self, context: Context, operator: str, left: Any, right: Any) -> Any:
+        return self._computed(lambda: self.binop_table[operator](left, right), (left, right))
+
+    def call_unop(self, context: Context, operator: str, arg: Any) -> Any:
+        return self._computed(lambda: self.unop_table[operator](arg), (arg,))
+
+    # --------------------------------------------------------------- templates
+
+    def template(self, source: str) -> Template:
+        """Compile a template, in which each decision first asks whether its value is known."""
+        tree = self.parse(source)
+        for node in [*tree.find_all(nodes.Node)][::-1]:
+            for name, value in node.iter_fields():
+                setattr(node, name, _without_slices(value))
+            compares = isinstance(node, nodes.Compare | nodes.Operand)
+            for name in _DECIDING.get(type(node), ()):
+                if (part := getattr(node, name)) is not None:
+                    asks = "_known" if compares or name == "iter" else "_true"
+                    setattr(node, name, _filtered(part, asks))
+            if isinstance(node, nodes.Call) and getattr(node.node, "name", "") == "config":
+                for one in node.kwargs:
+                    begun = _filtered(nodes.Const(None, lineno=node.lineno), "_postpone")
+                    one.value = _filtered(begun, "_setting", one.value)
+        return self.from_string(tree)
+
+
+def _filtered(node: nodes.Expr, name: str, *args: nodes.Expr) -> nodes.Expr:
+    return nodes.Filter(node, name, [*args], [], None, None, lineno=node.lineno)
+
+
+def _without_slices(node: Any) -> Any:
+    """Return `x[a:b]` as a filter, because Jinja computes slices past the sandbox's hooks."""
+    if isinstance(node, list):
+        return [*map(_without_slices, node)]
+    if not isinstance(node, nodes.Getitem) or not isinstance(node.arg, nodes.Slice):
+        return node
+    bounds = (node.arg.start, node.arg.stop, node.arg.step)
+    return _filtered(node.node, "_slice", *(one or nodes.Const(None) for one in bounds))
+
+
+def _slice(value: Any, start: Any, stop: Any, step: Any) -> Any:
+    return value[start:stop:step]

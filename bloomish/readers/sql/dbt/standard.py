@@ -1,0 +1,116 @@
+"""Stand-ins for the macros of dbt itself, and for the most common ones of dbt_utils.
+
+They give SQL whose rows change as those of the real macros do. Most become a call of a function
+whose name begins with `dbt_`, because only their arguments matter to a verdict.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+Macros = dict[str, Callable[..., Any]]
+_UNIT = re.compile("(nano|micro|milli)?second|minute|hour|day|(iso)?week|month|quarter|year", re.I)
+_TYPES = {
+    "string": "text", "timestamp": "timestamp", "float": "float", "numeric": "numeric",
+    "bigint": "bigint", "int": "int", "boolean": "boolean",
+}  # fmt: skip
+
+
+def _argument(value: Any) -> str:
+    """Return an argument of a macro as SQL: a text is usually an expression."""
+    if isinstance(value, list | tuple):
+        return ", ".join(map(_argument, value)) or "null"
+    text = "null" if value is None else str(value).strip()
+    return f"'{text}'" if not text or _UNIT.fullmatch(text) else text
+
+
+def _function(name: str, most: int | None = None) -> Callable[..., str]:
+    """Return a macro that calls a function with its first arguments."""
+
+    def macro(*args: Any, **named: Any) -> str:
+        return f"{name}({', '.join(map(_argument, [*args, *named.values()][:most]))})"
+
+    return macro
+
+
+def _scalars(names: str, most: int | None = None) -> Macros:
+    return {name: _function(f"dbt_{name}", most) for name in names.split()}
+
+
+def _constant(text: str) -> Callable[..., str]:
+    return lambda *_, **__: text
+
+
+def _cast(field: Any, type: Any) -> str:
+    return f"dbt_cast({field})"
+
+
+def _surrogate_key(field_list: Any, *more: Any) -> str:
+    fields = field_list if isinstance(field_list, list | tuple) else [field_list, *more]
+    return f"dbt_surrogate_key({', '.join(map(str, fields))})"
+
+
+def _listagg(
+    measure: Any, delimiter_text: Any = "','", order_by_clause: Any = "", limit_num: Any = None
+) -> str:
+    return f"array_agg({measure} {order_by_clause or ''})"
+
+
+def _series(*args: Any, **named: Any) -> str:
+    """Return a query whose rows depend on the arguments alone."""
+    rows = _function("dbt_series")(*args, **named)
+    unit = next(filter(_UNIT.fullmatch, map(str, (*args, *named.values()))), "")
+    return f"select {rows} as {f'date_{unit}' if unit else 'generated_number'}"
+
+
+def _star(*args: Any, **named: Any) -> str:
+    alias = named.get("relation_alias") or (args[1] if args[1:] else "")
+    return f"{alias}.*" if alias else "*"
+
+
+def _union(relations: Any, *_: Any, where: Any = None, **__: Any) -> str:
+    test = f" where {where}" if where else ""
+    return " union all ".join(f"(select * from {one}{test})" for one in relations)
+
+
+def _deduplicate(relation: Any, partition_by: Any, order_by: Any) -> str:
+    number = f"row_number() over (partition by {partition_by} order by {order_by})"
+    return f"select * from (select *, {number} as dbt_row from {relation}) ranked where dbt_row = 1"
+
+
+DBT: Macros = {
+    **_scalars("dateadd datediff date_trunc last_day date hash concat length position replace"),
+    **_scalars("right split_part cast_bool_to_text array_append array_concat equals"),
+    **_scalars("array_construct", 1),
+    **{f"type_{name}": _constant(text) for name, text in _TYPES.items()},
+    **{name: _function(name) for name in ("any_value", "bool_or")},
+    **{name: _constant(name) for name in ("except", "intersect")},
+    **{
+        f"current_timestamp{ending}": _constant("current_timestamp")
+        for ending in ("", "_backcompat", "_in_utc", "_in_utc_backcompat")
+    },
+    "cast": _cast,
+    "safe_cast": _cast,
+    "listagg": _listagg,
+    "string_literal": lambda value: f"'{value}'",
+    "escape_single_quotes": lambda expression: str(expression).replace("'", "''"),
+    "date_spine": _series,
+    "generate_series": _series,
+    "should_full_refresh": lambda: False,
+    "set_sql_header": _constant(""),
+}
+
+UTILS: Macros = {
+    **DBT,  # older versions of dbt_utils had these
+    **_scalars("safe_divide safe_add safe_subtract width_bucket"),
+    **_scalars("get_url_host get_url_path get_url_parameter", 1),
+    "generate_surrogate_key": _surrogate_key,
+    "surrogate_key": _surrogate_key,
+    "star": _star,
+    "union_relations": _union,
+    "deduplicate": _deduplicate,
+    "group_by": lambda n: f"group by {', '.join(str(one + 1) for one in range(n))}",
+}
+"""These come before an installed dbt_utils, some of whose macros ask the database for columns."""

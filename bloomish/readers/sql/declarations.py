@@ -1,0 +1,173 @@
+"""Reads the tables that statements declare, and how later statements change them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from sqlglot import exp
+
+from bloomish.ir import Span
+from bloomish.readers.sql.model import OTHERS
+from bloomish.readers.sql.places import Clauses
+from bloomish.readers.sql.words import Words, after, items, named, position, without
+
+_KEYS = ("PRIMARY KEY", "UNIQUE")
+_NO_COLUMNS = (
+    "CONSTRAINT", *_KEYS, "FOREIGN KEY", "CHECK (", "FULLTEXT", "SPATIAL", "EXCLUDE USING",
+    "PERIOD FOR", "WATERMARK FOR", "SUPPLEMENTAL LOG", "DEFAULT", "PARTITION",
+)  # fmt: skip
+"""How the items of a table begin that are no columns."""
+_MODIFIERS = (
+    "OR REPLACE", "OR ALTER", "OR REFRESH", "GLOBAL", "LOCAL", "PRIVATE", "TEMPORARY", "TEMP",
+    "UNLOGGED", "FOREIGN", "EXTERNAL", "VIRTUAL", "TRANSIENT", "VOLATILE", "MULTISET", "SET",
+)  # fmt: skip
+IF = ("IF EXISTS", "IF NOT EXISTS", "ONLY", "CONCURRENTLY")
+
+
+@dataclass(frozen=True)
+class SqlColumn:
+    """A declared column: its type as written, and whether it may be NULL."""
+
+    name: str
+    type: exp.DataType | None = None
+    nullable: bool = True
+    span: Span = field(default_factory=Span)
+    computed: exp.Expr | None = None  # GENERATED ALWAYS AS (...)
+    default: exp.Expr | None = None
+
+
+@dataclass(frozen=True)
+class Key:
+    """Columns that identify a row, and the name of the constraint or index that says so."""
+
+    columns: tuple[str, ...]
+    primary: bool = False
+    name: str = ""
+
+
+@dataclass(frozen=True)
+class Table:
+    """A declared table."""
+
+    name: str
+    columns: tuple[SqlColumn, ...]
+    keys: tuple[Key, ...] = ()
+    said: str = ""
+    span: Span = field(default_factory=Span)
+    continuous: bool = False
+
+    @property
+    def key(self) -> tuple[str, ...]:
+        """The columns of the PRIMARY KEY."""
+        return next((one.columns for one in reversed(self.keys) if one.primary), ())
+
+
+def created(found: Words) -> tuple[str, Words] | None:
+    """Return the name and the further words of CREATE TABLE with columns and without a query."""
+    rest = after(without(after(found, "CREATE") or (), *_MODIFIERS), "TABLE", "SOURCE", "STREAM")
+    name, rest = named(without(rest or (), *IF))
+    starts = ("AS WITH", "AS (", "AS VALUES", "AS FROM", "SELECT")
+    queries = (after(rest[place : place + 2], *starts) for place in range(len(rest)))
+    closed = rest and rest[0].inside and rest[0].end > rest[0].inside[-1].end
+    if not name or not closed or any(one is not None for one in queries):
+        return None
+    return name, rest
+
+
+def changed(found: Words) -> tuple[str, Words] | None:
+    """Return the name and the further words of ALTER TABLE, or the table of a unique index."""
+    if (rest := after(found, "ALTER TABLE", "ALTER VIEW", "ALTER MATERIALIZED VIEW")) is not None:
+        return named(without(rest, *IF))
+    if after(found, "CREATE UNIQUE") is not None and (on := position(found, "ON")):
+        return named(without(found[on + 1 :], *IF))
+    return None
+
+
+def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Table:
+    """Return a table with the columns and keys that a statement adds to it."""
+    outermost = (x for x in tree.find_all(exp.ColumnDef) if not x.find_ancestor(exp.ColumnDef))
+    typed = {one.name.lower(): one for one in outermost}
+    columns, keys = {one.name: one for one in table.columns}, [*table.keys]
+    for item in _added(found):
+        if after(item, "LIKE", "INHERITS") is not None:
+            columns[OTHERS] = SqlColumn(OTHERS)
+        elif item[0].name and _is_column(item, typed):
+            name = item[0].name
+            columns[name] = _column(name, typed.get(name), places)
+        keys += _keys(item)
+    if after(found, "CREATE UNIQUE") is not None and position(found, "WHERE") is None:
+        index, _ = named(without(found[(position(found, "INDEX") or 0) + 1 :], *IF))
+        keys.append(Key(_listed(found[position(found, "ON") :]), name=index.split(".")[-1]))
+    # If an expression is unique, then so are the columns that it is computed from.
+    keys = [replace(one, columns=tuple(x for x in one.columns if x in columns)) for one in keys]
+    table = replace(table, keys=tuple(one for one in keys if one.columns))
+    checked = (
+        replace(x, nullable=x.nullable and x.name not in table.key) for x in columns.values()
+    )
+    return replace(table, columns=tuple(checked))
+
+
+def _added(found: Words) -> Iterator[Words]:
+    """Yield the columns and constraints of CREATE TABLE, or those that ALTER TABLE adds."""
+    if (made := created(found)) is not None:
+        _, rest = made
+        yield from items(rest[0].inside)
+        for place, word in enumerate(rest):
+            if word.key == "INHERITS" or after(rest[place:], "PRIMARY KEY (") is not None:
+                yield rest[place : place + 3]
+            elif (more := after(rest[place:], "PARTITIONED BY")) and more[0].inside:
+                yield from (one for one in items(more[0].inside) if one[1:] and not one[1].inside)
+    elif after(found, "ALTER") is not None and (altered := changed(found)) is not None:
+        adding = False
+        for action in items(altered[1]):
+            added = after(without(action, "WITH CHECK", "WITH NOCHECK"), "ADD")
+            others = ("DROP", "ALTER", "MODIFY", "CHANGE", "RENAME", "SET", "ALGORITHM", "LOCK")
+            adding = added is not None or (adding and after(action, *others) is None)
+            added = without(added or action, "COLUMN", "COLUMNS", *IF) if adding else ()
+            yield from items(added[0].inside if after(added, "(") is not None else added)
+
+
+def _is_column(item: Words, typed: Mapping[str, exp.ColumnDef]) -> bool:
+    if after(item, "KEY", "INDEX") is not None:  # an index of MySQL, or a column of that name
+        brackets = next((one.inside for one in item[1:3] if one.inside), None)
+        return not brackets or brackets[0].key.isdigit()
+    return item[0].name in typed or after(item, *_NO_COLUMNS) is None
+
+
+def _column(name: str, item: exp.ColumnDef | None, places: Clauses) -> SqlColumn:
+    """Return a column, with its type if sqlglot could parse its declaration."""
+    if item is None:
+        return SqlColumn(name, span=Span(places.filename, places.first_line))
+    null = item.find(exp.NotNullColumnConstraint)
+    nullable = null is None or bool(null.args.get("allow_null"))
+    computed: exp.Expr | None = item.find(exp.ComputedColumnConstraint)
+    generated = item.find(exp.GeneratedAsIdentityColumnConstraint)
+    if generated is not None and generated.args.get("expression"):  # else it is a number
+        computed = generated
+    default = item.find(exp.DefaultColumnConstraint)
+    value = default.this if default is not None else None
+    return SqlColumn(name, item.args.get("kind"), nullable, places.of(item), computed, value)
+
+
+def _keys(item: Words) -> Iterator[Key]:
+    """Yield the keys that a column or a constraint declares."""
+    alone = after(item, "CONSTRAINT", *_KEYS) is not None
+    for place in range(len(item) if position(item, "DISABLE") is None else 0):
+        if (rest := after(item[place:], *_KEYS)) is not None:
+            name = item[place - 1].name if place > 1 and item[place - 2].key == "CONSTRAINT" else ""
+            if index := after(rest, "KEY", "INDEX"):
+                name = name or index[0].name
+            columns = _listed(rest) if alone else (item[0].name,)
+            yield Key(columns, item[place].key == "PRIMARY", name)
+
+
+def _listed(found: Words) -> tuple[str, ...]:
+    """Return the names in the first pair of brackets, at any depth."""
+    pending = next((one.inside[::-1] for one in found if one.inside), [])
+    names = []
+    while pending:
+        word = pending.pop()
+        pending += word.inside[::-1]
+        names += [word.name] if word.name and word.key not in ("ASC", "DESC") else []
+    return tuple(dict.fromkeys(names))

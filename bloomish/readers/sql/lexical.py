@@ -1,0 +1,79 @@
+"""Tells the code of a SQL text from its literals, quoted names and comments.
+
+sqlglot's tokenizer cannot do this for templates and dumps, because they are not SQL yet.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import cache
+
+_MYSQL = ("mysql", "doris", "starrocks", "singlestore")
+_BACKSLASHES = (*_MYSQL, "bigquery", "snowflake", "spark", "databricks", "hive", "clickhouse")
+"""Dialects in which a backslash takes the meaning from a quote."""
+_TAG = re.compile(r"\{[{%#]")
+_OPEN_CALL = re.compile(r"\{\{\s*+[\w.]++\([^{}]*+$")
+_VARIABLE = re.compile(
+    r"(\b(?:FROM|JOIN|INTO|TABLE|VIEW|EXISTS)\s++|[\w.])?"
+    r"(?:\$\{(\w+)\}|\{\{ (\w+) \}\})(?=([\w.]?))",
+    re.I,
+)
+
+
+@cache
+def not_code(dialect: str) -> str:
+    """Return a pattern for a `comment`, a quoted `name` or a `literal`, even if it never ends."""
+    escaped = r"'(?:[^'\\]++|\\.|'')*+'?"
+    literals = [
+        escaped if dialect in _BACKSLASHES else r"'(?:[^']++|'')*+'?",
+        rf"(?<!\w)[Ee]{escaped}",
+        r"(?<![\w$])(?P<tag>\$(?:[^\W\d]\w*+)?\$)(?!\{).*?(?:(?P=tag)|\Z)",
+    ]
+    comments = [r"--[^\n]*+", r"/\*.*?(?:\*/|\Z)"]
+    comments += [r"\#[^\n]*+"] if dialect in (*_MYSQL, "bigquery") else []
+    names = [r'"(?:[^"\\]++|\\.)*+"?' if dialect in _BACKSLASHES else r'"[^"]*+"?', "`[^`]*+`?"]
+    names += [r"\[[^\]]*+\]?"] if dialect in ("tsql", "fabric") else []
+    kinds = {"comment": comments, "name": names, "literal": literals}
+    return "(?s:" + "|".join(f"(?P<{kind}>{'|'.join(one)})" for kind, one in kinds.items()) + ")"
+
+
+def in_code(text: str, dialect: str, change: Callable[[str], str]) -> str:
+    """Return a text in which each stretch of code is changed."""
+    parts, end = [], 0
+    for found in re.finditer(not_code(dialect), text):
+        parts += [change(text[end : found.start()]), found[0]]
+        end = found.end()
+    return "".join((*parts, change(text[end:])))
+
+
+def blank(text: str) -> str:
+    """Return blanks that take the place of a text, with its line breaks."""
+    return "\n".join(" " * len(line) for line in text.split("\n"))
+
+
+def is_template(text: str, dialect: str) -> bool:
+    """Return whether a tag of Jinja stands in the code, or in `'{{ var('day') }}'`."""
+    if not _TAG.search(text):
+        return False
+    pattern = f"(?P<jinja>{_TAG.pattern})|{not_code(dialect)}"
+    return any(
+        one["jinja"] or (not one["comment"] and _OPEN_CALL.search(one[0]))
+        for one in re.finditer(pattern, text)
+    )
+
+
+def without_variables(text: str, dialect: str) -> str:
+    """Return SQL in which each `${name}` of the code is a parameter or a part of a table's name."""
+    if "${" not in text and "{{" not in text:
+        return text
+    return in_code(text, dialect, lambda code: _VARIABLE.sub(_variable, code))
+
+
+def _variable(found: re.Match[str]) -> str:
+    before, name, after = found[1], found[2] or found[3], found[4]
+    if not before and not after:
+        return f"${name}  "
+    if not after and before[-1:].isspace():
+        return f"{before}  {name} "
+    return f"{before or ''}__{name}_"

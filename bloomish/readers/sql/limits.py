@@ -1,0 +1,31 @@
+"""How large SQL and its templates may be. docs/reference/sql.md states these numbers."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+TEMPLATE_SECONDS = 5
+"""Processor time for one template."""
+TEMPLATE_MEMORY = 1500 * 2**20
+"""Bytes for the process that renders templates."""
+TEMPLATE_SIZE = 1_000_000
+"""Characters of SQL that one template gives."""
+BRACKETS = 100
+"""Brackets inside each other."""
+DEPTH = 500
+"""Levels of a statement's syntax tree. A chain of AND, OR or UNION counts as a few levels."""
+EXPRESSION = 20_000
+"""Parts of an expression, after the names of its own SELECT list are replaced."""
+
+
+@contextmanager
+def deep_recursion() -> Iterator[None]:
+    """Let Python recurse as deeply as a statement within the limits needs."""
+    before = sys.getrecursionlimit()
+    sys.setrecursionlimit(max(before, 12 * DEPTH))
+    try:
+        yield
+    finally:
+        sys.setrecursionlimit(before)

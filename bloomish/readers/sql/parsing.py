@@ -1,0 +1,184 @@
+"""Parses one statement with sqlglot, in the first dialect and the first form that it can read."""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from sqlglot import Dialect, exp
+from sqlglot.errors import ParseError, SqlglotError
+from sqlglot.tokenizer_core import Token
+
+from bloomish.ir import Span
+from bloomish.ir.errors import ProgramError
+from bloomish.readers.places import sql_refusal as refusal
+from bloomish.readers.sql.limits import BRACKETS, DEPTH
+from bloomish.readers.sql.places import Clauses
+from bloomish.readers.sql.streaming import plain
+from bloomish.readers.sql.words import Words, after, items, named, position, without
+
+_OPTIONS = re.compile(
+    r"\bWITH\s+(?:(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION|READ\s+ONLY|NO\s+SCHEMA\s+BINDING)"
+    r"(?:\s+CONSTRAINT\s+\S+)?\s*$",
+    re.I,
+)
+"""What may follow the query of a view."""
+_KINDS = ("VIEW", "TABLE", "STREAM", "SINK")
+_SHORT_CHAIN = 16
+_SPLIT = "move a part of it into a query of WITH"
+
+
+def parsed(
+    span: Span, chunk: Sequence[Token], found: Words, places: Clauses, dialects: Sequence[str]
+) -> tuple[exp.Expr, ProgramError | None]:
+    """Return the tree of a statement. If it has none, return a command, and perhaps an error."""
+    start, text = chunk[0].start, places.text[chunk[0].start : chunk[-1].end + 1]
+    command = exp.Command(this=chunk[0].text.upper(), expression=span.text)
+    if _brackets(chunk) > BRACKETS:
+        what = f"this statement exceeds the limit of {BRACKETS} brackets inside each other"
+        return command, refusal(span, what, _SPLIT)
+    errors: list[Exception] = []
+    for form, offset, finished in _forms(text, found):
+        for dialect in dialects:
+            try:
+                tree = finished(_parse(form, dialect))
+            except Exception as error:  # sqlglot lets errors of Python escape from odd input
+                errors.append(error)
+                continue
+            if tree is not None and _prepare(tree, start + offset, dialect) <= DEPTH:
+                if isinstance(tree, exp.Insert) and chunk[0].text.upper() == "REPLACE":
+                    tree.set("alternative", "REPLACE")
+                return tree, None
+            if tree is not None:
+                errors.insert(0, RecursionError())
+                break
+    if errors and isinstance(errors[0], RecursionError):
+        what = f"this statement exceeds the limit of {DEPTH} levels of expressions and queries"
+        return command, refusal(span, what, _SPLIT)
+    details = errors[0].errors if errors and isinstance(errors[0], ParseError) else ()
+    if not details or chunk[0].text.upper() != "CREATE" and chunk[0].token_type.name == "VAR":
+        return command, None
+    what = str(details[0].get("description")).split(" but got <Token")[0].rstrip(".")
+    line = min(places.line(start) + int(details[0].get("line") or 1) - 1, len(places.lines))
+    column, shown = int(details[0].get("col") or 0), places.lines[line - 1].strip()
+    place = Span(places.filename, places.origin(line), column, shown)
+    return command, refusal(place, f"this is not SQL: {what}")
+
+
+def _brackets(chunk: Sequence[Token]) -> int:
+    depth = deepest = 0
+    for token in chunk:
+        depth += {"L_PAREN": 1, "R_PAREN": -1}.get(token.token_type.name, 0)
+        deepest = max(deepest, depth)
+    return deepest
+
+
+def _parse(text: str, dialect: str) -> exp.Expr:
+    logger = logging.getLogger("sqlglot")
+    level = logger.level
+    logger.setLevel(logging.ERROR)  # a statement that sqlglot cannot parse gets a gap in the report
+    try:
+        engine = Dialect.get_or_raise(dialect)
+        (tree, *_) = engine.parser().parse(engine.tokenize(text), text)
+    finally:
+        logger.setLevel(level)
+    if tree is None:
+        raise SqlglotError
+    return tree
+
+
+def _forms(
+    text: str, found: Words
+) -> Iterator[tuple[str, int, Callable[[exp.Expr], exp.Expr | None]]]:
+    """Yield ever simpler texts of a statement, their offsets, and what completes their trees."""
+    begins = query_at(found)
+
+    def whole(tree: exp.Expr) -> exp.Expr | None:
+        if begins is not None:
+            return tree if isinstance(tree, exp.Create) and tree.expression is not None else None
+        return None if isinstance(tree, exp.Command | exp.Condition | exp.Alias) else tree
+
+    yield text, 0, whole
+    if (simpler := plain(text)) != text:
+        yield simpler, 0, whole
+    if begins is not None:  # the options before the query only say how its rows are stored
+        query = _OPTIONS.sub("", text[found[begins].start :])
+        for form in dict.fromkeys((query, plain(query))):
+            yield form, found[begins].start, partial(_definition, found)
+
+
+def kind_at(found: Words) -> int | None:
+    """Return the place of the word that says that CREATE or ALTER is about rows, such as VIEW."""
+    if after(found, "CREATE", "ALTER") is None:
+        return None
+    head = found[: position(found, "(", "AS", "ON", "FOR", "IN", "ADD", "DROP", "SET", "GRANT")]
+    return position(head, *_KINDS)
+
+
+def query_at(found: Words) -> int | None:
+    """Return the place of the query by which a statement defines a view or a table, or None."""
+    kind = kind_at(found)
+    if kind is None or (found[0].key == "ALTER" and found[kind].key != "VIEW"):
+        return None
+    starts = ("AS SELECT", "AS WITH", "AS (")
+    places = range(kind, len(found))
+    return next(
+        (one + 1 for one in places if after(found[one : one + 2], *starts) is not None), None
+    )
+
+
+def _definition(found: Words, query: exp.Expr) -> exp.Expr | None:
+    """Return the statement that some words begin, with a query and without their options."""
+    kind = kind_at(found) or 0
+    head = {one.key for one in found[:kind]}
+    if not isinstance(query, exp.Query) or "RECURSIVE" in head:
+        return None
+    name, rest = named(without(found[kind + 1 :], "IF NOT EXISTS"))
+    columns = [exp.to_identifier(one[0].name) for one in items(rest[0].inside)]
+    table = exp.Table(this=exp.to_identifier(name, quoted=True))
+    return exp.Create(
+        this=exp.Schema(this=table, expressions=columns),
+        kind="TABLE" if found[kind].key == "TABLE" else "VIEW",
+        replace=bool(head & {"REPLACE", "ALTER"}),
+        expression=query,
+    )
+
+
+def _prepare(tree: exp.Expr, offset: int, dialect: str) -> int:
+    """Give a tree the places of the whole text, shorten its chains, and return its depth."""
+    deepest, pending = 0, [(tree, 1)]
+    while pending:
+        node, depth = pending.pop()
+        deepest = max(deepest, depth)
+        if node.meta.get("end") is not None:
+            node.meta.update({one: node.meta[one] + offset for one in ("start", "end")})
+        if isinstance(node, exp.And | exp.Or | exp.DPipe | exp.Union):
+            _balance(node)
+        elif dialect == "oracle" and isinstance(node, exp.Column) and node.name.lower() == "rownum":
+            node.replace(exp.Anonymous(this="ROWNUM")).meta.update(node.this.meta)
+        pending += [(one, depth + 1) for one in node.iter_expressions()]
+    return deepest
+
+
+def _balance(top: exp.Expr) -> None:
+    """Turn a long chain such as `a OR b OR c ...` into a tree of the same meaning."""
+
+    def options(node: exp.Expr) -> dict[str, object]:
+        return {k: v for k, v in node.args.items() if v and k not in ("this", "expression")}
+
+    own = {name: top.args[name] for name in ("distinct", "safe") if name in top.args}
+    parts, node = [top.expression], top.this
+    while type(node) is type(top) and options(node) == {k: v for k, v in own.items() if v}:
+        parts.append(node.expression)
+        node = node.this
+    if len(parts) <= _SHORT_CHAIN or top.args.get("by_name"):
+        return
+    parts = [node, *reversed(parts)]
+    while len(parts) > 2:
+        pairs = zip(parts[::2], parts[1::2], strict=False)
+        joined = [type(top)(this=left, expression=right, **own) for left, right in pairs]
+        parts = [*joined, *parts[2 * len(joined) :]]
+    top.set("this", parts[0])
+    top.set("expression", parts[1])

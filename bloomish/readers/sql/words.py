@@ -1,0 +1,87 @@
+"""A statement as nested lists of words, for the declarations that each database writes its own way.
+
+Tables, keys and indexes come with hundreds of options for storage, which no parser knows in full.
+What a verdict needs of them can be found by keywords and brackets alone.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from bloomish.readers.sql.lexical import not_code
+
+
+@dataclass(frozen=True)
+class Word:
+    """A keyword, a name, a sign, or a pair of brackets with the words `inside`.
+
+    `key` is in capitals, and empty for literals and quoted names.
+    """
+
+    key: str
+    name: str
+    start: int
+    end: int
+    inside: list[Word] = field(default_factory=list)
+
+
+Words = Sequence[Word]
+
+
+def words(text: str, dialect: str) -> list[Word]:
+    """Return the words of a statement, without its comments."""
+    levels: list[list[Word]] = [[]]
+    pattern = rf"{not_code(dialect)}|(?P<boxed>(?<![\w\]])\[[^\W\d][^\]\n]*+\])|[\w$#@]+|\S"
+    for found in re.finditer(pattern, text):
+        if found["name"] or found["boxed"]:
+            levels[-1].append(Word("", found[0][1:-1].lower(), *found.span()))
+        elif found["literal"]:
+            levels[-1].append(Word("", "", *found.span()))
+        elif found[0] == ")" and levels[1:]:
+            levels.pop()
+            opened = levels[-1].pop()
+            levels[-1].append(Word("(", "", opened.start, found.end(), opened.inside))
+        elif not found["comment"]:
+            name = found[0].lower().lstrip("#") if re.match(r"[\w#@]", found[0]) else ""
+            levels[-1].append(Word(found[0].upper(), name, *found.span()))
+            levels += [levels[-1][-1].inside] if found[0] == "(" else []
+    return levels[0]
+
+
+def after(found: Words, *phrases: str) -> Words | None:
+    """Return the words after the first of some phrases that they begin with, or None."""
+    for phrase in map(str.split, phrases):
+        if [one.key for one in found[: len(phrase)]] == phrase:
+            return found[len(phrase) :]
+    return None
+
+
+def without(found: Words, *phrases: str) -> Words:
+    """Return the words without those of some phrases that they begin with."""
+    while (rest := after(found, *phrases)) is not None:
+        found = rest
+    return found
+
+
+def named(found: Words) -> tuple[str, Words]:
+    """Return the name that some words begin with, which may have dots, and the words after it."""
+    size = 1
+    while found[size + 1 : size + 2] and found[size].key in (".", "-"):
+        size += 2
+    return "".join(one.name or one.key for one in found[:size]), found[size:]
+
+
+def items(found: Words) -> Iterator[Words]:
+    """Yield the words between commas."""
+    start = 0
+    for place, one in enumerate((*found, None)):
+        if one is None or one.key == ",":
+            yield from [found[start:place]] if place > start else []
+            start = place + 1
+
+
+def position(found: Words, *keys: str) -> int | None:
+    """Return the place of the first word that is one of some keywords, or None."""
+    return next((place for place, one in enumerate(found) if one.key in keys), None)
