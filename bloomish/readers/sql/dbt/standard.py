@@ -72,7 +72,7 @@ def _star(*args: Any, **named: Any) -> str:
 
 def _union(relations: Any, *_: Any, where: Any = None, **__: Any) -> str:
     test = f" where {where}" if where else ""
-    return " union all ".join(f"(select * from {one}{test})" for one in relations)
+    return f"({' union all '.join(f'select * from {one}{test}' for one in relations)})"
 
 
 def _deduplicate(relation: Any, partition_by: Any, order_by: Any) -> str:
