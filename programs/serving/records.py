@@ -1,0 +1,117 @@
+"""The records that clients, replicas and the log of a service exchange."""
+
+from typing import Any, NamedTuple
+
+from bloomish import Address
+
+OK, REFUSED, FAILED = "ok", "refused", "failed"
+DECLINED = "declined"
+"""A free operation has refused. The log forgets that, so another attempt may still succeed."""
+RETRY, UNKNOWN = "retry", "unknown"
+"""The attempt had no effect; nobody knows whether it had one."""
+LOST = "lost"
+"""The token names calls that no reachable replica has."""
+FULL = "full"
+"""The service remembers as many given keys as it may."""
+
+CALL, BUNDLE = "call", "bundle"
+"""The kinds of commands."""
+BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
+"""The operations of the protocol itself."""
+
+
+class Call(NamedTuple):
+    """One attempt of a call. `given` says that the caller chose the idempotency key."""
+
+    id: str
+    operation: str
+    arguments: Any
+    given: bool
+    retry: bool
+
+
+class Attempt(NamedTuple):
+    """What a client says about a call. `retry` means that an earlier attempt has no answer."""
+
+    id: str
+    given: bool
+    retry: bool
+
+
+class Need(NamedTuple):
+    """The number of a free call among those of its sender."""
+
+    sender: Address
+    number: int
+
+
+class Token(NamedTuple):
+    """What a session has seen: the log before `position`, and a `Need` for some senders."""
+
+    cluster: str
+    position: int
+    needs: Any
+
+
+class Result(NamedTuple):
+    """An answer. The rows of a success are pairs (rank, row), so that they keep their order."""
+
+    outcome: str
+    reason: str
+    rows: Any
+
+
+class Command(NamedTuple):
+    """An entry of the log. Its `body` is an `Ordered` or a `Bundle`, of this version."""
+
+    kind: str
+    version: str
+    sender: Address
+    clock: float
+    body: Any
+
+
+class Ordered(NamedTuple):
+    """A call for the log. At the position `looked`, its id was not remembered."""
+
+    call: Call
+    looked: int
+
+
+class Pending(NamedTuple):
+    """A free call that was answered with `rows`. `time` is the `now()` that it saw."""
+
+    number: int
+    id: str
+    given: bool
+    time: float
+    rows: Any
+    writes: Any
+
+
+class Member(NamedTuple):
+    """A replica in a configuration."""
+
+    replica: Address
+    disk: str
+
+
+class Configuration(NamedTuple):
+    """The members of an epoch, and the version of the program that they run."""
+
+    epoch: int
+    members: Any
+    version: str
+
+
+class Bundle(NamedTuple):
+    """The pending calls of a sender up to the number `covered`.
+
+    Its other pending calls have seen the log up to `floor`, at least.
+    """
+
+    sequence: int
+    member: Member
+    covered: int
+    floor: int
+    calls: Any
