@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bloomish.analysis.remembered import file_for, remembered
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.targets.load import Target, load
@@ -19,17 +21,46 @@ if TYPE_CHECKING:
 def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     """Load a target and insert the coordination that its spec asks for.
 
-    `log` says who keeps a log of several nodes. Raise BloomishError if rules still need
-    coordination afterwards.
+    A service is always compiled.  `log` says who keeps a log of several nodes. Raise BloomishError
+    if rules still need coordination afterwards.
 
     What must be inserted is found out only once. Every node of a cluster loads the same program,
     each restart loads it again, and so does each simulation.
     """
     plain = load(spec.text)
+    if any(one.program.service for one in plain.programs):
+        return replicated(replace(plain, spec=spec))
     if not spec.coordinate:
         return plain
     file = file_for(plain, spec, log)
     return _target(spec, remembered(file, lambda: _coordinated(plain, spec, log)))
+
+
+def replicated(target: Target) -> Target:
+    """Return a target in which each service is compiled to the program that its replicas run."""
+    if not any(is_source(one.program) for one in target.programs):
+        return target
+    from bloomish.analysis.services.compiler import compile_service
+    from bloomish.analysis.services.plan import free_operations
+
+    if target.spec.coordinate and not all(one.program.service for one in target.programs):
+        raise BloomishError(
+            f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service\n"
+            "  help: run the service in a cluster of its own; it needs no `--coordinate`"
+        )
+
+    def runnable(one: Compiled, role: str = "") -> Compiled:
+        return compile_service(one, free_operations(one), role) if is_source(one.program) else one
+
+    if target.cluster is None:
+        return replace(target, programs=tuple(map(runnable, target.programs)))
+    deployment, externals = target.cluster.deployment, target.cluster.externals
+    made = {
+        r.name: runnable(Compiled(r.program, externals[r.name]), r.name) for r in deployment.roles
+    }
+    roles = tuple(replace(role, program=made[role.name].program) for role in deployment.roles)
+    python = {name: one.externals for name, one in made.items()}
+    return _target(target.spec, CompiledCluster(replace(deployment, roles=roles), python))
 
 
 def load_coordinated(
@@ -64,7 +95,7 @@ def _target(spec: TargetSpec, cluster: CompiledCluster) -> Target:
 
 def missing_coordination(target: Target) -> str:
     """Return a warning if a target runs without the coordination that it needs, else ""."""
-    if target.spec.coordinate:
+    if target.spec.coordinate or all(one.program.service for one in target.programs):
         return ""
     from bloomish.analysis.checking import check
 

@@ -13,6 +13,8 @@ RUN = "run"
 """`mail.run` names the function of the task `mail` among the externals."""
 SERVING = "serving"
 """The path of all collections that the compiler adds to a service."""
+REPLY = f"{SERVING}.reply"
+"""The output of a compiled service that answers every request."""
 
 Write = OneOf["put", "drop", "add", "merge"]
 
@@ -20,6 +22,11 @@ Write = OneOf["put", "drop", "add", "merge"]
 def part(owner: str, name: str) -> str:
     """Return the name of a part of an operation or a counter: `pay.refuse`."""
     return f"{owner}.{name}"
+
+
+def result_input(task: str) -> str:
+    """Return the input of a compiled service that takes the results of a task."""
+    return f"{SERVING}.finish.{task}"
 
 
 def is_source(program: ir.Program) -> bool:

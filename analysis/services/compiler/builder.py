@@ -1,0 +1,146 @@
+"""Collects the collections and rules that the compiler makes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.schema import Schema
+from bloomish.ir.service import SERVING
+from bloomish.lattices.values import Values
+
+ANY, INT, STR = ir.Plain("Any"), ir.Plain("int"), ir.Plain("str")
+WILD = ir.Wild()
+CALL = ir.Var("call__")
+"""Many calls run in one tick.  So each row that belongs to a call begins with its id."""
+
+
+def serving(name: str) -> str:
+    """Return the name of a collection of the protocol, or of one that the compiler adds."""
+    return f"{SERVING}.{name}"
+
+
+def fresh(stem: str, count: int) -> tuple[ir.Var, ...]:
+    """Return variables for a rule that has none of the user's."""
+    return tuple(ir.Var(f"{stem}{number}") for number in range(count))
+
+
+def atom(name: str, *args: ir.Expr) -> ir.Atom:
+    """Return the literal `name(args)`."""
+    return ir.Atom(name, args)
+
+
+def absent(literal: ir.Atom) -> ir.Atom:
+    """Return the negation of an atom."""
+    return replace(literal, negated=True)
+
+
+def test(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
+    """Return the comparison `left op right`."""
+    return ir.Condition(ir.Binary(op, left, right))  # type: ignore[arg-type]
+
+
+def unpacked(value: ir.Expr, columns: Sequence[ir.Column], start: int = 0) -> tuple[ir.Field, ...]:
+    """Return the items of a tuple that holds a row, from the place `start` on."""
+    return tuple(ir.Field(value, start + place, one.type) for place, one in enumerate(columns))
+
+
+def unkeyed(columns: Iterable[ir.Column]) -> tuple[ir.Column, ...]:
+    """Return columns in which no two rows conflict."""
+    return tuple(ir.Column(one.name, one.type) for one in columns)
+
+
+@dataclass(frozen=True, slots=True)
+class Scratch:
+    """A scratch of the compiler.  `order` puts its arguments in the order of its columns."""
+
+    name: str
+    order: tuple[int, ...]
+
+    def __call__(self, *args: ir.HeadArg) -> ir.Atom:
+        assert len(args) == len(self.order), self.name
+        return ir.Atom(self.name, tuple(args[place] for place in self.order))  # type: ignore[misc]
+
+
+class Builder:
+    """A program that grows."""
+
+    def __init__(self, start: ir.Program, values: Values) -> None:
+        self._start = start
+        self._schema = Schema(start)
+        self._checker = RuleChecker(self._schema, values)
+        self._ordinals = Counter(rule.head for rule in start.rules)
+        self.collections = self._schema.collections
+        self.rules: list[ir.Rule] = []
+        self.facts: list[ir.Facts] = []
+
+    def declare(self, collection: ir.Collection) -> None:
+        """Add a collection as it is."""
+        self.collections[collection.name] = collection
+
+    def scratch(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
+        """Add a scratch, with a number after its name if that is taken.
+
+        If it has lattice columns, all others become its key.
+        """
+        numbered = (f"{name}_{number}" for number in range(2, len(self.collections) + 2))
+        name = next(one for one in (name, *numbered) if one not in self.collections)
+        merges = [isinstance(one.type, ir.Lattice) for one in columns]
+        order = sorted(range(len(columns)), key=merges.__getitem__)
+        declared: dict[str, ir.Column] = {}
+        for place in order:
+            one = columns[place]
+            label = one.name
+            while label in declared:
+                label += "_"
+            key = not merges[place] if any(merges) else one.key
+            declared[label] = ir.Column(label, one.type, key)
+        self.declare(ir.Collection(name, "scratch", tuple(declared.values())))
+        return Scratch(name, tuple(order))
+
+    def per_call(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
+        """Add a scratch that has these columns for each call."""
+        call = ir.Column("call", STR, any(one.key for one in columns))
+        return self.scratch(name, (call, *columns))
+
+    def rule(
+        self,
+        head: ir.Atom,
+        *body: ir.Literal,
+        op: ir.Operator = "<=",
+        source: ir.Rule | None = None,
+    ) -> None:
+        """Add a rule.  If it fails, the message shows the place of the user's rule `source`."""
+        self._ordinals[head.collection] += 1
+        name = f"{head.collection}_{self._ordinals[head.collection]}"
+        span = ir.Span() if source is None else source.span
+        self.rules.append(ir.Rule(name, head.collection, head.args, op, body, "service", span))
+
+    def fits(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
+        """Return whether a rule with this body could put a value into a column."""
+        self.declare(ir.Collection("", "scratch", (column,)))
+        try:
+            self._checker.check(ir.Rule("", "", (value,), "<=", tuple(body)))
+        except ProgramError:
+            return False
+        finally:
+            del self.collections[""]
+        return True
+
+    def state(self, name: str, *rows: tuple[object, ...]) -> None:
+        """Add facts to a const of the protocol."""
+        if rows:
+            self.facts.append(ir.Facts(serving(name), rows))
+
+    def program(self) -> ir.Program:
+        """Return the program so far."""
+        return replace(
+            self._start,
+            collections=tuple(self.collections.values()),
+            rules=(*self._start.rules, *self.rules),
+            facts=(*self._start.facts, *self.facts),
+        )

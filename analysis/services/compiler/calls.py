@@ -1,0 +1,214 @@
+"""The rules that run the calls of one operation: refusals, then writes, then invariants.
+
+The calls pass through *stages*.  A later stage has only the calls that no earlier one has refused,
+so its rules cannot fail for the others.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    ANY,
+    CALL,
+    INT,
+    STR,
+    WILD,
+    Scratch,
+    absent,
+    atom,
+    fresh,
+    test,
+    unkeyed,
+    unpacked,
+)
+from bloomish.analysis.services.compiler.invariants import Violations
+from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
+from bloomish.analysis.services.compiler.states import apply
+from bloomish.analysis.services.compiler.views import atoms_of
+from bloomish.analysis.services.compiler.writes import Body, Writes
+from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+
+ARGUMENTS = ir.Var("arguments")
+REPEATED, NOT_DUE = "repeated", "not due"
+_RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
+
+
+class Calls:
+    """Adds the rules of an operation to an `Evaluation`, which is embedded at `evaluation`.
+
+    An `early` call only reports its writes.  The others change the base.
+    """
+
+    def __init__(self, reader: Reader, name: str, evaluation: str, early: bool) -> None:
+        self._reader, self._out, self._service = reader, reader.out, reader.service
+        self._operation, self._evaluation = self._service.operations[name], evaluation
+        self._rules = self._service.rules_of(name)
+        self._parameters = self._service.collections[name].columns
+        self._scratches: dict[str, Scratch] = {}
+        self._own = {
+            rule.head: None
+            for rule in self._rules
+            if self._service.write_of(rule) is None
+            and rule.head not in (part(name, REFUSE), part(name, ANSWER))
+        }
+        self.arrived = self._stage = self._out.per_call(f"{reader.path}.call", self._parameters)
+        self._out.rule(
+            self._stage(CALL, *unpacked(ARGUMENTS, self._parameters)),
+            self._its("call", CALL, ir.Const(name), ARGUMENTS),
+        )
+        self._refuse()
+        self._answer()
+        self._write(early)
+        for scratch in self._own:
+            self._scratch(scratch)
+
+    def _its(self, name: str, *args: ir.HeadArg) -> ir.Atom:
+        return ir.Atom(f"{self._evaluation}.{name}", args)  # type: ignore[arg-type]
+
+    def _body(self, rule: ir.Rule) -> Body:
+        return self._reader.body(rule, own=self._of_the_call)
+
+    def _of_the_call(self, literal: ir.Atom) -> Body | None:
+        name = self._operation.name
+        if literal.collection == name:
+            return [of_call(self._stage, literal)]
+        if literal.collection == part(name, ID):
+            return [test("==", arg, CALL) for arg in literal.args if arg != WILD]
+        if literal.collection in self._own:
+            return [of_call(self._scratch(literal.collection), literal)]
+        return None
+
+    def _scratch(self, name: str) -> Scratch:
+        """Return a scratch of the operation.  It is computed in the first stage that reads it."""
+        if name not in self._scratches:
+            columns = self._service.collections[name].columns
+            rows = self._out.per_call(f"{self._reader.path}.{name}", columns)
+            self._scratches[name] = rows
+            for rule in self._rules:
+                if rule.head == name:
+                    self._out.rule(rows(CALL, *head_of(rule)), *self._body(rule), source=rule)
+        return self._scratches[name]
+
+    # --- refusals
+
+    def _refuse(self) -> None:
+        """Run the `refuse` rules in order.  Those that cannot fail join the stage before them."""
+        head = part(self._operation.name, REFUSE)
+        rules = [*self._own_refusals(head), *(rule for rule in self._rules if rule.head == head)]
+        columns = (ir.Column("rank", INT), ir.Column("reason", STR))
+        refused = None
+        for rank, rule in enumerate(rules):
+            if refused is not None and self._can_fail(rule):
+                self._next_stage(refused)
+                refused = None
+            if refused is None:
+                refused = self._out.per_call(f"{self._reader.path}.refused", columns)
+                self._out.rule(
+                    self._its("refusal", CALL, _RANK, _REASON), refused(CALL, _RANK, _REASON)
+                )
+            head_ = refused(CALL, ir.Const(rank), *head_of(rule))
+            self._out.rule(head_, *self._body(rule), source=rule)
+        if refused is not None:
+            self._next_stage(refused)
+
+    def _own_refusals(self, head: str) -> list[ir.Rule]:
+        """Return the `refuse` rules that a service has without stating them."""
+        name, service = self._operation.name, self._service
+        row, id_ = fresh("v", len(self._parameters)), ir.Var("id")
+        call = atom(name, *row)
+        bodies: list[tuple[str, tuple[ir.Literal, ...]]] = []
+        if self._operation.kind == "timer":
+            bodies.append((NOT_DUE, (call, absent(atom(part(name, DUE), *row)))))
+        for (table, place), minting in service.minted().items():
+            if name in minting:
+                width = len(service.collections[table].columns)
+                taken = atom(table, *(id_ if other == place else WILD for other in range(width)))
+                bodies.append((REPEATED, (call, atom(part(name, ID), id_), taken)))
+        return [ir.Rule("", head, (ir.Const(reason),), "<=", body) for reason, body in bodies]
+
+    def _can_fail(self, rule: ir.Rule) -> bool:
+        views = self._reader.views
+        return views.can_fail(rule) or any(
+            name in self._own or (views.is_view(name) and not views.is_safe(name))
+            for name in (one.collection for one in atoms_of(rule))
+        )
+
+    def _next_stage(self, refused: Scratch) -> None:
+        row, before = fresh("v", len(self._parameters)), self._stage
+        self._stage = self._out.per_call(f"{self._reader.path}.call", self._parameters)
+        passed = absent(refused(CALL, WILD, WILD))
+        self._out.rule(self._stage(CALL, *row), before(CALL, *row), passed)
+
+    # --- the answer
+
+    def _answer(self) -> None:
+        operation, out, path = self._operation, self._out, self._reader.path
+        declared = self._service.collections.get(part(operation.name, ANSWER))
+        if declared is None:
+            return
+        rows = out.per_call(f"{path}.answer", unkeyed(declared.columns))
+        for rule in self._rules:
+            if rule.head == declared.name:
+                out.rule(rows(CALL, *head_of(rule)), *self._body(rule), source=rule)
+        row = fresh("v", len(declared.columns))
+        whole, found = ir.TupleExpr(row), rows(CALL, *row)
+        if not operation.first:
+            out.rule(self._its("answer", CALL, ir.Const(0), whole), found)
+            return
+        by = row[[one.name for one in declared.columns].index(operation.by)]
+        columns = (ir.Column("rank", INT), ir.Column("row", ANY))
+        places = out.per_call(f"{path}.places", columns)
+        ranks = out.per_call(f"{path}.ranks", columns)
+        place = ir.Unary("-", _PLACE) if operation.descending else _PLACE
+        out.rule(places(CALL, ir.Aggregate("index", by, CALL), whole), found)
+        rank = ir.Aggregate("index", ir.TupleExpr((place, _ROW)), CALL)
+        out.rule(ranks(CALL, rank, _ROW), places(CALL, _PLACE, _ROW))
+        among_first = test("<", _RANK, ir.Const(operation.first))
+        out.rule(self._its("answer", CALL, _RANK, _ROW), ranks(CALL, _RANK, _ROW), among_first)
+
+    # --- writes and invariants
+
+    def _write(self, early: bool) -> None:
+        out, service, reader = self._out, self._service, self._reader
+        by_table: dict[str, list[ir.Rule]] = {}
+        for rule in self._rules:
+            if (written := service.write_of(rule)) is not None:
+                by_table.setdefault(written[0], []).append(rule)
+        writes = [Writes(reader, table, rules, self._body) for table, rules in by_table.items()]
+        conflicts = [(one.table, one.key, body) for one in writes for body in one.conflicts()]
+        guard = self._violate("conflict", conflicts)
+        after = replace(
+            reader, path=f"{reader.path}.after", changes={one.table: one.changes for one in writes}
+        )
+        violations = Violations(reader, after, *guard)
+        self._violate(
+            "violation",
+            [
+                (name, fresh("v", len(service.collections[name].columns)), body)
+                for name in service.invariants
+                if (body := violations.of(name)) is not None
+            ],
+        )
+        for one in writes:
+            message = ir.Const(f"the counter `{one.table}` would go beyond 2**62")
+            for body in one.overflows(early):
+                out.rule(self._its("failure", CALL, message), *body)
+            if early:
+                for write, body in one.packed():
+                    out.rule(self._its("write", CALL, write), *body)
+            else:
+                apply(out, service, one.table, one.changes, CALL, self._its("succeeded", CALL))
+
+    def _violate(self, kind: str, found: list[tuple[str, tuple[ir.Var, ...], Body]]) -> Body:
+        """Refuse the calls for which a body has rows.  Return what holds for all other calls."""
+        if not found:
+            return []
+        columns = (ir.Column("reason", STR), ir.Column("row", ANY))
+        rows = self._out.per_call(f"{self._reader.path}.{kind}", columns)
+        for name, row, body in found:
+            self._out.rule(rows(CALL, ir.Const(name), ir.TupleExpr(row)), *body)
+        self._out.rule(self._its("refusal", CALL, ir.Const(0), _REASON), rows(CALL, _REASON, WILD))
+        self._out.rule(self._its("evidence", CALL, _REASON, _ROW), rows(CALL, _REASON, _ROW))
+        return [absent(rows(CALL, WILD, WILD))]

@@ -1,0 +1,132 @@
+"""Joins a service and the protocol: its tables, its inputs, its facts and its snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import Set as AbstractSet
+from dataclasses import replace
+from hashlib import blake2b
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    STR,
+    WILD,
+    Builder,
+    atom,
+    fresh,
+    serving,
+    test,
+    unpacked,
+)
+from bloomish.ir.embedding import embedded
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.json import to_json
+from bloomish.ir.service import ANSWER, SERVING, Written, part, result_input
+from bloomish.notation.columns import column_type
+from bloomish.notation.elaborate import source_of
+from bloomish.programs.serving import Serving
+from bloomish.programs.serving.base import TABLES
+from bloomish.programs.serving.records import BARRIER, DECIDED, Attempt, Token
+
+_REQUEST, _ATTEMPT, _TOKEN, _LATEST = map(ir.Var, ("request", "attempt", "token", "latest"))
+_BOOL = ir.Plain("bool")
+
+
+def start(service: Written, protocol: ir.Program, free: AbstractSet[str], role: str) -> ir.Program:
+    """Return the protocol, with the tables and consts of a service."""
+    source = service.program
+    for one in source.functions:
+        if any(one.name == other.name for other in protocol.functions):
+            what = f"the protocol of services has a function `{one.name}`, too"
+            raise ProgramError(one.span, what, "rename your function", code="FUN12")
+    roles = () if role == "replica" else (("replica", role),)
+    inner = embedded(protocol, ir.Module(SERVING, source_of(Serving), roles))
+    stored = (
+        replace(one, durable=one.kind == "table")
+        for one in source.collections
+        if one.kind in ("table", "const")
+    )
+    return replace(
+        inner,
+        name=source.name,
+        collections=(*stored, *inner.collections),
+        facts=(*source.facts, *inner.facts),
+        lattices=source.lattices,
+        functions=(*source.functions, *inner.functions),
+        doc=source.doc,
+        service=replace(service.service, source=_meaning(source), free=tuple(sorted(free))),
+        span=source.span,
+    )
+
+
+def _meaning(source: ir.Program) -> ir.Program:
+    """Return a service without what does not make it another version."""
+    return replace(source, doc="", classes=(), modules=())
+
+
+def add_inputs(out: Builder, service: Written) -> None:
+    """Add an input for each operation, query and task.
+
+    The names of its first columns are options of a call, so no parameter has them.
+    """
+    request, session = ir.Column("request", STR), ir.Column("session", column_type(Token))
+    attempt = ir.Column("idempotency_key", column_type(Attempt))
+    for name, operation in service.operations.items():
+        declared = service.collections[name]
+        row, no = fresh("v", len(declared.columns)), ir.Const(False)
+        if operation.kind == "query":
+            columns, second = (request, session, ir.Column("latest", _BOOL)), _LATEST
+            call = ir.TupleExpr((_REQUEST, ir.Const(name), ir.TupleExpr(row), no, no))
+            head = atom(serving("queried"), _REQUEST, call, _TOKEN, _LATEST)
+        else:
+            columns, second = (request, session, attempt), _ATTEMPT
+            flags = (ir.Field(_ATTEMPT, place, _BOOL) for place in (1, 2))
+            id_ = ir.Field(_ATTEMPT, 0, STR)
+            call = ir.TupleExpr((id_, ir.Const(name), ir.TupleExpr(row), *flags))
+            head = atom(serving("asked"), _REQUEST, call, _TOKEN)
+        if operation.kind != "timer":
+            label = result_input(name) if operation.kind == "task" else name
+            out.declare(replace(declared, name=label, columns=(*columns, *declared.columns)))
+            out.rule(head, atom(label, _REQUEST, _TOKEN, second, *row))
+        if (answer := service.collections.get(part(name, ANSWER))) is not None:
+            out.scratch(serving(f"returns.{name}"), (ir.Column("row", _row_type(answer)),))
+
+
+def _row_type(collection: ir.Collection) -> ir.TupleOf:
+    """Return the rows of a collection as a record, which tells clients the names and types."""
+    columns = collection.columns
+    return ir.TupleOf(tuple(c.type for c in columns), "Row", tuple(c.name for c in columns))
+
+
+def add_facts(out: Builder, service: Written, free: AbstractSet[str]) -> None:
+    """Tell the protocol the operations, their classes, and how long it remembers ids."""
+    text = to_json(_meaning(service.program), spans=False) + repr(sorted(free))
+    out.state("version", (blake2b(text.encode(), digest_size=4).hexdigest(),))
+    out.state(
+        "operations",
+        (BARRIER, "barrier", False),
+        (DECIDED, "query", False),
+        *((name, one.kind, name in free) for name, one in service.operations.items()),
+    )
+    out.state("lifetimes", (True, service.service.hours * 3600))
+    out.state("capacity", (service.service.ids,))
+
+
+def add_snapshots(out: Builder, service: Written) -> None:
+    """Let the snapshots of the log carry the base."""
+    parts, saved = ir.Var("parts"), ir.Var("saved")
+    for table in (*service.tables, *map(serving, TABLES)):
+        columns = out.collections[table].columns
+        stored, name = atom(table, *fresh("v", len(columns))), ir.Const(table)
+        out.rule(
+            atom(serving("order.part"), ir.TupleExpr((name, *stored.args))),
+            atom(serving("order.imaged"), WILD),
+            stored,
+        )
+        out.rule(stored, atom(serving("order.installed"), WILD, WILD), stored, op="<-")
+        out.rule(
+            atom(table, *unpacked(saved, columns, 1)),
+            atom(serving("order.installed"), WILD, parts),
+            ir.Each((saved,), parts),
+            test("==", ir.Field(saved, 0, STR), name),
+            op="<+",
+        )

@@ -1,0 +1,103 @@
+"""Finds the rows of invariants that a call would add, without computing the whole next state.
+
+A new violation has a derivation that uses a changed row.  So each rule gets a copy for each literal
+that the call may change, and that copy begins at the changed rows.  A violation that was there
+before the call is excused: an upgrade may add an invariant that old rows break.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import CALL, WILD, Scratch, absent, fresh, unkeyed
+from bloomish.analysis.services.compiler.reading import Reader
+from bloomish.analysis.services.compiler.views import aggregates_of
+
+EXCUSE = "before__"
+"""Part of the names of the collections that find out whether a violation is old."""
+
+
+class Violations:
+    """The invariants after the calls of one operation, for the calls that pass `guard`."""
+
+    def __init__(self, before: Reader, after: Reader, *guard: ir.Literal) -> None:
+        self._before, self._after, self._guard = before, after, guard
+        self._out, self._service, self._views = after.out, after.service, after.views
+        self._changed: dict[str, tuple[Scratch, list[int]]] = {}
+
+    def of(self, invariant: str) -> list[ir.Literal] | None:
+        """Return a body that binds `v0`, `v1`, ... to each new row; None if there can be none."""
+        columns, rules = self._service.collections[invariant].columns, self._views.rules(invariant)
+        row = fresh("v", len(columns))
+        reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
+        if not self._after.is_changed(invariant):
+            return None
+        if self._views.cycle(invariant) or any(map(aggregates_of, rules)):
+            (seed,) = self._seeds(ir.Atom(invariant, row), gains=True)
+            found = self._after.body(reads, seed)
+        else:
+            starts = [start for rule in rules for start in self._starts(rule, gains=True)]
+            if not starts:
+                return None
+            rows = self._out.per_call(f"{self._after.path}.{invariant}", unkeyed(columns))
+            for rule, seed in starts:
+                body = self._after.body(rule, seed, *self._guard)
+                self._out.rule(rows(CALL, *rule.args), *body, source=rule)
+            found = [rows(CALL, *row)]
+        excused = replace(reads, body=(absent(ir.Atom(invariant, row)),))
+        earlier = replace(self._before, path=f"{self._before.path}.{EXCUSE}", keeps=False)
+        return earlier.body(excused, *found)
+
+    def _starts(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
+        """Yield rules with an atom to begin at.  They find each match that is gained, or lost."""
+        for place, literal in enumerate(rule.body):
+            if not isinstance(literal, ir.Atom) or not self._after.is_changed(literal.collection):
+                continue
+            changes = self._after.changes.get(literal.collection)
+            is_whole = changes is not None and not self._service.merges(literal.collection)
+            if gains and not literal.negated and changes is not None and is_whole:
+                if changes.rows is not None:  # a new row needs no second look at its table
+                    rest = rule.body[:place] + rule.body[place + 1 :]
+                    yield replace(rule, body=rest), changes.rows(CALL, *literal.args)
+            else:
+                yield from ((rule, seed) for seed in self._seeds(literal, gains != literal.negated))
+
+    def _seeds(self, literal: ir.Atom, gains: bool) -> Iterator[ir.Atom]:
+        """Yield atoms, of which one agrees with each row that a collection gains, or loses."""
+        name = literal.collection
+        if self._views.is_view(name):
+            rows, places = self._changed_rows(name)
+            yield rows(CALL, *(literal.args[place] for place in places))
+            return
+        changes, size = self._after.changes[name], self._service.key_size(name)
+        key, merges = literal.args[:size], self._service.merges(name)
+        if changes.rows is not None and (gains or merges):
+            yield changes.rows(CALL, *key, *(WILD for _ in literal.args[size:]))
+        if changes.masked is not None and not gains:
+            yield changes.masked(CALL, *key)
+
+    def _changed_rows(self, view: str) -> tuple[Scratch, list[int]]:
+        """Return a scratch with some columns of each row that a view may gain or lose."""
+        if view in self._changed:
+            return self._changed[view]
+        columns, cycle = self._service.collections[view].columns, self._views.cycle(view)
+        places = [] if cycle else self._views.identity(view)
+        rows = self._out.per_call(
+            f"{self._after.path}.{view}.changed", unkeyed(columns[place] for place in places)
+        )
+        self._changed[view] = rows, places
+        if not places:
+            for table in sorted(self._service.tables_below(view) & self._after.changes.keys()):
+                changes = self._after.changes[table]
+                for some in filter(None, (changes.masked, changes.rows)):
+                    any_row = some(CALL, *(WILD for _ in some.order[1:]))
+                    self._out.rule(rows(CALL), any_row, *self._guard)
+            return rows, places
+        for rule in self._views.rules(view):
+            head = rows(CALL, *(rule.args[place] for place in places))
+            for gains, reader in ((True, self._after), (False, self._before)):
+                for rest, seed in self._starts(rule, gains):
+                    self._out.rule(head, *reader.body(rest, seed, *self._guard), source=rule)
+        return rows, places

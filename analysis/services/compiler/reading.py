@@ -1,0 +1,190 @@
+"""Rewrites the rules of a service so that they run for each call, on the state before or after it.
+
+A view that is not kept is computed on demand: only the rows that a call reads (Bancilhon, Maier,
+Sagiv, Ullman, "Magic Sets and Other Strange Ways to Implement Logic Programs", PODS 1986).  Each
+literal gets its own copy of the view.  So the result is stratified if the service is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    CALL,
+    Builder,
+    Scratch,
+    absent,
+    atom,
+    fresh,
+    unkeyed,
+)
+from bloomish.analysis.services.compiler.states import Changes, State
+from bloomish.analysis.services.compiler.views import Views, computes
+from bloomish.ir import transform
+from bloomish.ir.binding import bindings, is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.walk import mentions, variables_of
+
+_NOW = ir.Var("now__")
+
+Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
+"""Returns what replaces an atom that belongs to the call; None for an atom about the state."""
+
+
+def _timed(expr: ir.Expr) -> ir.Expr | None:
+    return _NOW if isinstance(expr, ir.Now) else None
+
+
+def _with_known(literal: ir.Literal, known: set[str]) -> ir.Literal:
+    """Return an atom with `_` for each expression that has no value yet."""
+    if not is_positive(literal):
+        return literal
+    args = (
+        arg if isinstance(arg, ir.Var) or variables_of(arg) <= known else ir.Wild()
+        for arg in literal.args
+    )
+    return replace(literal, args=tuple(args))
+
+
+def head_of(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
+    """Return the arguments of a head, for a body that `Reader.body` has rewritten."""
+    return tuple(transform.head_arg(arg, _timed) for arg in rule.args)
+
+
+def of_call(rows: Scratch, literal: ir.Atom) -> ir.Atom:
+    """Return an atom that reads the rows of the current call in a scratch."""
+    return replace(rows(CALL, *literal.args), negated=literal.negated)
+
+
+@dataclass(frozen=True)
+class Reader:
+    """Reads a state for the calls of one operation; with `changes`, the state after each call.
+
+    New collections are named below `path`.  `clock` is the collection that holds `now()`.  Without
+    `keeps`, reading makes the replica keep no view.
+    """
+
+    out: Builder
+    service: Written
+    views: Views
+    state: State
+    path: str
+    clock: str
+    changes: Mapping[str, Changes] = field(default_factory=dict)
+    keeps: bool = True
+
+    def is_changed(self, collection: str) -> bool:
+        """Return whether the call may have changed a table or a view."""
+        return not self.service.tables_below(collection).isdisjoint(self.changes)
+
+    def body(
+        self, rule: ir.Rule, *start: ir.Literal, own: Own = lambda literal: None
+    ) -> list[ir.Literal]:
+        """Return the body of a rule for one call.  `start` or `own` must bind the call's id."""
+        done = [*start, *([atom(self.clock, _NOW)] if mentions(rule, ir.Now) else [])]
+        recursive: list[ir.Literal] = []
+        waiting: list[ir.Atom] = []
+        for literal in (transform.literal(one, _timed) for one in rule.body):
+            if not isinstance(literal, ir.Atom):
+                done.append(literal)
+            elif (replaced := own(literal)) is not None:
+                in_cycle = literal.collection in self.views.cycle(rule.head)
+                (recursive if in_cycle else done).extend(replaced)
+            elif self.views.is_view(literal.collection) or self.is_changed(literal.collection):
+                waiting.append(literal)
+            else:
+                done.append(replace(literal, collection=self.state.name(literal.collection)))
+        while waiting:
+            before, known = self._binding(done)
+            places = {one: self._given(one, before, known) for one in waiting}
+            best = max(waiting, key=lambda one: (not one.negated, len(places[one])))
+            waiting.remove(best)
+            done.append(self._read(best, places[best], before, rule))
+        return done + recursive
+
+    def _binding(self, body: Sequence[ir.Literal]) -> tuple[list[ir.Literal], set[str]]:
+        """Return the literals that give values to variables for a call, and these variables.
+
+        That leaves out scans of whole tables, and tests that might fail for a row that the rest of
+        the body excludes.
+        """
+        known, found, rest = {CALL.name}, [], list(body)
+        while True:
+            for place, literal in enumerate(_with_known(one, known) for one in rest):
+                ways = [way for way in bindings(literal) if way.needs <= known]
+                if ways and self._narrows(literal, known, bool(ways[0].binds - known)):
+                    known |= ways[0].binds
+                    found.append(literal)
+                    del rest[place]
+                    break
+            else:
+                return found, known
+
+    def _narrows(self, literal: ir.Literal, known: set[str], binds: bool) -> bool:
+        if not is_positive(literal):
+            return binds or not computes(literal)
+        return literal.collection == self.clock or any(
+            not isinstance(arg, ir.Wild) and variables_of(arg) <= known for arg in literal.args
+        )
+
+    def _given(self, literal: ir.Atom, before: list[ir.Literal], known: set[str]) -> list[int]:
+        """Return the columns of an atom whose values select the rows to compute."""
+        name = literal.collection
+        columns = self.service.collections[name].columns
+        if self.views.is_view(name):
+            places = self.views.selectable(name)
+        else:
+            places = [n for n, one in enumerate(columns) if not isinstance(one.type, ir.Lattice)]
+        return [
+            place
+            for place in places
+            if not isinstance(arg := literal.args[place], ir.Wild)
+            and variables_of(arg) <= known
+            and self.out.fits(arg, unkeyed(columns)[place], before)
+        ]
+
+    def _read(
+        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
+    ) -> ir.Atom:
+        name, views = literal.collection, self.views
+        if self.keeps and not self.is_changed(name) and views.is_safe(name):
+            if not places or views.is_worth_keeping(name):
+                return replace(literal, collection=self.state.name(name))
+        columns = self.service.collections[name].columns
+        wanted = self.out.per_call(
+            f"{self.path}.{name}.wanted", unkeyed(columns[place] for place in places)
+        )
+        self.out.rule(wanted(CALL, *(literal.args[n] for n in places)), *before, source=rule)
+        compute = self._view if views.is_view(name) else self._table
+        return of_call(compute(name, wanted, places), literal)
+
+    def _view(self, view: str, wanted: Scratch, places: list[int]) -> Scratch:
+        copies = {
+            name: self.out.per_call(f"{self.path}.{name}", self.service.collections[name].columns)
+            for name in self.views.cycle(view) or [view]
+        }
+
+        def own(literal: ir.Atom) -> list[ir.Literal] | None:
+            rows = copies.get(literal.collection)
+            return None if rows is None else [of_call(rows, literal)]
+
+        for name, rows in copies.items():
+            for rule in self.views.rules(name):
+                demand = wanted(CALL, *(rule.args[place] for place in places))
+                body = self.body(rule, demand, own=own)
+                self.out.rule(rows(CALL, *head_of(rule)), *body, source=rule)
+        return copies[view]
+
+    def _table(self, table: str, wanted: Scratch, places: list[int]) -> Scratch:
+        columns, changes = self.service.collections[table].columns, self.changes[table]
+        after = self.out.per_call(f"{self.path}.{table}", unkeyed(columns))
+        row = fresh("v", len(columns))
+        key = row[: self.service.key_size(table)]
+        demand = wanted(CALL, *(row[place] for place in places))
+        stays = () if changes.masked is None else (absent(changes.masked(CALL, *key)),)
+        self.out.rule(after(CALL, *row), demand, atom(self.state.name(table), *row), *stays)
+        if changes.rows is not None:
+            self.out.rule(after(CALL, *row), demand, changes.rows(CALL, *row))
+        return after

@@ -1,0 +1,167 @@
+"""The two states that rules read: the base, and the view, which also has the pending writes.
+
+Both a bundle and the view apply a sequence of writes to the base.  For each key, the last put or
+drop counts, and then all adds and merges after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    INT,
+    STR,
+    WILD,
+    Builder,
+    Scratch,
+    absent,
+    atom,
+    fresh,
+    serving,
+    test,
+    unkeyed,
+    unpacked,
+)
+from bloomish.analysis.services.compiler.views import Views
+from bloomish.ir.service import Write, Written
+
+_NUMBER, _WRITE, _LAST, _AMOUNT = map(ir.Var, ("number", "write", "last", "amount"))
+ALL = ir.Const(0)
+"""Stands where the changes of a call have its id, so that a table needs no key."""
+
+
+@dataclass(frozen=True, slots=True)
+class Changes:
+    """What happens to a table: the rows under the keys `masked` go, and `rows` come or merge."""
+
+    masked: Scratch | None
+    rows: Scratch | None
+
+
+def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.TupleExpr:
+    """Return a write as a pending call keeps it.  A drop has only the key."""
+    return ir.TupleExpr((ir.Const(table), ir.Const(kind), *values))
+
+
+def apply(
+    out: Builder, service: Written, table: str, changes: Changes, tag: ir.Expr, *guard: ir.Literal
+) -> None:
+    """Add the rules that change a table of the base."""
+    row = fresh("v", len(service.collections[table].columns))
+    stored = atom(table, *row)
+    if changes.masked is not None:
+        key = row[: service.key_size(table)]
+        out.rule(stored, changes.masked(tag, *key), *guard, stored, op="<-")
+    if changes.rows is not None:
+        out.rule(stored, changes.rows(tag, *row), *guard, op="<+")
+
+
+def folded(
+    out: Builder, service: Written, table: str, kinds: set[Write], writes: str, path: str
+) -> Changes:
+    """Return what the numbered writes in the collection `writes` do to a table."""
+    columns, size = service.collections[table].columns, service.key_size(table)
+    row = fresh("v", len(columns))
+    key, values = row[:size], row[size:]
+    tag, number = ir.Column("all", INT), ir.Column("number", INT)
+    of_key, of_row = (tag, *unkeyed(columns[:size])), (tag, *unkeyed(columns))
+
+    def decoded(kind: Write) -> Scratch:
+        own = unkeyed(columns[:size] if kind == "drop" else columns)
+        found = out.scratch(f"{path}.{kind}", (number, *own))
+        out.rule(
+            found(_NUMBER, *unpacked(_WRITE, own, 2)),
+            atom(writes, _NUMBER, _WRITE),
+            test("==", ir.Field(_WRITE, 0, STR), ir.Const(table)),
+            test("==", ir.Field(_WRITE, 1, STR), ir.Const(kind)),
+        )
+        return found
+
+    each = {kind: decoded(kind) for kind in sorted(kinds)}
+    rows = out.scratch(f"{path}.rows", of_row)
+    if kinds == {"merge"} or (kinds == {"put"} and not values):
+        out.rule(rows(ALL, *row), each[min(kinds)](WILD, *row))
+        return Changes(None, rows)
+
+    resets = out.scratch(f"{path}.resets", (*of_key, number))
+    last = out.scratch(f"{path}.last", (*of_key, number))
+    masked = out.scratch(f"{path}.masked", of_key)
+    out.rule(last(ALL, *key, ir.Aggregate("max", _NUMBER)), resets(ALL, *key, _NUMBER))
+    out.rule(masked(ALL, *key), resets(ALL, *key, WILD))
+    never_reset = absent(resets(ALL, *key, WILD))
+    after_reset = (last(ALL, *key, _LAST), test(">", _NUMBER, _LAST))
+    if "drop" in each:
+        out.rule(resets(ALL, *key, _NUMBER), each["drop"](_NUMBER, *key))
+    if "put" in each:
+        out.rule(resets(ALL, *key, _NUMBER), each["put"](_NUMBER, *row))
+        out.rule(rows(ALL, *row), each["put"](_NUMBER, *row), last(ALL, *key, _NUMBER))
+    if "merge" in each:
+        out.rule(rows(ALL, *row), each["merge"](_NUMBER, *row), never_reset)
+        out.rule(rows(ALL, *row), each["merge"](_NUMBER, *row), *after_reset)
+    if "add" in each:
+        terms = out.scratch(f"{path}.terms", (*of_row, number))
+        added, any_added = each["add"](_NUMBER, *row), each["add"](WILD, *key, WILD)
+        out.rule(masked(ALL, *key), any_added)
+        out.rule(terms(ALL, *row, _NUMBER), added, never_reset)
+        out.rule(terms(ALL, *row, _NUMBER), added, *after_reset)
+        out.rule(terms(ALL, *row, ir.Const(0)), any_added, atom(table, *row), never_reset)
+        out.rule(rows(ALL, *key, ir.Aggregate("sum", _AMOUNT)), terms(ALL, *key, _AMOUNT, WILD))
+    return Changes(masked, rows)
+
+
+class State:
+    """Gives the collections that hold the tables and kept views of one state, when they are needed.
+
+    `pending` has the kinds of pending writes to each table.  Without any, the state is the base.
+    """
+
+    def __init__(
+        self,
+        out: Builder,
+        service: Written,
+        views: Views,
+        pending: Mapping[str, set[Write]],
+        base: State | None = None,
+    ) -> None:
+        self._out, self._service, self._views = out, service, views
+        self._pending, self._base = pending, base
+        self._names: dict[str, str] = {}
+
+    def name(self, collection: str) -> str:
+        """Return the collection that has the rows of a table, a const or a safe view."""
+        service = self._service
+        if self._base is not None and service.tables_below(collection).isdisjoint(self._pending):
+            return self._base.name(collection)
+        if collection not in self._names:
+            if self._views.is_view(collection):
+                self._keep(collection)
+            elif collection in self._pending:
+                self._overlay(collection)
+        return self._names.get(collection, collection)
+
+    def _keep(self, view: str) -> None:
+        name = self._names[view] = view if self._base is None else serving(f"view.{view}")
+        self._out.declare(replace(self._service.collections[view], name=name, kind="scratch"))
+        for rule in self._views.rules(view):
+            body = (
+                replace(one, collection=self.name(one.collection))
+                if isinstance(one, ir.Atom)
+                else one
+                for one in rule.body
+            )
+            self._out.rule(ir.Atom(name, rule.args), *body, source=rule)  # type: ignore[arg-type]
+
+    def _overlay(self, table: str) -> None:
+        out, service = self._out, self._service
+        path = serving(f"view.{table}")
+        changes = folded(out, service, table, self._pending[table], serving("unlogged"), path)
+        view = out.scratch(path, unkeyed(service.collections[table].columns))
+        self._names[table] = view.name
+        row = fresh("v", len(view.order))
+        key = row[: service.key_size(table)]
+        stays = () if changes.masked is None else (absent(changes.masked(ALL, *key)),)
+        out.rule(view(*row), atom(table, *row), *stays)
+        assert changes.rows is not None
+        out.rule(view(*row), changes.rows(ALL, *row))

@@ -1,0 +1,155 @@
+"""Which views of a service are kept up to date, and which are computed for each call.
+
+A view that is kept changes in the tick after a write.  No command could be skipped if that tick
+failed.  So a view that can fail is never kept.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.walk import Node, group_of, mentions, walk
+
+_ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
+_INCREMENTAL = frozenset({"count", "min", "max"})
+
+
+def computes(node: Node) -> bool:
+    """Return whether a rule, or a part of one, has a computation that can fail."""
+    return any(
+        isinstance(one, (ir.Call, ir.Method, ir.Field))
+        or (isinstance(one, ir.Unary) and one.op == "-")
+        or (isinstance(one, ir.Binary) and one.op in _ARITHMETIC)
+        or (isinstance(one, ir.Aggregate) and one.name in ("sum", "avg"))
+        for one in walk(node)
+    )
+
+
+def atoms_of(rule: ir.Rule) -> Iterator[ir.Atom]:
+    """Yield the atoms of a body, negated ones too."""
+    return (literal for literal in rule.body if isinstance(literal, ir.Atom))
+
+
+def aggregates_of(rule: ir.Rule) -> set[str]:
+    """Return the names of the aggregates in a head."""
+    return {arg.name for arg in rule.args if isinstance(arg, ir.Aggregate)}
+
+
+class Views:
+    """What the compiler must know about the scratches and invariants of a service."""
+
+    def __init__(self, service: Written) -> None:
+        self._service = service
+        graph: nx.DiGraph[str] = nx.DiGraph()
+        for rule in service.program.rules:
+            if rule.op == "<=":
+                graph.add_edges_from((one.collection, rule.head) for one in atoms_of(rule))
+        self._cycles = {
+            name: sorted(part)
+            for part in nx.strongly_connected_components(graph)
+            for name in part
+            if len(part) > 1 or graph.has_edge(name, name)
+        }
+        self._safe: dict[str, bool] = {}
+
+    def is_view(self, name: str) -> bool:
+        """Return whether rules derive a collection from the state alone."""
+        return self._service.collections[name].kind in ("scratch", "invariant")
+
+    def rules(self, name: str) -> list[ir.Rule]:
+        """Return the rules of a view."""
+        return self._service.views.get(name, [])
+
+    def cycle(self, name: str) -> list[str]:
+        """Return the collections that are recursive together with this one."""
+        return self._cycles.get(name, [])
+
+    def can_fail(self, rule: ir.Rule) -> bool:
+        """Return whether a rule can fail a tick, apart from the views that it reads."""
+        sets = {
+            arg
+            for one in filter(is_positive, rule.body)
+            for arg, column in zip(one.args, self._columns(one.collection), strict=True)
+            if isinstance(column.type, ir.Lattice)
+        }
+        return computes(rule) or any(
+            isinstance(one, ir.Each) and one.source not in sets for one in rule.body
+        )
+
+    def is_safe(self, name: str) -> bool:
+        """Return whether a view depends only on tables, and can never fail a tick."""
+        if name not in self._safe:
+            together = self.cycle(name) or [name]
+            rules = [rule for one in together for rule in self.rules(one)]
+            below = {one.collection for rule in rules for one in atoms_of(rule)} - set(together)
+            self._safe[name] = (
+                all(map(self._keeps_its_key, together))
+                and not any(self.can_fail(rule) or mentions(rule, ir.Now) for rule in rules)
+                and all(self.is_safe(one) for one in below if self.is_view(one))
+            )
+        return self._safe[name]
+
+    def is_worth_keeping(self, name: str) -> bool:
+        """Return whether following the writes is cheaper than computing the rows that are read."""
+        names = {one for rule in self.rules(name) for one in aggregates_of(rule)}
+        return bool(self.cycle(name)) or (bool(names) and names <= _INCREMENTAL)
+
+    def identity(self, name: str) -> list[int]:
+        """Return the columns by which the rows of a view can be computed apart from each other."""
+        columns = self._columns(name)
+        keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+        return [
+            place
+            for place, column in enumerate(columns)
+            if (column.key or not keyed)
+            and all(place in group_of(rule.args) for rule in self.rules(name))
+        ]
+
+    def selectable(self, name: str) -> list[int]:
+        """Return the columns whose given values restrict the bodies of all rules of a view."""
+        cycle = self.cycle(name)
+        return [
+            place
+            for place in self.identity(name)
+            if len(cycle) <= 1 and all(self._passes(rule, place) for rule in self.rules(name))
+        ]
+
+    def _passes(self, rule: ir.Rule, place: int) -> bool:
+        """Return whether a rule copies a column from its body, and recursion leaves it as it is."""
+        arg, type_ = rule.args[place], self._columns(rule.head)[place].type
+        if any(one.collection == rule.head and one.args[place] != arg for one in atoms_of(rule)):
+            return False
+        return isinstance(arg, ir.Const) or (
+            isinstance(arg, ir.Var)
+            and any(
+                (other, column.type) == (arg, type_)
+                for one in filter(is_positive, rule.body)
+                for other, column in zip(one.args, self._columns(one.collection), strict=True)
+            )
+        )
+
+    def _keeps_its_key(self, name: str) -> bool:
+        columns, rules = self._columns(name), self.rules(name)
+        values = [
+            place
+            for place, one in enumerate(columns)
+            if not one.key and not isinstance(one.type, ir.Lattice)
+        ]
+        if not values or not columns[0].key:
+            return True
+        return len(rules) == 1 and (
+            "index" not in aggregates_of(rules[0])
+            and all(isinstance(rules[0].args[place], ir.Aggregate) for place in values)
+            and not any(
+                isinstance(arg, ir.Aggregate) and one.key
+                for arg, one in zip(rules[0].args, columns, strict=True)
+            )
+        )
+
+    def _columns(self, name: str) -> tuple[ir.Column, ...]:
+        return self._service.collections[name].columns

@@ -1,0 +1,177 @@
+"""What one call does to one table: it puts, drops, adds or merges, and some mixtures conflict."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    ANY,
+    CALL,
+    INT,
+    WILD,
+    Scratch,
+    absent,
+    atom,
+    fresh,
+    test,
+    unkeyed,
+)
+from bloomish.analysis.services.compiler.reading import Reader, head_of
+from bloomish.analysis.services.compiler.states import Changes, packed_write
+from bloomish.analysis.services.compiler.views import aggregates_of
+
+Body = list[ir.Literal]
+LARGEST = 1 << 62
+"""No call takes a counter further beyond this, so the adds of free calls never overflow."""
+LARGEST_EARLY_ADD = 1 << 31
+
+
+def _beyond(value: ir.Expr, limit: int) -> ir.Condition:
+    above, below = ir.Binary(">", value, ir.Const(limit)), ir.Binary("<", value, ir.Const(-limit))
+    return ir.Condition(ir.Binary("or", above, below))
+
+
+class Writes:
+    """The writes of an operation to a table.  `body_of` rewrites the body of one of its rules."""
+
+    def __init__(
+        self,
+        reader: Reader,
+        table: str,
+        rules: Sequence[ir.Rule],
+        body_of: Callable[[ir.Rule], Body],
+    ) -> None:
+        self._reader, self._out, self._service = reader, reader.out, reader.service
+        self._body_of = body_of
+        self.table = table
+        self._columns = unkeyed(self._service.collections[table].columns)
+        self._size = self._service.key_size(table)
+        self._row = fresh("v", len(self._columns))
+        self.key = self._row[: self._size]
+        self._made: dict[str, Scratch] = {}
+        for number, rule in enumerate(rules):
+            _, kind = self._service.write_of(rule) or ("", "put")
+            if kind == "drop":
+                self._drop(rule)
+            elif kind == "add":
+                self._add(rule, number)
+            else:
+                self._put(rule, kind, number)
+        self.changes = self._changes()
+
+    def _scratch(self, name: str, *more: ir.Column, keys: bool = False) -> Scratch:
+        if name not in self._made:
+            columns = self._columns[: self._size] if keys else self._columns
+            path = f"{self._reader.path}.{self.table}.{name}"
+            self._made[name] = self._out.per_call(path, (*columns, *more))
+        return self._made[name]
+
+    def _stored(self, *row: ir.Expr) -> ir.Atom:
+        return atom(self._reader.state.name(self.table), *row)
+
+    def _matches(self, rule: ir.Rule) -> tuple[tuple[ir.Expr, ...], Body]:
+        """Return the row of a rule's head without aggregates, and the body that derives it."""
+        if not aggregates_of(rule):
+            return head_of(rule), self._body_of(rule)  # type: ignore[return-value]
+        rows = self._out.per_call(f"{self._reader.path}.{self.table}.total", self._columns)
+        self._out.rule(rows(CALL, *head_of(rule)), *self._body_of(rule), source=rule)
+        return self._row, [rows(CALL, *self._row)]
+
+    def _drop(self, rule: ir.Rule) -> None:
+        blind = self._service.blind_body(rule)
+        row, body = self._matches(rule if blind is None else replace(rule, body=blind))
+        if blind is None and (stored := self._stored(*row)) not in body:
+            body.append(stored)
+        head = self._scratch("drop", keys=True)(CALL, *row[: self._size])
+        self._out.rule(head, *body, source=rule)
+
+    def _add(self, rule: ir.Rule, number: int) -> None:
+        *key, amount = head_of(rule)
+        if not aggregates_of(rule):
+            amount = ir.Aggregate("sum", amount)  # type: ignore[arg-type]
+        terms = self._scratch("terms", ir.Column("rule", INT))
+        head = terms(CALL, *key, amount, ir.Const(number))
+        self._out.rule(head, *self._body_of(rule), source=rule)
+
+    def _put(self, rule: ir.Rule, kind: str, number: int) -> None:
+        row, body = self._matches(rule)
+        if kind == "merge":
+            head = self._scratch("merge")(CALL, *row)
+        elif self._service.merges(self.table):
+            # Two puts must not merge, so their values are also part of the key.
+            variant = ir.TupleExpr(row[self._size :])
+            head = self._scratch("variants", ir.Column("variant", ANY))(CALL, *row, variant)
+        else:
+            inserts = rule.op == "<+" and len(row) > self._size
+            head = self._scratch("insert" if inserts else "put")(CALL, *row)
+        self._out.rule(head, *body, source=rule)
+
+    def _changes(self) -> Changes:
+        """Derive the keys whose rows go, and the rows that come."""
+        out, made, row, key = self._out, self._made, self._row, self.key
+        if "variants" in made:
+            out.rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
+        if "terms" in made:
+            total = ir.Aggregate("sum", row[-1])
+            out.rule(self._scratch("add")(CALL, *key, total), made["terms"](CALL, *row, WILD))
+            before = ir.Var("before")
+            added, sums = made["add"](CALL, *row), self._scratch("sum")
+            out.rule(sums(CALL, *row), added, absent(self._stored(*key, WILD)))
+            after = ir.Binary("+", before, row[-1])
+            out.rule(sums(CALL, *key, after), added, self._stored(*key, before))
+        masking = [name for name in ("put", "add") if name in made and row != key]
+        for name in masking:
+            out.rule(self._scratch("masked", keys=True)(CALL, *key), made[name](CALL, *row))
+        if masking and "drop" in made:
+            out.rule(made["masked"](CALL, *key), made["drop"](CALL, *key))
+        coming = [made[name] for name in ("put", "insert", "merge", "sum") if name in made]
+        if len(coming) > 1:
+            for rows in coming:
+                out.rule(self._scratch("rows")(CALL, *row), rows(CALL, *row))
+        rows_ = made.get("rows") or next(iter(coming), None)
+        return Changes(made.get("masked") or made.get("drop"), rows_)
+
+    def conflicts(self) -> Iterator[Body]:
+        """Yield bodies that bind `key` to each key with a conflict."""
+        made, row, key = self._made, self._row, self.key
+        other = (*key, *fresh("w", len(row) - self._size))
+        differ = test("!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :]))
+        if "variants" in made:
+            yield [made["variants"](CALL, *row, WILD), made["variants"](CALL, *other, WILD), differ]
+        elif row != key and ("put" in made or "insert" in made):
+            assert self.changes.rows is not None
+            yield [self.changes.rows(CALL, *row), self.changes.rows(CALL, *other), differ]
+        if "insert" in made:
+            masked = self.changes.masked
+            stays = [] if masked is None else [absent(masked(CALL, *key))]
+            yield [made["insert"](CALL, *row), self._stored(*other), differ, *stays]
+        for one, two in (("add", "drop"), ("merge", "drop"), ("merge", "put")):
+            if one in made and two in made:
+                yield [made[one](CALL, *row), made[two](CALL, *(key if two == "drop" else other))]
+
+    def overflows(self, early: bool) -> Iterator[Body]:
+        """Yield bodies that hold if an add is too large."""
+        if "add" not in self._made:
+            return
+        added, total = self._made["add"](CALL, *self._row), ir.Var("total")
+        sums, amount = self._made["sum"](CALL, *self.key, total), self._row[-1]
+        if early:
+            yield [added, _beyond(amount, LARGEST_EARLY_ADD)]
+            yield [sums, _beyond(total, LARGEST)]
+        else:
+            zero = ir.Const(0)
+            yield [added, sums, test(">", total, ir.Const(LARGEST)), test(">", amount, zero)]
+            yield [added, sums, test("<", total, ir.Const(-LARGEST)), test("<", amount, zero)]
+
+    def packed(self) -> Iterator[tuple[ir.Expr, Body]]:
+        """Yield each write as a pending call keeps it, with the body that derives it."""
+        made, row, key = self._made, self._row, self.key
+        for name, kind in (("put", "put"), ("insert", "put"), ("add", "add"), ("merge", "merge")):
+            if name in made:
+                yield packed_write(self.table, kind, row), [made[name](CALL, *row)]  # type: ignore[arg-type]
+        if "drop" in made:
+            rows, rest = self.changes.rows, (WILD for _ in row[self._size :])
+            beaten = [] if rows is None else [absent(rows(CALL, *key, *rest))]
+            yield packed_write(self.table, "drop", key), [made["drop"](CALL, *key), *beaten]
