@@ -34,18 +34,23 @@ __all__ = [
     "BloomishError",
     "Cluster",
     "Default",
+    "Failed",
     "Key",
     "LeaseLost",
     "NodeUnavailable",
+    "Ok",
     "OutcomeUnknown",
     "Program",
     "ProgramError",
+    "Refused",
     "RemoteNode",
     "Renamed",
     "RequestFailed",
     "RowsRejected",
     "Service",
+    "SessionLost",
     "StartFailed",
+    "Token",
     "Watch",
     "__version__",
     "_",
@@ -199,6 +204,8 @@ if TYPE_CHECKING:
     from bloomish.runtime.cluster.cluster import launch
     from bloomish.runtime.cluster.launcher import StartFailed
     from bloomish.runtime.node.join import join
+    from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+    from bloomish.runtime.service.tokens import Token
     from bloomish.runtime.simulation.explore.checking import check
     from bloomish.runtime.simulation.random.testing import simulate
 
@@ -209,6 +216,8 @@ _TOOLS = {
     "join": "bloomish.runtime.node.join",
     "launch": "bloomish.runtime.cluster.cluster",
     "StartFailed": "bloomish.runtime.cluster.launcher",
+    "Token": "bloomish.runtime.service.tokens",
+    **dict.fromkeys(["Failed", "Ok", "Refused", "SessionLost"], "bloomish.runtime.service.answers"),
     "simulate": "bloomish.runtime.simulation.random.testing",
     **dict.fromkeys(
         [

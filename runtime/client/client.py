@@ -14,9 +14,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
-from typing import Any, overload
+from typing import TYPE_CHECKING, Any, overload
 
+from bloomish.ir.service import REPLY
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import (
@@ -37,6 +39,9 @@ from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.questions import REQUEST
 from bloomish.runtime.node.rejected_rows import RejectedRow
 from bloomish.runtime.state.objects import SharedState
+
+if TYPE_CHECKING:
+    from bloomish.runtime.service.caller import Caller
 
 __all__ = [
     "Change",
@@ -80,6 +85,13 @@ class RemoteNode(SharedState):
 
     def __init__(self, dial: Dial, patience: float) -> None:
         self._session = Session(dial, patience, self._welcomed)
+
+    @cached_property
+    def calls(self) -> Caller:
+        """The calls of this connection, if the node runs a service."""
+        from bloomish.runtime.service.caller import Caller  # most clients never need it
+
+        return Caller(self._session, lambda: self.collections)
 
     async def open(self) -> None:
         """Connect, or raise NodeUnavailable."""
@@ -140,9 +152,13 @@ class RemoteNode(SharedState):
         repeatable: bool = False,
         read_only: bool = False,
         **named: object,
-    ) -> Answer:
-        """Insert a row into an input, and return the row that answers it.
+    ) -> Any:
+        """Call an operation or a query of a service, or ask a program a question.
 
+        A service returns `Ok`, or raises `Refused` or `Failed`.  Beside its arguments, a call takes
+        `idempotency_key`, `session` and, for a query, `latest`.  It is retried until `timeout`.
+
+        For a program, this inserts a row into an input, and returns the `Answer` to it.
         The first column of the input must be `request`.  It gets a new name, and the answer is the
         row of any output whose column `request` has this name.  The other columns are `values`, in
         order or by name.
@@ -152,6 +168,8 @@ class RemoteNode(SharedState):
         After a restart, a `repeatable` question is asked again, under the same name.  The same is
         true for one that is `read_only`: it changes nothing, so it has no unknown outcome.
         """
+        if REPLY in self.collections:
+            return await self.calls.ask(question, values, named, timeout)
         given = self._question_row(question, values, named)
         (row,) = self.collections[question].sendable([given])
         output, answer = await self._session.ask(question, row, timeout, repeatable, read_only)
@@ -186,9 +204,13 @@ class RemoteNode(SharedState):
         """Return when all that was inserted before is safe in the log of a coordinated program.
 
         An `insert` returns when the row is safe on this node.  If the node then sends it to a log,
-        a majority of the replicas has it on disk only when `decided` returns.
+        a majority of the replicas has it on disk only when `decided` returns.  The same holds
+        for the free calls of a service.
         """
-        await self._session.request("decided")
+        if REPLY in self.collections:
+            await self.calls.decided()
+        else:
+            await self._session.request("decided")
 
     # -- watching
 
@@ -200,13 +222,17 @@ class RemoteNode(SharedState):
         self, collection: str, *, limit: int = WATCH_LIMIT, row: Callable[..., Item]
     ) -> Watch[Item]: ...
 
+    @overload
+    def watch(self, collection: str, *values: object, **named: object) -> Any: ...
+
     def watch(
         self,
         collection: str,
-        *,
-        limit: int = WATCH_LIMIT,
-        row: Callable[..., Any] | None = None,
-    ) -> Watch[Any]:
+        *values: object,
+        limit: Any = WATCH_LIMIT,
+        row: Any = None,
+        **named: object,
+    ) -> Any:
         """Watch the rows of an output: new events, and rows that are added to a view.
 
         A view's current rows come first.  Rows that a view loses are not shown; see
@@ -214,7 +240,16 @@ class RemoteNode(SharedState):
         `insert` into the same node causes.
 
         `row` makes something of the values of each row: a NamedTuple, for example.
+
+        For a query of a service, with its arguments, this yields the whole answer as an `Ok`.  It
+        yields the answer again whenever that has changed.
         """
+        if REPLY in self.collections and self._known(collection).kind != "output":
+            options = {"limit": limit} if limit is not WATCH_LIMIT else {}
+            options |= {"row": row} if row is not None else {}  # a parameter may have these names
+            return self.calls.watch(collection, values, named | options)
+        if values or named:
+            raise RequestFailed(f"only a query of a service takes arguments, not {collection!r}")
         decode = self._known(collection).received
 
         def rows(tick: int, added: Any, removed: Any, first: bool) -> Iterable[Any]:

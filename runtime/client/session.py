@@ -83,6 +83,11 @@ class Session:
         """Why requests fail at once."""
         self._closed = False
 
+    @property
+    def closed(self) -> bool:
+        """Whether the session has ended for good."""
+        return self._closed
+
     # -- connecting
 
     async def open(self) -> None:

@@ -19,6 +19,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.client.local import local_connection
 from bloomish.runtime.client.opening import Opening
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import parse_host_port
@@ -61,13 +62,7 @@ class JoinedNode(RemoteNode):
         if self._running.done():
             raise NodeUnavailable(f"the node has stopped: {self._running.result()}")
         assert self._node is not None and isinstance(self._node.transport, Transport)
-        ours, theirs = socket.socketpair()
-        await self._node.transport.accept_local(theirs)
-        _, connection = await asyncio.get_running_loop().create_connection(
-            lambda: NodeConnection("", "", False, receiver), sock=ours
-        )
-        await connection.welcome
-        return connection
+        return await local_connection(self._node.transport, receiver)
 
     async def open(self) -> None:
         """Start the node.  If others must start first, return at once: the requests wait for them.

@@ -20,7 +20,7 @@ LAGS = 1000
 """A replica that is this many slots behind is not ready."""
 STUCK = 5.0
 """A node is not ready if one of its commands has waited for so many seconds."""
-HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress")
+HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress", "Clocks.clock_reading")
 """How the channels end on which nodes send all the time, whether anything happens or not."""
 
 

@@ -25,13 +25,19 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from bloomish import ir
+from bloomish.ir.errors import where
 from bloomish.ir.limits import TOO_MANY_ROWS
+from bloomish.ir.service import SERVING
 from bloomish.runtime.evaluator import Arrival, Evaluator, Row, Tick, TickFailed
 
 LIMIT = 64
 """Rows that are rejected one by one, before the rest of the batch is rejected at once."""
 SKIP = "skip"
 """Name of the input that makes a log skip some of the commands it would deliver."""
+LOCAL_SKIP = f"{SERVING}.{SKIP}"
+"""The same for the queries and early calls of a service, which concern only this replica."""
+BLAME = "blame"
+"""A service has this input beside each `SKIP`.  It gets the rank and the message of a failure."""
 ALL = 1 << 32
 """More commands than a log delivers in one tick."""
 KEEP = 10_000
@@ -187,17 +193,24 @@ def _skipping_rows(
     def succeeds(name: str, skipped: list[tuple[int, int]]) -> bool:
         rows = _rows_of({**ranges, name: skipped})
         found = evaluator.probe(now, [*suspending, *rows])
-        if found is not None and _too_large(found):
+        if found is not None and _too_large(found) and name != LOCAL_SKIP:
             raise UnrecoverableTick(found)
         return found is None
 
-    if not skips or _too_large(failure):
+    if not skips or (_too_large(failure) and LOCAL_SKIP not in skips):
         raise UnrecoverableTick(failure)
     if (without_commands := evaluator.probe(now, [*suspending, *_rows_of(ranges)])) is not None:
         raise UnrecoverableTick(without_commands)
     for name in skips:
         ranges[name] = _to_blame(partial(succeeds, name))
-    return _rows_of(ranges)
+    blames: list[Arrival] = []
+    for name in skips if LOCAL_SKIP in skips else ():
+        for blamed in ranges[name]:
+            others = _rows_of({**ranges, name: [one for one in ranges[name] if one != blamed]})
+            if (why := evaluator.probe(now, [*suspending, *others])) is not None:
+                place = f"{where(why.span)}: " if why.span.file else ""
+                blames.append((name.removesuffix(SKIP) + BLAME, (blamed[0], place + why.message)))
+    return _rows_of(ranges) + blames
 
 
 def _rows_of(ranges: Mapping[str, Sequence[tuple[int, int]]]) -> list[Arrival]:

@@ -237,10 +237,23 @@ async def _run(
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()
+    working = _start_tasks(node, loaded[1])
     await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-    for end in ends:
-        end.cancel()
+    for task in (*ends, *working):
+        task.cancel()
+    await asyncio.gather(*working, return_exceptions=True)
     if watching is not None:
         watching.close()
     await node.close()
     return node
+
+
+def _start_tasks(node: Node, newest: Version) -> list[asyncio.Task[None]]:
+    """Begin to run the tasks of a service, if it has any."""
+    service = node.program.service
+    if service is None or all(one.kind != "task" for one in service.operations):
+        return []
+    from bloomish.runtime.service.tasks import run_tasks  # takes long to import, and few need it
+
+    assert isinstance(node.transport, Transport)
+    return [asyncio.create_task(run_tasks(node.transport, newest.externals.functions, node.log))]

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan import LogKind
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load import load_target, replicated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluator import Evaluator
@@ -134,6 +134,7 @@ def cluster_of_target(
     `nodes` has their names or their number, for a program without a cluster.  By default, such a
     program runs on `several` nodes if it has a roster, else on one.
     """
+    target = replicated(target)
     if target.cluster is None and len(target.programs) == 1:
         (compiled,) = target.programs
         program = compiled.program

@@ -1,0 +1,55 @@
+"""What a call of a service returns or raises."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.service.tokens import NEW, Token
+
+Row = TypeVar("Row")
+
+
+class Ok(NamedTuple, Generic[Row]):
+    """A call has succeeded.  `rows` has its sorted answer, perhaps no row.  A query has no `id`."""
+
+    id: str
+    rows: list[Row]
+    token: Token
+
+
+class Refused(RequestFailed):
+    """The service has refused a call, so the call has no effect.
+
+    `reason` is that of a `refuse` rule, or the name of an invariant or of a table with a conflict.
+    `rows` then has the rows of the invariant, or the keys of the conflict.
+    """
+
+    def __init__(self, reason: str, rows: Sequence[Any] = (), token: Token = NEW) -> None:
+        super().__init__(reason, rows, token)
+        self.reason, self.rows, self.token = reason, list(rows), token
+
+    def __str__(self) -> str:
+        more = f", and {len(self.rows) - 3:,} more" if len(self.rows) > 3 else ""
+        shown = ", ".join(map(repr, self.rows[:3])) + more
+        return f"{self.reason}: {shown}" if self.rows else self.reason
+
+
+class Failed(RequestFailed):
+    """A function or some arithmetic has failed in a call, so the call has no effect."""
+
+    def __init__(self, message: str, token: Token = NEW) -> None:
+        super().__init__(message)
+        self.message, self.token = message, token
+
+
+class SessionLost(RequestFailed):
+    """The token of a call names calls that no reachable replica has, so the call has no effect.
+
+    `token` goes on without them.
+    """
+
+    def __init__(self, message: str, token: Token = NEW) -> None:
+        super().__init__(message)
+        self.token = token

@@ -1,0 +1,136 @@
+"""Calls a service over a client's session: ids, retries, the connection's token, and watches."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from secrets import token_hex
+from typing import Any
+
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.session import Session
+from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.service.tokens import NEW, Token
+from bloomish.runtime.service.wire import DECIDE, Attempts, Signature, callable_inputs
+
+LONGEST = 60.0
+"""No call is retried for longer.  The service remembers a made-up key for twice that time."""
+PAUSE = 0.1
+"""Seconds between two attempts, and between two runs of a watched query."""
+
+
+class Caller:
+    """The calls of one connection.  `collections` returns those of the node as they are now."""
+
+    def __init__(
+        self, session: Session, collections: Callable[[], Mapping[str, CollectionInfo]]
+    ) -> None:
+        self._session, self._collections = session, collections
+        self._known: Mapping[str, CollectionInfo] = {}
+        self._signatures: dict[str, Signature] = {}
+        self.token = NEW
+        """What this connection has done and seen."""
+
+    def _signature(self, name: str) -> Signature:
+        collections = self._collections()
+        if collections is not self._known:
+            self._known = collections
+            self._signatures = {n: Signature(n, collections) for n in callable_inputs(collections)}
+        if name not in self._signatures:
+            raise RequestFailed(
+                f"{name!r} is no operation or query; clients can call: "
+                f"{', '.join(self._signatures) or 'nothing'}"
+            )
+        return self._signatures[name]
+
+    async def ask(
+        self, name: str, values: Sequence[object], named: dict[str, Any], timeout: float | None
+    ) -> Ok[Any]:
+        """Call an operation or a query.  `named` has arguments, and the options of the call."""
+        signature = self._signature(name)
+        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
+        own = "session" not in named
+        token = self.token if own else Token.read(named.pop("session"))
+        arguments = signature.arguments(values, named)
+        _check_options(signature, key, latest, timeout)
+        id_ = "" if signature.is_query else signature.id_of(key or token_hex(16), arguments)
+        attempts = Attempts(signature, arguments, token, id_, key is not None, latest)
+        try:
+            answer = await self.retry(attempts, timeout or LONGEST)
+        except (Refused, Failed) as answered:
+            self.token |= answered.token
+            raise
+        except SessionLost as lost:
+            if own:
+                gone = token.needs.keys() - lost.token.needs.keys()
+                self.token = self.token.without(gone) if lost.token.position else NEW
+            raise
+        self.token |= answer.token
+        return answer
+
+    async def retry(self, attempts: Attempts, timeout: float) -> Ok[Any]:
+        """Make attempts until one has an answer, or the time is over."""
+        name, read_only = attempts.signature.name, attempts.signature.is_query
+        time = asyncio.get_running_loop().time
+        end, left = time() + timeout, timeout
+        while True:
+            try:
+                _, reply = await self._session.ask(name, attempts.row(), left, False, read_only)
+            except NodeUnavailable as fault:
+                if isinstance(fault, OutcomeUnknown):
+                    attempts.no_reply()
+                problem = fault
+            else:
+                if (answer := attempts.answer(reply)) is not None:
+                    return answer
+                problem = NodeUnavailable(f"{name}: {attempts.problem}")
+            left = round(end - time() - PAUSE, 2)
+            if left <= 0 or self._session.closed:
+                if attempts.unanswered and not isinstance(problem, OutcomeUnknown):
+                    raise OutcomeUnknown(f"an attempt may have taken effect; {problem}")
+                raise problem
+            await asyncio.sleep(PAUSE)
+
+    def watch(
+        self, name: str, values: Sequence[object], named: dict[str, Any]
+    ) -> AsyncIterator[Ok[Any]]:
+        """Yield the answer of a query, and again whenever it has changed."""
+        signature = self._signature(name)
+        if not signature.is_query:
+            raise RequestFailed(f"{name} is an operation\n  help: watch a query")
+        return self._answers(name, values, named)
+
+    async def _answers(
+        self, name: str, values: Sequence[object], named: dict[str, Any]
+    ) -> AsyncIterator[Ok[Any]]:
+        rows = None
+        while True:
+            answer = await self.ask(name, values, dict(named), LONGEST)
+            if "session" in named:
+                named["session"] = answer.token
+            if answer.rows != rows:
+                rows = list(answer.rows)
+                yield answer
+            await asyncio.sleep(PAUSE)
+
+    async def decided(self) -> None:
+        """Return when the log has all calls of this connection."""
+        token = self.token
+        signature = Signature(DECIDE, self._collections())
+        await self.retry(Attempts(signature, (), token), LONGEST)
+
+
+def _check_options(signature: Signature, key: object, latest: object, timeout: object) -> None:
+    problem = ""
+    if timeout is not None and not (isinstance(timeout, (int, float)) and 0 < timeout <= LONGEST):
+        problem = (
+            f"`timeout` is {timeout!r}, but a call waits for more than 0 and at most 60 seconds\n"
+            "  help: to try for longer, repeat the call with the same `idempotency_key`"
+        )
+    elif key is not None and (signature.is_query or not isinstance(key, str) or not key):
+        problem = "`idempotency_key` is a text that is not empty, and only operations take one"
+    elif latest is not False and (latest is not True or not signature.is_query):
+        problem = "`latest` is True or False, and only queries take it"
+    if problem:
+        raise RequestFailed(f"{signature.name}: {problem}")

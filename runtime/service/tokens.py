@@ -1,0 +1,78 @@
+"""Session tokens: what a session has done and seen, as text that fits into a cookie or a header."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from urllib.parse import quote, unquote
+
+from bloomish.runtime.client.errors import RequestFailed
+
+_NAME, _NUMBER = r"[A-Za-z0-9_.~%-]{0,400}", r"[0-9]{1,18}"
+_FORM = re.compile(rf"{_NAME}!{_NUMBER}(!{_NAME}!{_NUMBER}){{0,100}}")
+
+
+class Token(str):
+    """A call with this token sees all that its session has done or seen, at any replica.
+
+    `a | b` is the token of a session that has seen both.
+    """
+
+    cluster: str
+    """The identity of the cluster, which is new after a restore."""
+    position: int
+    """The session has seen the log before this position."""
+    needs: Mapping[str, int]
+    """For each replica and disk, its last free call that the session has seen outside the log."""
+
+    @classmethod
+    def of(cls, cluster: str, position: int, needs: Iterable[tuple[str, int]]) -> Token:
+        """Return the token with these parts."""
+        pairs = sorted(needs)
+        token = cls(
+            "!".join(
+                f"{quote(name, '')}!{number}" for name, number in ((cluster, position), *pairs)
+            )
+        )
+        token.cluster, token.position, token.needs = cluster, position, dict(pairs)
+        return token
+
+    @classmethod
+    def read(cls, text: str | None) -> Token:
+        """Return the token that a text stands for.  No text stands for a new session."""
+        if isinstance(text, Token) and hasattr(text, "needs"):
+            return text
+        if text is None or text == "":
+            return NEW
+        if not isinstance(text, str) or not _FORM.fullmatch(text):
+            raise RequestFailed(
+                f"{text!r:.80} is not a session token\n"
+                "  help: pass the `token` of an earlier answer, or None for a new session"
+            )
+        words = text.split("!")
+        first, *needs = zip(map(unquote, words[::2]), map(int, words[1::2]), strict=True)
+        return cls.of(*first, needs)
+
+    def __or__(self, text: str | None) -> Token:
+        other = Token.read(text)
+        later, earlier = (self, other) if self.position >= other.position else (other, self)
+        newer = {n: last for n, last in earlier.needs.items() if last > later.needs.get(n, 0)}
+        if not newer or later.cluster != earlier.cluster:
+            return later
+        return Token.of(later.cluster, later.position, {**later.needs, **newer}.items())
+
+    __ror__ = __or__
+
+    def without(self, senders: Iterable[str]) -> Token:
+        """Return the token without the free calls of these senders."""
+        lost = set(senders)
+        kept = (need for need in self.needs.items() if need[0] not in lost)
+        return Token.of(self.cluster, self.position, kept)
+
+    def sendable(self) -> tuple[str, int, tuple[tuple[str, int], ...]]:
+        """Return the token as rules read it."""
+        return self.cluster, self.position, tuple(self.needs.items())
+
+
+NEW = Token.of("", 0, ())
+"""The token of a session that has seen nothing."""

@@ -1,0 +1,156 @@
+"""The rows that a client sends to a service, and what the replies mean.  There is no I/O here."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from hashlib import blake2b
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.ir.service import SERVING
+from bloomish.lattices.values import Misfit, Values
+from bloomish.programs.serving import records
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.network.framing import pack
+from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.service.tokens import NEW, Token
+
+DECIDE = f"{SERVING}.decide"
+OWN_COLUMNS = 3
+"""An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
+
+
+class Signature:
+    """An operation or a query, as a client knows it from the collections of a node."""
+
+    def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
+        self.name = name
+        self._input = collections[name]
+        self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
+        self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
+        self._forms = [Values().conform(one.type) for one in self.parameters]
+        self._returns = collections.get(f"{SERVING}.returns.{name}")
+
+    def arguments(self, values: Sequence[object], named: Mapping[str, object]) -> tuple[Any, ...]:
+        """Return the arguments of a call in their one form, or raise RequestFailed."""
+        rest = [one.name for one in self.parameters[len(values) :]]
+        if len(values) > len(self.parameters) or set(rest) != set(named):
+            names = ", ".join(one.name for one in self.parameters)
+            raise RequestFailed(f"{self.name} takes {names or 'no arguments'}")
+        given = (*values, *(named[name] for name in rest))
+        found = []
+        for one, form, value in zip(self.parameters, self._forms, given, strict=True):
+            try:
+                found.append(_plain(form(_plain(value))))
+            except Misfit as misfit:
+                raise RequestFailed(f"{self.name}: the argument `{one.name}`: {misfit}") from None
+            except RecursionError:
+                raise RequestFailed(f"{self.name}: `{one.name}` is nested too deeply") from None
+        return tuple(found)
+
+    def id_of(self, key: str, arguments: Sequence[object]) -> str:
+        """Return the id of a call: a hash of its idempotency key, operation and named arguments."""
+        named = sorted(zip((one.name for one in self.parameters), arguments, strict=True))
+        try:
+            return blake2b(pack([key, self.name, named]), digest_size=16).hexdigest()
+        except (TypeError, ValueError) as fault:
+            raise RequestFailed(f"{self.name}: {fault}") from None
+
+    def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
+        """Return the rows of an answer as named tuples."""
+        if self._returns is None:
+            return []
+        return [row for (row,) in self._returns.received([(row,) for _, row in ranked])]
+
+
+def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
+    """Return the names of the operations and queries of a service."""
+    return [
+        name
+        for name, one in collections.items()
+        if one.kind == "input" and not name.startswith(f"{SERVING}.")
+    ]
+
+
+def _plain(value: Any) -> Any:
+    """Return a value with tuples for its lists, sets and maps, and these in their order."""
+    if isinstance(value, (tuple, list)):
+        return tuple(map(_plain, value))
+    if isinstance(value, (set, frozenset, dict)):
+        items = value.items() if isinstance(value, dict) else value
+        return tuple(sorted(map(_plain, items), key=order_key))
+    return value
+
+
+class Attempts:
+    """The attempts of one call.  Each attempt is a row for an input, and may get a reply.
+
+    `id` is "" for a query.  `given` says that the caller has chosen the idempotency key.
+    """
+
+    def __init__(
+        self,
+        signature: Signature,
+        arguments: Sequence[object],
+        token: Token,
+        id: str = "",
+        given: bool = False,
+        latest: bool = False,
+    ) -> None:
+        self.signature, self._arguments, self._token = signature, arguments, token
+        self._id, self._given, self._latest = id, given, latest
+        self.unanswered = False
+        """Whether an earlier attempt may have taken effect, or may still do so."""
+        self.problem = ""
+        """Why the last reply was no answer."""
+
+    def row(self, request: str = "") -> list[object]:
+        """Return the row of the next attempt."""
+        attempt = (self._id, self._given, self.unanswered)
+        option = self._latest if self.signature.is_query else attempt
+        return [request, self._token.sendable(), option, *self._arguments]
+
+    def no_reply(self) -> None:
+        """Note that an attempt was sent, and has no reply."""
+        self.unanswered = not self.signature.is_query
+
+    def answer(self, reply: Sequence[Any]) -> Ok[Any] | None:
+        """Return the answer in a row of `serving.reply`, or None if another attempt is needed.
+
+        Raise what the caller of the service is to see.
+        """
+        _, (outcome, reason, rows), parts = reply
+        name = self.signature.name
+        if outcome in (records.RETRY, records.UNKNOWN):
+            self.problem = reason
+            if outcome == records.UNKNOWN:
+                self.no_reply()
+            return None
+        token = Token.of(*parts) | self._token
+        if outcome == records.OK:
+            return Ok(self._id, self.signature.rows(rows), token)
+        if outcome == records.REFUSED:
+            raise Refused(reason, rows, token)
+        if outcome == records.FULL:
+            reason = (
+                "the service remembers as many idempotency keys as it may\n"
+                "  help: try again later, or change `remember(hours=..., ids=...)`"
+            )
+        if self.unanswered:
+            raise OutcomeUnknown(
+                f"{name}: an earlier attempt has no answer, and may still take effect; "
+                f"the last one got: {reason}"
+            )
+        if outcome == records.DECLINED:
+            raise Refused(reason, rows, token)
+        if outcome == records.FAILED:
+            raise Failed(reason, token)
+        if outcome == records.LOST:
+            left = self._token.without(sender for sender, _ in rows) if rows else NEW
+            raise SessionLost(
+                f"{name}: {reason}\n  help: go on with the `token` of this error, or a new session",
+                left,
+            )
+        raise NodeUnavailable(f"{name}: {reason}")
