@@ -27,13 +27,14 @@ ROOMS = (
     "readers",
     "targets",
     "analysis.coordination.templates",
+    "programs.serving",
     "analysis",
     "runtime",
     "runtime.simulation",
     "cli",
 )
 """Each room may import itself and the rooms before it."""
-PROGRAMS = ("programs", "analysis.coordination.templates")
+PROGRAMS = ("programs", "programs.serving", "analysis.coordination.templates")
 """Rooms of programs, which import only the language."""
 
 MEASUREMENTS = "programs.book measurements"
@@ -46,6 +47,8 @@ EXCEPTIONS = {
     ("bloomish/__init__.py", "bloomish.runtime.cluster.cluster"),
     ("bloomish/__init__.py", "bloomish.runtime.cluster.launcher"),
     ("bloomish/__init__.py", "bloomish.runtime.node.join"),
+    ("bloomish/__init__.py", "bloomish.runtime.service.answers"),
+    ("bloomish/__init__.py", "bloomish.runtime.service.tokens"),
     ("bloomish/__init__.py", "bloomish.runtime.simulation.explore.checking"),
     ("bloomish/__init__.py", "bloomish.runtime.simulation.random.testing"),
     ("bloomish/__main__.py", "bloomish.cli.main"),
@@ -111,6 +114,8 @@ def may_import(here: str, there: str) -> bool:
     """Return whether a file of one room may import a module of another."""
     if here == MEASUREMENTS:
         return there != "cli"
+    if (here, there) == ("programs.serving", "programs"):
+        return True
     if here in ("", *PROGRAMS):
         return there in (here, "") or (here == "" and there in ROOMS[: ROOMS.index("targets")])
     return there in ROOMS[: ROOMS.index(here) + 1]
