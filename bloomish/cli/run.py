@@ -17,6 +17,7 @@ import click
 from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds, coordinated
 from bloomish.cli.output import Output
+from bloomish.cli.progress import ProgressLine
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.cluster.cluster import Restart, RunningCluster, launch
 from bloomish.runtime.cluster.launcher import Launcher, LocalProcesses, StartFailed
@@ -116,7 +117,8 @@ def run(
     invariant was violated.
     """
     declared = roles(load_target(target))
-    parsed = [parse_feed(text, declared) for text in feeds]
+    with ProgressLine() as progress:
+        parsed = [parse_feed(text, declared, progress) for text in feeds]
     if sum(one.source == "-" for one in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     watched = _watched(watches, no_watch, declared)

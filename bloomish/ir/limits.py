@@ -6,6 +6,8 @@ from bloomish.ir.errors import BloomishError
 
 LINE = 64 * 2**20
 """Characters in one line of a file."""
+ROW = 16 * 2**20
+"""Characters in one row of a table."""
 FILE = 256 * 2**20
 """Characters in a file that is read whole, such as a program."""
 ROUNDS = 1_000_000

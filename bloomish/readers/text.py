@@ -83,10 +83,16 @@ def input_lines() -> Iterator[str]:
     return lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT)
 
 
-def lines(stream: IO[bytes], name: str, report: Report | None = None) -> Iterator[str]:
+def lines(
+    stream: IO[bytes],
+    name: str,
+    report: Report | None = None,
+    idle: Callable[[], bool] = lambda: False,
+) -> Iterator[str]:
     """Yield each line of a stream as soon as it has arrived, or raise BadText.
 
     With `report`, call it for a line that cannot be decoded, and yield an empty line instead.
+    Whenever all lines that have arrived are out and the stream is `idle`, yield an empty text.
     """
     chunks = iter(partial(getattr(stream, "read1", stream.read), _CHUNK), b"")
     head = b""
@@ -97,7 +103,9 @@ def lines(stream: IO[bytes], name: str, report: Report | None = None) -> Iterato
             raise BadText(f"{name}: this is not text: it is {kind}\n  help: {fix}")
     encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
     legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
-    for number, line in enumerate(_split(chain([head], chunks), encoding, name), start=1):
+    number = 0
+    for line in _split(chain([head], chunks), encoding, name, idle):
+        number += bool(line)
         try:
             if "\0" in line:
                 raise BadText(f"{name}:{number}: this is not text: it has a NUL\n  help: {_SAVE}")
@@ -109,7 +117,9 @@ def lines(stream: IO[bytes], name: str, report: Report | None = None) -> Iterato
             yield "\n"
 
 
-def _split(chunks: Iterable[bytes], encoding: str, name: str) -> Iterator[str]:
+def _split(
+    chunks: Iterable[bytes], encoding: str, name: str, idle: Callable[[], bool]
+) -> Iterator[str]:
     """Yield lines in which bytes that the encoding does not allow are lone surrogates."""
     errors = "surrogateescape" if encoding == "utf-8" else "bloomish.mark"
     decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(errors), True)
@@ -129,6 +139,8 @@ def _split(chunks: Iterable[bytes], encoding: str, name: str) -> Iterator[str]:
             number += len(others)
             begun = io.StringIO()
             begun.write(others[-1])
+            if idle():
+                yield ""
     if last := begun.getvalue().removesuffix("\x1a"):  # DOS ends a file with Ctrl-Z
         yield last
 

@@ -12,26 +12,31 @@ WHO can be left out if only one role has the input.  `--watch` names outputs the
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 import threading
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice
-from pathlib import Path
-from typing import IO
+from itertools import islice
+from select import select as readable
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
+from bloomish.readers.text import STANDARD_INPUT, file_lines, lines, suffix
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
-from bloomish.runtime.input.row_text import SUFFIXES, BadRow, RowReader, guess_format
+from bloomish.runtime.input.row_text import SUFFIXES, RowReader
 from bloomish.targets.roles import Role, Roles
 
 BATCH = 256
 """Rows per insert.  The rows of an insert share a tick."""
+KEPT = 4 * MIB
+"""A larger file is not kept in memory.  It is read once to check it, and once to insert it."""
+PAUSE = 0.2
+"""Seconds for which the first lines of the standard input wait for more, to find the header."""
 
 
 class BadOption(BloomishError):
@@ -55,8 +60,19 @@ class Feed:
     source: str
     selection: Selection
     reader: RowReader
-    rows: Sequence[Row] | None
+    rows: Iterable[Row] | None
     """The rows of a file, already checked; None for standard input."""
+
+
+@dataclass(frozen=True)
+class _File:
+    """The rows of a file, which is read anew each time."""
+
+    path: str
+    reader: RowReader
+
+    def __iter__(self) -> Iterator[Row]:
+        return self.reader.rows(file_lines(self.path), SUFFIXES.get(suffix(self.path), ""))
 
 
 def select(text: str, declared: Roles, kinds: Sequence[str], what: str) -> Selection:
@@ -111,7 +127,9 @@ def _find(role: Role, collection: str, kinds: Sequence[str]) -> ir.Collection | 
     return None
 
 
-def parse_feed(text: str, declared: Roles) -> Feed:
+def parse_feed(
+    text: str, declared: Roles, progress: Callable[[str], None] = lambda text: None
+) -> Feed:
     """Parse a --feed option, and read and check its file before anything is started."""
     left, equals, source = text.partition("=")
     if not equals or not left or not source:
@@ -121,30 +139,17 @@ def parse_feed(text: str, declared: Roles) -> Feed:
     collection = _find(role, selection.collection, ("input",))
     assert collection is not None
     values = Values(role.program.lattices, role.externals.lattices)
-    name = "standard input" if source == "-" else source
+    name = STANDARD_INPUT if source == "-" else source
     reader = RowReader(name, collection.name, collection.columns, values)
     if source == "-":
         return Feed(source, selection, reader, None)
-    try:
-        with open(source, encoding="utf-8", newline="") as file:
-            return Feed(source, selection, reader, list(_rows(reader, file, Path(source).suffix)))
-    except (OSError, UnicodeDecodeError) as fault:
-        reason = fault.strerror if isinstance(fault, OSError) else fault
-        raise BadOption(f"{source}: {reason}") from fault
-
-
-def _rows(
-    reader: RowReader,
-    lines: IO[str],
-    suffix: str,
-    report: Callable[[BadRow], object] | None = None,
-) -> Iterator[Row]:
-    """Read rows in the format of the file's suffix, or guess it from the first line."""
-    form = SUFFIXES.get(suffix.lower())
-    if form is not None:
-        return reader.rows(lines, form, report)
-    first = list(islice(lines, 1))
-    return reader.rows(chain(first, lines), guess_format(first[0]) if first else "csv", report)
+    rows = _File(source, reader)
+    if not os.path.isfile(source) or os.path.getsize(source) <= KEPT:  # a pipe is read only once
+        return Feed(source, selection, reader, list(rows))
+    for number, _ in enumerate(rows):
+        if number % BATCH == 0:
+            progress(f"{source}: {number:,} rows checked")
+    return Feed(source, selection, reader, rows)
 
 
 async def feed(
@@ -178,12 +183,27 @@ async def feed(
 
 
 async def _batches(option: Feed, report: Callable[[str], None]) -> AsyncIterator[Sequence[Row]]:
-    if option.rows is not None:
-        for start in range(0, len(option.rows), BATCH):
-            yield option.rows[start : start + BATCH]
+    if option.rows is None:
+        async for batch in _StandardInput(option.reader, report):
+            for part in _in_frames(batch):
+                yield part
         return
-    async for batch in _StandardInput(option.reader, report):
-        yield batch
+    rows = iter(option.rows)
+    while batch := list(islice(rows, BATCH)):
+        for part in _in_frames(batch):
+            yield part
+
+
+def _in_frames(rows: Sequence[Row]) -> Iterator[Sequence[Row]]:
+    """Split a batch of long rows, so that each part fits into a frame."""
+    start = size = 0
+    for end, row in enumerate(rows):
+        length = len(repr(row))
+        if size and size + length > MIB:
+            yield rows[start:end]
+            start, size = end, 0
+        size += length
+    yield rows[start:]
 
 
 class _StandardInput:
@@ -207,22 +227,26 @@ class _StandardInput:
         threading.Thread(target=self._read, daemon=True, name="standard input").start()
 
     def _read(self) -> None:
-        # Bytes that are not UTF-8 make a line invalid.  They must not end the feed.
-        with open(
-            sys.stdin.fileno(),
-            encoding="utf-8",
-            errors="surrogateescape",
-            newline="",
-            closefd=False,
-        ) as lines:
-            for row in _rows(self._reader, lines, "", self._bad_line):
-                self._room.acquire()
-                self._rows.append(row)
-                self._in_loop(self._changed.set)
-        self._ended = True
-        self._in_loop(self._changed.set)
+        # Python cannot exit while a thread waits in the buffer of `sys.stdin`.
+        try:
+            with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as stream:
 
-    def _bad_line(self, fault: BadRow) -> None:
+                def idle() -> bool:
+                    return not readable([stream], [], [], PAUSE)[0]
+
+                text = lines(stream, STANDARD_INPUT, self._bad_line, idle)
+                for row in self._reader.rows(text, "", self._bad_line):
+                    self._room.acquire()
+                    self._rows.append(row)
+                    if not self._changed.is_set():
+                        self._in_loop(self._changed.set)
+        except (BloomishError, OSError) as fault:
+            self._bad_line(fault)
+        finally:
+            self._ended = True
+            self._in_loop(self._changed.set)
+
+    def _bad_line(self, fault: Exception) -> None:
         self._in_loop(self._report, str(fault))
 
     def _in_loop(self, function: Callable[..., object], *args: object) -> None:

@@ -1,34 +1,44 @@
 """Reads rows from text, for `--feed`, and writes them as text, for `--watch`.
 
-The columns' types decide how a CSV cell is read.  Tuples and lattice values are JSON, in
-CSV as well.  In JSON lines, a row is an array in the order of the columns, or an object
-with the columns' names.  Bytes are `{"bytes": hex}` in JSON, and plain text in a CSV cell.
+The columns' types decide how the cell of a table is read.  Tuples and lattice values are JSON, in
+tables as well.  In JSON, a row is an array in the order of the columns, or an object with the
+columns' names.  Bytes are `{"bytes": hex}` in JSON, and plain text in a cell.
+docs/reference/files.md has all rules.
 """
 
 from __future__ import annotations
 
-import csv
-import json
+import logging
+import math
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import partial
-from typing import Any, Literal, NoReturn
+from itertools import chain, dropwhile
+from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import type_text
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Conform, Values, shortened
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.input.cells import Numbers, cell_parser, from_json, holds_numbers
+from bloomish.runtime.input.layout import Layout, Names, Unclear, find_layout, folded, listed
+from bloomish.runtime.input.records import Dialect, Line, Record, json_records
 from bloomish.runtime.trace.trace import plain_value
 
-Format = Literal["csv", "tsv", "json"]
+Format = Literal["csv", "tsv", "json", "jsonl", ""]
+"""What the suffix of a file says.  Without one, the first line decides."""
 
 SUFFIXES: dict[str, Format] = {
     ".csv": "csv",
     ".tsv": "tsv",
+    ".tab": "tsv",
     ".json": "json",
-    ".jsonl": "json",
-    ".ndjson": "json",
+    ".jsonl": "jsonl",
+    ".ndjson": "jsonl",
 }
+HEAD_LINES, HEAD_CHARACTERS = 200, 2**20
+"""How much of a table is searched for its separator, its header and its decimal mark."""
+_TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:?", re.IGNORECASE)
 
 
 class BadRow(BloomishError):
@@ -43,199 +53,241 @@ class RowReader:
     ) -> None:
         self._source = source
         self._name = name
-        self._columns = columns
-        self._conform = [values.conform(column.type) for column in columns]
-
-    def _bad(self, line: int, what: str) -> BadRow:
-        columns = ", ".join(f"{c.name}: {type_text(c.type)}" for c in self._columns)
-        return BadRow(f"{self._source}:{line}: {what}\n  a row is {self._name}({columns})")
+        self.columns = columns
+        self.names = Names([column.name for column in columns])
+        self._conform = [_conforming(column, values) for column in columns]
+        self._noted: set[str] = set()
 
     def rows(
         self,
         lines: Iterable[str],
-        form: Format,
+        form: Format = "",
         report: Callable[[BadRow], object] | None = None,
     ) -> Iterator[Row]:
-        """Yield the rows of all lines.  Raise BadRow for an invalid line.
+        """Yield the rows of all lines.  Raise BadRow for an invalid line, and if there is no row.
 
-        With `report`, call it with the error instead, and skip the line.
+        With `report`, call it with the error of a line instead, and skip the line.  An empty text
+        among the lines says that the next one may take long to arrive.
         """
-        lines = _without_byte_order_mark(lines)
-        if form == "json":
-            parsers = self._json(lines)
+        head, rest = _head(iter(lines))
+        numbered = chain(head, enumerate(filter(None, rest), head[-1][0] + 1 if head else 1))
+        if not head:
+            found: Iterator[Row | BadRow] = iter(())
+        elif form in ("json", "jsonl") or (not form and head[0][1].lstrip()[0] in "[{"):
+            found = self._json(json_records(numbered), form)
         else:
-            parsers = self._csv(lines, "," if form == "csv" else "\t")
-        for parse in parsers:
+            found = self._table(head, numbered, form)
+        empty = True
+        for row in found:
+            empty = False
+            if not isinstance(row, BadRow):
+                yield row
+            elif report is None:
+                raise row
+            else:
+                report(row)
+        if empty:
+            raise BadRow(f"{self._source}: there are no rows\n  help: leave out its `--feed`")
+
+    def bad(self, line: int, what: object) -> BadRow:
+        """Return the error for a line."""
+        columns = listed([f"{c.name}: {type_text(c.nullable or c.type)}" for c in self.columns])
+        what, _, fix = str(what).partition("\n")
+        lines = (f"{self._source}:{line}: {what}", f"  a row is {self._name}({columns})", fix)
+        return BadRow("\n".join(filter(None, lines)))
+
+    def note(self, line: int, what: str) -> None:
+        """Tell of something that is left out, once."""
+        if what not in self._noted and len(self._noted) < 10:
+            self._noted.add(what)
+            logging.getLogger("bloomish.text").warning("NOTE: %s:%s: %s", self._source, line, what)
+
+    def row(self, given: Sequence[Any], parsers: Iterable[Callable[[Any], object]]) -> Row:
+        """Return cells or JSON values as a row, or raise ValueError."""
+        row: list[object] = []
+        try:
+            for value, parse, conform in zip(given, parsers, self._conform, strict=True):
+                row.append(conform(parse(value)))
+        except ValueError as fault:
+            raise ValueError(f"column {self.columns[len(row)].name}: {fault}") from None
+        return tuple(row)
+
+    # ---------------------------------------------------------------- tables
+
+    def _table(
+        self, head: Sequence[Line], lines: Iterable[Line], form: Format
+    ) -> Iterator[Row | BadRow]:
+        def fits(cells: Sequence[str], dialect: Dialect) -> bool:
             try:
-                row = parse()
-            except BadRow as fault:
-                if report is None:
-                    raise
-                report(fault)
+                _Table(self, dialect).row(cells)
+            except ValueError as fault:
+                return "is ambiguous" in str(fault)
+            return True
+
+        try:
+            layout = find_layout(head, form, self.names, fits)
+        except Unclear as fault:
+            raise self.bad(fault.line, fault) from None
+        return _Table(self, layout.dialect).rows(layout, head, lines)
+
+    # ------------------------------------------------------------------ JSON
+
+    def _json(self, records: Iterable[Record], form: Format) -> Iterator[Row | BadRow]:
+        for line, value, fault in records:
+            if fault:
+                yield self.bad(line, fault)
+                continue
+            row = self._json_row(line, value)
+            if not self._may_be_rows(value, form):
+                yield row
+                continue
+            rows = [self._json_row(line, one, f"item {at}: ") for at, one in enumerate(value, 1)]
+            all_fit = bool(rows) and not any(isinstance(one, BadRow) for one in rows)
+            if isinstance(row, BadRow):
+                partly = any(not isinstance(one, BadRow) for one in rows)
+                yield from rows if partly or len(value) != len(self.columns) else [row]
+            elif all_fit and isinstance(value[0], dict):
+                yield from rows
+            elif all_fit and form == "json" and rows != [row]:
+                fix = "write each row as an object, or name the file `.jsonl` for one row per line"
+                yield self.bad(line, f"this array can be one row or a list of rows\n  help: {fix}")
             else:
                 yield row
 
-    # `_json` and `_csv` yield a function per row, which returns the row or raises BadRow.  So an
-    # invalid line does not end them.
+    def _may_be_rows(self, value: object, form: Format) -> bool:
+        if not isinstance(value, list):
+            return False
+        scalars = form == "json" and len(self.columns) == 1
+        return scalars or all(isinstance(item, (list, dict)) for item in value)
 
-    def _json(self, lines: Iterable[str]) -> Iterator[Callable[[], Row]]:
-        for number, line in enumerate(lines, start=1):
-            if line.strip():
-                yield partial(self._json_row, line, number)
-
-    def _json_row(self, line: str, number: int) -> Row:
+    def _json_row(self, line: int, data: Any, item: str = "") -> Row | BadRow:
+        names = self.names.names
         try:
-            data = _parse_json(line)
+            if isinstance(data, dict):
+                data = self._in_order(line, data)
+            elif not isinstance(data, list):
+                if len(names) != 1:
+                    raise ValueError(f"{shortened(data)} is neither an array nor an object")
+                data = [data]
+            if len(data) != len(names):
+                raise ValueError(f"{len(data)} values for {len(names)} columns")
+            return self.row(data, [from_json] * len(names))
         except ValueError as fault:
-            raise self._bad(number, f"not JSON: {fault}") from None
-        names = [column.name for column in self._columns]
-        if isinstance(data, dict):
-            if set(data) != set(names):
-                missing = ", ".join(sorted(set(names) - set(data)))
-                unknown = ", ".join(sorted(map(str, set(data) - set(names))))
-                parts = [f"missing: {missing}"] * bool(missing)
-                parts += [f"no such column: {unknown}"] * bool(unknown)
-                raise self._bad(number, "; ".join(parts))
-            data = [data[name] for name in names]
-        elif not isinstance(data, list):
-            if len(names) != 1:
-                raise self._bad(number, f"{line.strip()[:60]} is neither an array nor an object")
-            data = [data]
-        try:
-            return self._row([from_json(value) for value in data], number)
-        except ValueError as fault:
-            raise self._bad(number, str(fault)) from None
+            return self.bad(line, f"{item}{fault}")
 
-    def _csv(self, lines: Iterable[str], delimiter: str) -> Iterator[Callable[[], Row]]:
-        reader = csv.reader(iter(lines), delimiter=delimiter, strict=True)
-        names = [column.name for column in self._columns]
-        order = list(range(len(names)))
-        first = True
-        while True:
+    def _in_order(self, line: int, data: dict[str, Any]) -> list[Any]:
+        names, values = self.names.names, list(data.values())
+        if len(data) == len(names) and all(name in data for name in names):
+            return [data[name] for name in names]
+        order, extra = self.names.order(list(data))
+        if extra:
+            self.note(line, f"{self._name} has no such column, so it is ignored: {listed(extra)}")
+        return [values[place] for place in order]
+
+
+class _Table:
+    """Reads the rows of one table, whose layout is known."""
+
+    def __init__(self, reader: RowReader, dialect: Dialect) -> None:
+        self._reader = reader
+        self._dialect = dialect
+        self._numbers = Numbers(dialect.separator)
+        self._parsers = [cell_parser(column, self._numbers) for column in reader.columns]
+        self._order: Sequence[int] = range(len(reader.columns))
+        self._least = len(reader.columns)
+        self._sums = {at: 0.0 for at, one in enumerate(reader.columns) if holds_numbers(one)}
+        self._count = 0
+
+    def rows(
+        self, layout: Layout, head: Sequence[Line], lines: Iterable[Line]
+    ) -> Iterator[Row | BadRow]:
+        reader = self._reader
+        records = self._dialect.records(dropwhile(lambda one: one[0] < layout.start, lines))
+        if layout.header:
+            self._header(next(records))
+        if layout.titles:
+            reader.note(layout.titles, f"skipped as a title: the header is in line {layout.start}")
+        for record in self._dialect.records(one for one in head if one[0] >= layout.start):
+            if not record.fault and len(record.value) >= self._least:
+                for at in self._sums:
+                    self._numbers.learn(record.value[self._order[at]])
+        for record in records:
             try:
-                cells = next(reader)
-            except StopIteration:
-                return
-            except csv.Error as fault:
-                yield partial(self._not_csv, reader.line_num, fault)
-                continue
-            if not cells:
-                continue
-            if first:
-                first = False
-                stripped = [cell.strip() for cell in cells]
-                if sorted(stripped) == sorted(names):  # a header
-                    order = [stripped.index(name) for name in names]
-                    continue
-            yield partial(self._csv_row, cells, order, reader.line_num)
-
-    def _not_csv(self, number: int, fault: csv.Error) -> NoReturn:
-        raise self._bad(number, f"not CSV: {fault}")
-
-    def _csv_row(self, cells: Sequence[str], order: Sequence[int], number: int) -> Row:
-        """Parse the cells of a line.  `order` has the place of each column's cell."""
-        if len(cells) != len(order):
-            raise self._bad(number, f"{len(cells)} cells for {len(order)} columns")
-        values = []
-        for place, column in zip(order, self._columns, strict=True):
-            try:
-                values.append(_parse_cell(cells[place], column.type))
+                if record.fault:
+                    raise ValueError(record.fault)
+                if not self._is_header(record.value):
+                    yield self._checked(record, layout.header)
+                elif layout.header:
+                    reader.note(record.line, "skipped: this line repeats the header")
+                    self._header(record)
+                else:
+                    fix = "move it to the top, and delete the titles"
+                    raise Unclear(record.line, "this header comes after rows", fix)
             except ValueError as fault:
-                raise self._bad(number, f"column {column.name}: {fault}") from None
-        return self._row(values, number)
+                first = record.line == layout.start and "\n" not in str(fault)
+                fix = "\n  help: if this line is a header, it must name these columns" * first
+                yield reader.bad(record.line, f"{fault}{fix}")
 
-    def _row(self, values: Sequence[object], number: int) -> Row:
-        """Return the values as a row, or raise BadRow if they do not fit the columns."""
-        if len(values) != len(self._columns):
-            raise self._bad(number, f"{len(values)} values for {len(self._columns)} columns")
-        row = []
-        for value, conform, column in zip(values, self._conform, self._columns, strict=True):
-            try:
-                row.append(conform(value))
-            except Misfit as fault:
-                raise self._bad(number, f"column {column.name}: {fault}") from None
-        return tuple(row)
+    def _header(self, record: Record) -> None:
+        cells = record.value
+        try:
+            self._order, extra = self._reader.names.order(cells)
+        except ValueError as fault:
+            fix = "name each column once in the first line; if this line is a row, add a header"
+            raise self._reader.bad(record.line, f"in the header, {fault}\n  help: {fix}") from None
+        self._least = max(place for place, cell in enumerate(cells, 1) if cell)
+        if extra := extra[: len(extra) - (len(cells) - self._least)]:
+            self._reader.note(record.line, f"these columns are ignored: {listed(extra)}")
 
+    def _is_header(self, cells: Sequence[str]) -> bool:
+        names = self._reader.names
+        if len(names.names) == 1 or len(cells) < self._least:
+            return False
+        return folded(cells[self._order[0]]) in names.folded and names.hits(cells) == len(
+            self._order
+        )
 
-def _without_byte_order_mark(lines: Iterable[str]) -> Iterator[str]:
-    """Remove the byte order mark that some editors write at the start of a file."""
-    for number, line in enumerate(lines):
-        yield line if number else line.removeprefix("\ufeff")
+    def row(self, cells: Sequence[str]) -> Row:
+        """Return the row of a line's cells, or raise ValueError."""
+        if len(cells) < self._least or any(cells[self._least :]):
+            raise ValueError(f"{counted(len(cells), 'cell')} for {counted(self._least, 'column')}")
+        return self._reader.row([cells[place] for place in self._order], self._parsers)
 
-
-def _parse_json(text: str) -> Any:
-    try:
-        return json.loads(text)
-    except RecursionError:
-        raise ValueError("it is nested too deeply") from None
-
-
-def from_json(value: object) -> object:
-    """Turn a JSON value into a value of the language.  An object is a map, or bytes.
-
-    Raise ValueError if the hexadecimal text of bytes is invalid.
-    """
-    if isinstance(value, list):
-        return tuple(map(from_json, value))
-    if isinstance(value, dict):
-        if set(value) == {"bytes"} and isinstance(value["bytes"], str):
-            try:
-                return bytes.fromhex(value["bytes"])
-            except ValueError:
-                raise ValueError(f"{value['bytes']!r} is not bytes in hexadecimal") from None
-        return tuple((key, from_json(item)) for key, item in value.items())
-    return value
-
-
-_BOOLS = {"true": True, "false": False, "1": True, "0": False}
+    def _checked(self, record: Record, headed: bool) -> Row:
+        """Return a row, unless it is the total of those above it."""
+        cells = record.value
+        row = self.row(cells)
+        if not self._dialect.quoting and any(c[:1] == '"' == c[1:][-1:] for c in cells):
+            self._reader.note(record.line, "quotes are text in TSV; in a `.csv` file they are not")
+        if headed and self._sums:
+            numbers: dict[int, Any] = {at: row[at] or 0 for at in self._sums}
+            if self._count > 1 and any(map(_TOTAL.fullmatch, cells)):
+                if any(n and math.isclose(n, self._sums[at]) for at, n in numbers.items()):
+                    fix = "delete it; if it is a row, move it to the top"
+                    raise Unclear(record.line, "this line is the total of the rows above", fix)
+            for at, number in numbers.items():
+                self._sums[at] += number
+            self._count += 1
+        return row
 
 
-def _parse_bool(cell: str) -> bool:
-    try:
-        return _BOOLS[cell.strip().lower()]
-    except KeyError:
-        raise ValueError(f"{cell!r} is not true or false") from None
+def _head(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:
+    """Return the first lines that have arrived, from the first that is not blank; and the rest."""
+    head: list[Line] = []
+    number = size = 0
+    for line in lines:
+        number += bool(line)
+        if line and (head or line.strip()):
+            head.append((number, line))
+            size += len(line)
+        if head and (not line or len(head) == HEAD_LINES or size > HEAD_CHARACTERS):
+            break
+    return head, lines
 
 
-def _parse_number(cell: str, kind: Callable[[str], Any], name: str) -> Any:
-    try:
-        return kind(cell)
-    except ValueError:
-        raise ValueError(f"{cell!r} is not {name}") from None
-
-
-def _parse_cell(cell: str, type_: ir.Type) -> object:
-    """Parse a CSV cell of a column with this type, or raise ValueError."""
-    if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
-        return None if cell == "" else _parse_cell(cell, type_.args[0])
-    if isinstance(type_, ir.Lattice) and type_.name == "Bool":
-        return _parse_bool(cell)
-    if isinstance(type_, ir.Plain):
-        match type_.name:
-            case "str" | "Address":
-                return cell
-            case "bytes":
-                return cell.encode()
-            case "int":
-                return _parse_number(cell, int, "an int")
-            case "float":
-                return _parse_number(cell, float, "a float")
-            case "bool":
-                return _parse_bool(cell)
-            case _:  # Any: JSON if possible, else text
-                try:
-                    return from_json(_parse_json(cell))
-                except ValueError:
-                    return cell
-    try:
-        return from_json(_parse_json(cell))
-    except ValueError as fault:
-        raise ValueError(f"{cell!r} is not JSON: {fault}") from None
-
-
-def guess_format(line: str) -> Format:
-    """Guess the format of a source from its first line."""
-    return "json" if line.lstrip("\ufeff \t")[:1] in ("[", "{") else "csv"
+def _conforming(column: ir.Column, values: Values) -> Conform:
+    conform = values.conform(column.nullable or column.type)
+    return conform if column.nullable is None else lambda v: None if v is None else conform(v)
 
 
 def row_json(row: Row) -> list[object]:

@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.structure import ARITY, expand
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.input.row_text import from_json
+from bloomish.runtime.input.cells import from_json
 from bloomish.runtime.trace.trace import plain_value
 
 CLIENT, MSG_ID = "client", "msg_id"

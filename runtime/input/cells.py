@@ -1,0 +1,214 @@
+"""Reads the cells of a table as values, also as the spreadsheets of other countries write them."""
+
+from __future__ import annotations
+
+import json
+import re
+import unicodedata
+from collections.abc import Callable
+from decimal import Decimal
+from typing import Any
+
+from bloomish import ir
+from bloomish.lattices.values import DEPTH, shortened
+
+_TRUE = "true t yes y 1 wahr ja vrai oui verdadero verdadeiro vero waar sant prawda истина"
+_FALSE = "false f no n 0 falsch nein faux non falso onwaar falskt fałsz ложь"
+_BOOLS = dict.fromkeys(_TRUE.split(), True) | dict.fromkeys(_FALSE.split(), False)
+_NULLS = ("", "\\N")
+_NULLS_OF_NUMBERS = ("null", "na", "n/a", "#n/a")
+_NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
+
+
+def _numbers_with(mark: str, group: str) -> re.Pattern[str]:
+    """Return the pattern of numbers with this decimal mark.  India has groups of two digits."""
+    grouped = rf"[1-9]\d{{0,2}}(?:[{group} '\u2019]\d{{2,3}})*[{group} '\u2019]\d{{3}}"
+    return re.compile(rf"\+?(?=[{mark}]?\d)({grouped}|\d*)(?:[{mark}](\d*))?([eE][-+]?\d{{1,4}})?")
+
+
+_NOTATIONS = {".": _numbers_with(".", ","), ",": _numbers_with(",", ".")}
+_MARKS = {".": "point", ",": "comma"}
+
+
+class Numbers:
+    """Reads the numbers of one table, which all have the same decimal mark.
+
+    `1,234` can be two numbers.  It is read only if another number of the table shows which.
+    """
+
+    def __init__(self, separator: str) -> None:
+        self._separator = separator
+        self._mark = ""
+        self._example = ""
+
+    def learn(self, cell: str) -> None:
+        """Note the decimal mark of a cell, if it is the first that shows one."""
+        if not self._mark and len(readings := _readings(cell)) == 1:
+            (self._mark,), self._example = readings, cell
+
+    def integer(self, cell: str) -> int:
+        """Return a cell as an int, or raise ValueError."""
+        try:
+            return int(cell)
+        except ValueError:
+            number = self._read(cell, "an int")
+        if number != number.to_integral_value() or number.adjusted() > 18:
+            raise ValueError(f"{shortened(cell)} is not an int")
+        if number.adjusted() > 10 and int(number.as_tuple().exponent) > 0:
+            raise ValueError(
+                f"{cell!r} may have lost digits: spreadsheets round long numbers like this\n"
+                "  help: format the column as a number without decimals, and save it again"
+            )
+        return int(number)
+
+    def real(self, cell: str) -> float:
+        """Return a cell as a float, or raise ValueError."""
+        if self._mark == "." or "." not in cell:
+            try:
+                return float(cell)
+            except ValueError:
+                pass
+        return float(self._read(cell, "a float"))
+
+    def _read(self, cell: str, kind: str) -> Decimal:
+        readings = _readings(cell)
+        if not readings:
+            raise ValueError(f"{shortened(cell)} is not {kind}")
+        if "." not in cell and "," not in cell and len(readings) == 2:
+            return readings["."]
+        self.learn(cell)
+        if not self._mark and self._has_point(cell, kind):
+            self._mark, self._example = ".", cell
+        if not self._mark:
+            raise ValueError(
+                f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}\n"
+                "  help: save the numbers without separators of thousands, as CSV with commas "
+                "between the cells and a decimal point"
+            )
+        if self._mark not in readings:
+            raise ValueError(
+                f"{shortened(cell)} does not go with {self._example!r}, which was read with a "
+                f"decimal {_MARKS[self._mark]}\n  help: write all numbers in one way"
+            )
+        return readings[self._mark]
+
+    def _has_point(self, cell: str, kind: str) -> bool:
+        """Return whether an ambiguous cell is what programs write with a decimal point."""
+        if kind == "an int":
+            return "," in cell and self._separator == ","
+        return "." in cell and self._separator != ";"
+
+
+def _readings(cell: str) -> dict[str, Decimal]:
+    """Return the number that a cell is with each decimal mark."""
+    if len(cell) > 400 or not all(c.isdecimal() or not c.isdigit() for c in cell):  # not 10²
+        return {}
+    text, sign = unicodedata.normalize("NFKC", cell).replace("\u2212", "-").strip(), ""
+    if negative := _NEGATIVE.fullmatch(text):
+        text, sign = negative[negative.lastindex or 0], "-"
+    readings = {}
+    for mark, notation in _NOTATIONS.items():
+        if found := notation.fullmatch(text):
+            whole, fraction, exponent = found.groups("")
+            digits = "".join(filter(str.isdecimal, whole))
+            readings[mark] = Decimal(f"{sign}{digits}.{fraction}{exponent}")
+    return readings
+
+
+def cell_parser(column: ir.Column, numbers: Numbers) -> Callable[[str], object]:
+    """Return the function that reads a cell of a column, or raises ValueError."""
+    if column.nullable is None:
+        return _parser(column.type, numbers)
+    parse = _parser(column.nullable, numbers)
+    words = _NULLS_OF_NUMBERS if column.nullable.name in ("int", "float", "bool") else ()
+    return lambda cell: None if cell in _NULLS or cell.lower() in words else parse(cell)
+
+
+def holds_numbers(column: ir.Column) -> bool:
+    """Return whether the cells of a column are numbers."""
+    type_ = column.nullable or column.type
+    if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
+        type_ = type_.args[0]
+    return isinstance(type_, ir.Plain) and type_.name in ("int", "float")
+
+
+def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
+    if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
+        parse = _parser(type_.args[0], numbers)
+        return lambda cell: parse(cell) if cell else None
+    if isinstance(type_, ir.TupleOf):
+        return _json
+    parsers: dict[str, Callable[[str], object]] = {
+        "str": str,
+        "Address": str,
+        "bytes": str.encode,
+        "int": numbers.integer,
+        "float": numbers.real,
+        "bool": _bool,
+        "Bool": _bool,
+        "Any": _any,
+    }
+    return parsers.get(type_.name, _json)
+
+
+def _bool(cell: str) -> bool:
+    try:
+        return _BOOLS[cell.strip().lower()]
+    except KeyError:
+        raise ValueError(f"{shortened(cell)} is not true or false") from None
+
+
+def _any(cell: str) -> object:
+    try:
+        value = parse_json(cell)
+    except ValueError:
+        return cell
+    return from_json(value)
+
+
+def _json(cell: str) -> object:
+    try:
+        return from_json(parse_json(cell))
+    except ValueError as fault:
+        raise ValueError(f"{shortened(cell)} is not JSON: {fault}") from None
+
+
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        twice = next(key for key, _ in pairs if found.pop(key, found) is found)
+        raise ValueError(f"an object has the key {shortened(twice)} twice")
+    return found
+
+
+JSON = json.JSONDecoder(object_pairs_hook=_object)
+"""Refuses an object that has a key twice, where `json.loads` would keep the last value."""
+
+
+def parse_json(text: str) -> Any:
+    """Return the value of a JSON text, or raise ValueError."""
+    try:
+        return JSON.decode(text)
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+
+
+def from_json(value: object, depth: int = 0) -> object:
+    """Turn a JSON value into a value of the language.  An object is a map, or bytes.
+
+    Raise ValueError if the hexadecimal text of bytes is invalid, or the value is far too deep.
+    """
+    if depth > 2 * DEPTH:  # the type of the column decides about the exact limit
+        raise ValueError(f"a value is nested deeper than {DEPTH}")
+    if isinstance(value, list):
+        return tuple([from_json(item, depth + 1) for item in value])
+    if isinstance(value, dict):
+        if set(value) == {"bytes"} and isinstance(value["bytes"], str):
+            try:
+                return bytes.fromhex(value["bytes"])
+            except ValueError:
+                raise ValueError(
+                    f"{shortened(value['bytes'])} is not bytes in hexadecimal"
+                ) from None
+        return tuple([(key, from_json(item, depth + 1)) for key, item in value.items()])
+    return value

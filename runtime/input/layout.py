@@ -1,0 +1,158 @@
+"""Finds the separator and the header of a table in its first lines."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from bloomish.ir.errors import counted
+from bloomish.lattices.values import shortened
+from bloomish.runtime.input.records import Dialect, Line, Record
+
+_SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
+_DECLARED = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
+_IGNORED = re.compile(r"[\s_-]+")
+
+Fits = Callable[[Sequence[str], Dialect], bool]
+"""Returns whether cells are a row without a header."""
+
+
+class Unclear(ValueError):
+    """The layout of a table is wrong or ambiguous, because of a line."""
+
+    def __init__(self, line: int, what: str, fix: str) -> None:
+        super().__init__(f"{what}\n  help: {fix}")
+        self.line = line
+
+
+def folded(name: str) -> str:
+    """Return a name without case, spaces, hyphens and underscores."""
+    return _IGNORED.sub("", unicodedata.normalize("NFKC", name).casefold())
+
+
+class Names:
+    """The names of a collection's columns, as a header or a JSON object may spell them."""
+
+    def __init__(self, names: Sequence[str]) -> None:
+        self.names = names
+        self.folded = {folded(name) for name in names}
+
+    def places(self, cells: Sequence[str]) -> dict[str, list[int]]:
+        """Return the cells that name each column.  A cell with the exact name goes first."""
+        exact: dict[str, list[int]] = {name: [] for name in self.names}
+        similar: dict[str, list[int]] = {}
+        for place, cell in enumerate(cells):
+            (exact[cell] if cell in exact else similar.setdefault(folded(cell), [])).append(place)
+        return {name: exact[name] or similar.pop(folded(name), []) for name in self.names}
+
+    def hits(self, cells: Sequence[str]) -> int:
+        """Return how many columns the cells name."""
+        return sum(map(bool, self.places(cells).values()))
+
+    def order(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
+        """Return the place of each column, and the cells that name none.  Or raise ValueError."""
+        places = self.places(cells)
+        used = {place for found in places.values() for place in found}
+        extra = [cell for place, cell in enumerate(cells) if place not in used]
+        if missing := sorted(name for name, found in places.items() if not found):
+            unknown = f"; no such column: {listed(extra)}" if any(extra) else ""
+            raise ValueError(f"missing: {listed(missing)}{unknown}")
+        if twice := [name for name, found in places.items() if len(found) > 1]:
+            raise ValueError(f"named twice: {listed(twice)}")
+        return [found[0] for found in places.values()], extra
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return some names for a message."""
+    more = f" and {len(names) - 20:,} more" * (len(names) > 20)
+    return ", ".join(name[:60] or "one without a name" for name in names[:20]) + more
+
+
+@dataclass(frozen=True)
+class Layout:
+    """How a table is written.  `start` is the line of its header, or else of its first row."""
+
+    dialect: Dialect
+    start: int
+    header: bool = False
+    titles: int = 0
+    """The first line above the header that is not empty; 0 if there is none."""
+
+
+def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> Layout:
+    """Return the layout of a table that begins with these lines, or raise Unclear."""
+    start, first = head[0]
+    if first.startswith("```"):
+        raise Unclear(start, "this line is a code fence of Markdown", "delete both fences")
+    if declared := _DECLARED.fullmatch(first):
+        head, start, dialects = head[1:], start + 1, [Dialect(declared[1])]
+    else:
+        dialects = [Dialect(one, one != "\t" or form == "csv") for one in _SEPARATORS]
+        dialects.sort(key=lambda one: form == "tsv" and one.quoting)
+        dialects += [Dialect("\t")] * (form != "csv")  # for a header in quotes
+    tables = {one: [r for r in one.records(head) if not r.fault] for one in dialects}
+    named = [
+        (names.hits(record.value), record, dialect)
+        for dialect, records in tables.items()
+        for record in records
+    ]
+    hits, header, dialect = min(
+        named, key=lambda one: (-one[0], one[1].line), default=(0, Record(start), dialects[0])
+    )
+    above = [record for record in tables[dialect] if record.line < header.line]
+    rows = [one for one in above if all(one.value) and fits(one.value, dialect)]
+    if hits == len(names.names):
+        if not rows:
+            return Layout(dialect, header.line, True, above[0].line if above else 0)
+        if hits > 1 or not dict(head).get(header.line - 1, "").strip():
+            raise Unclear(
+                rows[0].line,
+                f"this line can be a row or a title, because line {header.line} names the columns",
+                "delete the lines above the header, or move the header to the top",
+            )
+    plain = _without_header(head, tables, form, len(names.names), fits)
+    if hits and not rows and not _is_data(header, tables[plain], plain, names, fits):
+        return Layout(dialect, header.line, True)  # reading it will name the missing columns
+    return Layout(plain, start)
+
+
+def _is_data(
+    line: Record, records: Sequence[Record], dialect: Dialect, names: Names, fits: Fits
+) -> bool:
+    """Return whether a line that names only some columns is a row, and no header."""
+    cells = next((one.value for one in records if one.line == line.line), [])
+    if not fits(cells, dialect):
+        return False
+    numbers = any(not any(map(str.isalpha, cell)) for cell in cells if cell)
+    return numbers or 2 * names.hits(cells) < len(names.names)
+
+
+def _without_header(
+    head: Sequence[Line], tables: dict[Dialect, list[Record]], form: str, width: int, fits: Fits
+) -> Dialect:
+    """Return the dialect in which the most lines are rows."""
+    usual = next(iter(tables))
+    if width == 1:
+        return usual
+    scores: dict[str, tuple[int, int, bool]] = {}
+    dialects: dict[str, Dialect] = {}
+    for dialect, records in tables.items():
+        separator = dialect.separator
+        if dialects.setdefault(separator, dialect) is dialect:
+            wide = [one.value for one in records if len(one.value) >= width]
+            in_prose = all(f"{separator} " in line for _, line in head if separator in line)
+            scores[separator] = (sum(fits(one, dialect) for one in wide), len(wide), not in_prose)
+    best = [separator for separator, score in scores.items() if score == max(scores.values())]
+    if not scores[best[0]][1]:
+        return usual
+    if len(best) > 1 and best[1] != "|" and form != "tsv" and scores[best[0]][0]:
+        one, other = (_SEPARATORS[separator] for separator in best[:2])
+        raise Unclear(
+            head[0][0],
+            f"{shortened(head[0][1].rstrip())} has {counted(width, 'cell')} between {one}, and "
+            f"also between {other}",
+            "add a first line that names the columns",
+        )
+    return dialects[best[0]]

@@ -1,0 +1,136 @@
+"""Splits the lines of a table into cells, and JSON text into values.
+
+Python's `csv` does not say which cells were quoted.  Only the others lose their spaces.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from bloomish.ir import limits
+from bloomish.runtime.input.cells import JSON, parse_json
+
+Line = tuple[int, str]
+"""A line with its number."""
+
+_OPENING = re.compile(' *"')
+_INSIDE = re.compile(r'(?:[^"]++|"")*+')
+_BY_SPREADSHEET = re.compile(r'"(?:[^"]*+"")++[^"]*+"')
+_SPACE = re.compile(r"\s*")
+_PADDING = " \t\n\u00a0"
+_TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
+
+
+class Record(NamedTuple):
+    """The cells of a row or a JSON value, with its first line.  Or why that cannot be read."""
+
+    line: int
+    value: Any = None
+    fault: str = ""
+
+
+@dataclass(frozen=True)
+class Dialect:
+    """What stands between the cells of a table, and whether they may be quoted."""
+
+    separator: str
+    quoting: bool = True
+
+    def records(self, lines: Iterable[Line]) -> Iterator[Record]:
+        """Yield the cells of each row that is not empty."""
+        rest = iter(lines)
+        for number, line in rest:
+            if len(line) > limits.ROW:
+                yield Record(number, fault=_TOO_LONG)
+            elif self.quoting and '"' in line:
+                try:
+                    cells = self._quoted(line, rest)
+                except ValueError as fault:
+                    yield Record(number, fault=str(fault))
+                    continue
+                if any(cells) or len(cells) == 1:
+                    yield Record(number, cells)
+            elif any(cells := [cell.strip(_PADDING) for cell in line.split(self.separator)]):
+                yield Record(number, list(map(_literal, cells)) if '""' in line else cells)
+
+    def _quoted(self, line: str, rest: Iterator[Line]) -> list[str]:
+        """Return the cells of a row that has quotes.  It takes more lines while a quote is open."""
+        cells, at, size = [], 0, len(line)
+        while at <= len(line):
+            parts = []
+            if opening := _OPENING.match(line, at):
+                at = opening.end()
+                while (inside := _INSIDE.match(line, at)) and inside.end() == len(line):
+                    parts.append(inside[0])
+                    (number, line), at = next(rest, (0, "")), 0
+                    if not number or (size := size + len(line)) > limits.ROW:
+                        more = f" within the limit of {limits.ROW:,} characters" * bool(number)
+                        raise ValueError(f"not CSV: a quote is not closed{more}\n{_QUOTES}")
+                assert inside is not None
+                parts.append(inside[0])
+                at = inside.end() + 1
+            end = line.find(self.separator, at)
+            end = len(line) if end < 0 else end
+            plain = line[at:end].strip(_PADDING)
+            if parts and plain:
+                raise ValueError(f"not CSV: text follows a closing quote\n{_QUOTES}")
+            cells.append("".join(parts).replace('""', '"') if parts else plain)
+            at = end + 1
+        return cells
+
+
+_QUOTES = '  help: put the whole cell in quotes, and write each quote inside it twice: `""`'
+
+
+def _literal(cell: str) -> str:
+    """Return a cell of TSV.  Quotes are text there, unless a spreadsheet has doubled them."""
+    return cell[1:-1].replace('""', '"') if _BY_SPREADSHEET.fullmatch(cell) else cell
+
+
+def json_records(lines: Iterable[Line]) -> Iterator[Record]:
+    """Yield one JSON value per line; or, if the first one goes on in the next line, all values."""
+    rest, first = iter(lines), True
+    for number, line in rest:
+        if not line.strip():
+            continue
+        try:
+            yield Record(number, parse_json(line))
+        except ValueError as fault:
+            if first and getattr(fault, "pos", 0) >= len(line.rstrip()):
+                yield from _document(number, line, rest)
+            else:
+                yield Record(number, fault=_not_json(fault))
+        first = False
+
+
+def _document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]:
+    whole = io.StringIO()
+    whole.write(first)
+    for _, line in rest:
+        whole.write(line)
+        if whole.tell() > limits.LINE:
+            what = f"the JSON text is longer than the limit of {limits.LINE:,} characters"
+            yield Record(number, fault=f"{what}\n  help: write one row per line")
+            return
+    text, at, line_number = whole.getvalue().rstrip(), 0, number
+    while (space := _SPACE.match(text, at)) and space.end() < len(text):
+        line_number += space[0].count("\n")
+        try:
+            value, at = JSON.raw_decode(text, space.end())
+        except (ValueError, RecursionError) as fault:
+            where = number + fault.lineno - 1 if isinstance(fault, json.JSONDecodeError) else 0
+            yield Record(where or line_number, fault=_not_json(fault))
+            return
+        yield Record(line_number, value)
+        line_number += text.count("\n", space.end(), at)
+
+
+def _not_json(fault: Exception) -> str:
+    if isinstance(fault, json.JSONDecodeError):
+        return f"not JSON: {fault.msg}, at column {fault.colno}"
+    return f"not JSON: {'it is nested too deeply' if isinstance(fault, RecursionError) else fault}"
