@@ -9,6 +9,7 @@ from bloomish import ir
 from bloomish.checks.growth import growth
 from bloomish.checks.outputs import one_kind
 from bloomish.checks.safety import order_body
+from bloomish.checks.sizes import check_rule_size, check_width
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError, counted
@@ -51,6 +52,14 @@ def check(
         schema = Schema(part)
         for each_pass in passes:
             each_pass(schema, values)
+
+
+def sizes(schema: Schema, values: Values) -> None:
+    """Check that rules and collections are within the limits."""
+    for collection in schema.program.collections:
+        check_width(collection)
+    for rule in schema.program.rules:
+        check_rule_size(rule)
 
 
 def heads(schema: Schema, values: Values) -> None:
@@ -205,7 +214,7 @@ def recursion(schema: Schema, values: Values) -> None:
 
 
 Pass = Callable[[Schema, Values], None]
-RULE_PASSES: tuple[Pass, ...] = (heads, safety, types)
+RULE_PASSES: tuple[Pass, ...] = (sizes, heads, safety, types)
 """These look at one rule at a time."""
 PROGRAM_PASSES: tuple[Pass, ...] = (facts, outputs, recursion)
 """These look at the whole program."""

@@ -10,6 +10,12 @@ ROW = 16 * 2**20
 """Characters in one row of a table."""
 FILE = 256 * 2**20
 """Characters in a file that is read whole, such as a program."""
+EXPRESSION = 300
+"""Operators inside each other."""
+JOINED = 100
+"""Literals that one rule joins."""
+COLUMNS = 2_000
+"""Columns of a collection.  SQLite stores no more."""
 ROUNDS = 1_000_000
 """Rounds of a recursion that computes new values, in one tick."""
 TICK_VALUES = 32_000_000

@@ -16,6 +16,7 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.ir.limits import EXPRESSION
 from bloomish.notation.cluster import Cluster, CompiledCluster
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
@@ -76,7 +77,13 @@ def load(target: str) -> Target:
     if suffix in READERS:
         if name:
             raise BloomishError(f"{target}: a {suffix} file is one program and takes no `:{name}`")
-        programs, warnings = READERS[suffix](_existing(Path(where)))
+        try:
+            programs, warnings = READERS[suffix](_existing(Path(where)))
+        except (RecursionError, MemoryError):  # Python's parser raises the second for deep text
+            raise BloomishError(
+                f"{where}: the file is too large, or an expression is nested deeper than the "
+                f"limit of {EXPRESSION} operators"
+            ) from None
         return Target(TargetSpec(target), programs, None, warnings)
     path = Path(where)
     folder = path.is_dir() and not (path / "__init__.py").exists()

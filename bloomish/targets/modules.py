@@ -16,6 +16,7 @@ from typing import NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
+from bloomish.ir.limits import EXPRESSION
 from bloomish.readers.text import read_text as read_text
 
 _RELATIVE = re.compile(r"^\s*from\s+\.", re.MULTILINE)
@@ -125,6 +126,12 @@ def _refuse_syntax(error: SyntaxError) -> NoReturn:
 
 
 _HINTS = (
+    (
+        re.compile("maximum recursion depth exceeded"),
+        "PYT17",
+        f"unless a function calls itself without end, an expression is nested deeper than the "
+        f"limit of {EXPRESSION} operators",
+    ),
     (
         re.compile(r"bad operand type for unary [+\-~]: '(list|tuple|set|dict|str)'"),
         "FAC09",

@@ -146,7 +146,9 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> St
     ]
     if keys:
         parts.append(f"PRIMARY KEY ({', '.join(names[place] for place in keys)})")
-    matches = " AND ".join(f"{name} IS ?" for name in names)
+    # SQLite limits the depth of an expression to 1,000.
+    groups = (names[start : start + 100] for start in range(0, len(names), 100))
+    matches = " AND ".join(f"({' AND '.join(f'{name} IS ?' for name in one)})" for one in groups)
     table = quoted(sql_name)
     # With a rowid, SQLite keeps rows and primary key in two trees.  One tree means fewer pages to
     # write at every commit, and no index that could contradict the rows.

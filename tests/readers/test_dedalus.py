@@ -189,7 +189,7 @@ ERRORS = [
     ("q(X) :- p(X), crash(X, X);", 1, 1, "`crash` has 3 columns, but 2 are given"),
     ("q(X) :- p(X), clock(X, X);", 1, 1, "`clock` has 3 columns, but 2 are given"),
     ('q(X) :- p(X, "abc);', 1, 14, 'but found `"`'),
-    ("q(X) :- /* p(X);", 1, 9, "but found `/`"),
+    ("q(X) :- /* p(X);", 1, 9, "but found `/*`"),
     ("q(X) :- p(X), !r(X);", 1, 15, "but found `!`"),
     ("q(X) :- p(X), 9999999999999999999 > 1;", 1, 15, "whole number of 64 bits"),
     ("q(X) :- p(X,);", 1, 13, "expected a variable or a constant"),

@@ -28,12 +28,14 @@ from bloomish.readers.places import dedalus_refusal as refusal
 _TOKEN = re.compile(
     r"""
     (?P<space>\s+|//[^\n]*|/\*.*?\*/)
+  | (?P<unclosed>/\*.*)
   | (?P<string>"[^"]*")
   | (?P<word>[A-Za-z0-9._?]+)
   | (?P<sign>:-|==|!=|<=|>=|.)
     """,
     re.VERBOSE | re.DOTALL,
 )
+_WHOLE = re.compile("[0-9]{1,40}")
 _OPERATORS = (("==", "!=", "<", ">", "<=", ">="), ("+", "-"), ("*", "/"))
 """The signs between two expressions, those that bind least first."""
 _AGGREGATES = ("count", "max", "min", "sum")
@@ -47,7 +49,7 @@ _FIXES = {
     ">": "write `!=` to compare, and an aggregate such as `count<X>` only in a head",
     "'": 'put text in double quotes: `"a"`',
     '"': 'close this text with `"`',
-    "/": "close a comment with `*/`",
+    "/*": "close a comment with `*/`",
     "#": "begin a comment with `//`, and write a location as an ordinary first column",
     ".": "end a statement with `;`",
     "<": "write `:-` after a head, and an aggregate such as `count<X>` in it",
@@ -115,10 +117,11 @@ class _Parser:
     def wrong(self, expected: str) -> ProgramError:
         """Return the error for a token that does not fit."""
         place = min(self._at, len(self._tokens) - 1)
-        shown = f"`{self.here}`" if self.here else "the end of the text"
+        here = "/*" if self.kind == "unclosed" else self.here[:60]
+        shown = f"`{here}`" if here else "the end of the text"
         span = self._places.at(*self._tokens[place].span())
-        span = replace(span, text=self._places.lines[span.line - 1].strip())
-        fix = _FIXES.get(self.here, _EXAMPLE)
+        span = replace(span, text=self._places.lines[span.line - 1].strip()[:200])
+        fix = _FIXES.get(here, _EXAMPLE)
         return refusal(span, f"expected {expected}, but found {shown}", fix)
 
     # ------------------------------------------------------------ statements
@@ -182,7 +185,7 @@ class _Parser:
                 raise self.wrong("`,` or `)`")
             args.append(self.column(head))
         if self.takes("@"):
-            if self.here not in _TIMES and not self.here.isdigit():
+            if self.here not in ("next", "async") and not _WHOLE.fullmatch(self.here):
                 raise self.wrong("`next`, `async`, or a tick such as `1`")
             time = self.take()
         return name, tuple(args), time
@@ -220,7 +223,7 @@ class _Parser:
         if self.kind != "word" or word == "_" or self.after == "(":
             raise self.wrong("a variable or a constant")
         if word.replace(".", "", 1).isdigit():
-            if not word.isdigit() or int(word) >= 2**63:
+            if not _WHOLE.fullmatch(word) or int(word) >= 2**63:
                 raise self.wrong("a whole number of 64 bits")
             return ir.Const(sign * int(self.take()))
         self.take()

@@ -7,6 +7,7 @@ directories above it, and warns about it.
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -70,7 +71,7 @@ class Sources:
         above = self.directory.resolve().parents
         for directory in (self.directory, Path(span.file).parent, *list(above)[:_LEVELS_UP]):
             found = directory / path
-            if found.is_file():
+            if os.path.isfile(found):
                 if found != first:
                     what = f"{path} is not in {self.directory}, the directory of the first file"
                     self.warnings.append(Warn(span, f"{what}; this reads {found}"))

@@ -18,6 +18,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.checks.passes import heads, recursion, safety
+from bloomish.checks.sizes import check_rule_size, check_width
 from bloomish.checks.type_relations import ADDRESS, ANY, INT
 from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.schema import Schema
@@ -42,11 +43,14 @@ _PROVIDED = {
 
 def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, list[Warn]]:
     """Return the whole program, and warnings for its reader."""
+    for rule in sources.rules:
+        check_rule_size(rule)
     warnings = list(sources.warnings)
     defined = {one.head for one in sources.rules} | {one.collection for one in sources.facts}
     provided = _PROVIDED.keys() - defined
     for one in collections_of(sources.rules, sources.facts).values():
-        if one.name not in defined | provided:
+        check_width(one)
+        if one.name not in defined and one.name not in provided:
             what = f"`{one.name}` has no facts and no rules, so it is always empty"
             warnings.append(Warn(one.span, what))
     rules: list[ir.Rule] = []

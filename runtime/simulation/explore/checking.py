@@ -17,6 +17,7 @@ from bloomish.analysis.checking import check as infer
 from bloomish.analysis.coordinate import deployed_of
 from bloomish.analysis.fixes.tried import with_tried_fixes
 from bloomish.analysis.result import Counterexample, Report, Schedule, Verdict, Word
+from bloomish.checks.endless import endless_warnings
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import row_text
 from bloomish.notation.elaborate import Compiled
@@ -75,7 +76,11 @@ def check(
     """
     if isinstance(target, (str, Path)):
         target = load(str(target))
-    report = with_tried_fixes(infer(target, replicas, explain), loaded(target).data)
+    source = loaded(target)
+    report = with_tried_fixes(infer(target, replicas, explain), source.data)
+    endless = [text for program, _ in source.programs for text in endless_warnings(program)]
+    if endless:  # schedules would only run into the limit, again and again
+        return replace(report, warnings=(*report.warnings, *dict.fromkeys(endless)))
     return without_refuted(report, target) if explore else report
 
 
