@@ -11,6 +11,8 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
+from bloomish.cli.terminal import unfiltered
+from bloomish.ir.visible import visible
 from bloomish.runtime.cluster.cluster import RunningCluster
 
 INTERVAL = 0.25
@@ -19,7 +21,7 @@ COLUMNS = ("node", "state", "tick", "rows in", "rows out", "queued", "refused", 
 
 async def show(cluster: RunningCluster) -> None:
     """Show the counters until cancelled."""
-    console = Console(stderr=True)
+    console = Console(file=unfiltered(sys.stderr), markup=False, emoji=False)
     # Watched rows on the same terminal appear above the table; into a pipe they go untouched.
     with Live(
         _table(cluster, {}),
@@ -41,7 +43,7 @@ def _table(cluster: RunningCluster, statuses: Mapping[str, Mapping[str, Any]]) -
     for name, member in cluster.members.items():
         status = statuses.get(name)
         if status is None:
-            table.add_row(name, member.state)
+            table.add_row(visible(name), member.state)
             continue
         counters = status["counters"]
         queued = sum(frames for frames, _ in status["queues"].values())
@@ -54,5 +56,5 @@ def _table(cluster: RunningCluster, statuses: Mapping[str, Mapping[str, Any]]) -
             counters["rows_rejected"],
             counters["rows_lost"],
         )
-        table.add_row(name, member.state, *(f"{cell:,}" for cell in cells))
+        table.add_row(visible(name), member.state, *(f"{cell:,}" for cell in cells))
     return table

@@ -9,6 +9,7 @@ from typing import Any
 
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
+from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.input.row_text import row_json
@@ -46,7 +47,7 @@ class Output:
 
     def message(self, text: str) -> None:
         """Print a line for people."""
-        print(text, file=sys.stderr, flush=True)
+        print(visible(text), file=sys.stderr, flush=True)
 
     def problem(self, text: str) -> None:
         """Print a problem, which makes the run end with status 1."""
@@ -71,7 +72,7 @@ class Output:
             return
         sign = "" if change.added else "no longer "
         note = "violated: " if invariant else ""
-        print(f"{node}  {sign}{note}{row_text(collection, change.row)}")
+        print(visible(f"{node}  {sign}{note}{row_text(collection, change.row)}"))
 
     def started(self, cluster: RunningCluster, seconds: float, keeps_data: bool) -> None:
         """Print which nodes run, and what the user should know before trusting them."""

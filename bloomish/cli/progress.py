@@ -6,6 +6,9 @@ import sys
 import time
 from types import TracebackType
 
+from bloomish.cli.terminal import unfiltered
+from bloomish.ir.visible import visible
+
 _SECONDS = 0.2
 """The least time between two texts."""
 _CLEAR = "\r\x1b[K"
@@ -25,7 +28,7 @@ class ProgressLine:
         """Show a text in place of the one before."""
         if self._shows and time.monotonic() >= self._next:
             self._next = time.monotonic() + _SECONDS
-            sys.stderr.write(f"{_CLEAR}{text}")
+            unfiltered(sys.stderr).write(f"{_CLEAR}{visible(text)}")
             sys.stderr.flush()
 
     def __enter__(self) -> ProgressLine:
@@ -38,5 +41,5 @@ class ProgressLine:
         traceback: TracebackType | None,
     ) -> None:
         if self._shows:
-            sys.stderr.write(_CLEAR)
+            unfiltered(sys.stderr).write(_CLEAR)
             sys.stderr.flush()

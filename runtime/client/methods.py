@@ -7,43 +7,56 @@ before anything runs.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from keyword import iskeyword
+from unicodedata import normalize
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.text import value_text
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import structure
 from bloomish.runtime.node.questions import REQUEST
 
 PLAIN = {"Address": "str", "Any": "Any"}
 """Types of columns that have another name in Python."""
+_TAKEN = ("Any", "NamedTuple", "RemoteNode", "Watch")
 
 
 def methods(program: ir.Program, target: str, blocking: bool) -> str:
     """Return the module.  With `blocking`, it is for programs without an event loop."""
     inputs = [one for one in program.collections if one.kind == "input"]
     outputs = [one for one in program.collections if one.kind == "output"]
-    lines = [
-        *(line for output in outputs for line in _row_class(output)),
+    watched = [one for one in outputs if not _in_dialogue(one)]
+    (client,) = _identifiers([program.name], _TAKEN)
+    class_names = _identifiers(map(_class_name, outputs), (*_TAKEN, client))
+    classes = {one.name: name for one, name in zip(outputs, class_names, strict=True)}
+    served = [*inputs, *watched]
+    names = _identifiers((one.name for one in served), ("node", "self", "timeout"))
+    lines = [line for one in outputs for line in _row_class(one, classes[one.name])]
+    lines += [
         "",
         "",
-        f"class {program.name}:",
-        f'    """A node that runs {program.name}."""',
+        f"class {client}:",
+        f"    {_docstring(f'A node that runs {program.name}.')}",
         "",
         "    def __init__(self, node: RemoteNode) -> None:",
         "        self.node = node",
-        *(line for one in inputs for line in _input_method(program, one)),
-        *(line for one in outputs if not _in_dialogue(one) for line in _output_method(one)),
-        "",
     ]
-    body = "\n".join(lines)
+    for one, name in zip(served, names, strict=True):
+        if one.kind == "input":
+            answers = [(a.name, classes[a.name]) for a in answers_to(program, one.name)]
+            lines += _input_method(one, name, answers, blocking)
+        else:
+            lines += _output_method(one, name, classes[one.name])
+    body = "\n".join([*lines, ""])
     words = set(re.findall(r"\w+", body))
-    text = "\n".join(
+    command = f"bloomish client {target}{' --blocking' * blocking}"
+    return "\n".join(
         [
-            f'"""Typed methods for a node that runs {program.name}.',
+            f'"""Typed methods for a node that runs {_escaped(program.name)}.',
             "",
-            f"`bloomish client {target}{' --blocking' * blocking}` has written this file.",
+            f"`{_escaped(command)}` has written this file.",
             '"""',
             "",
             "from __future__ import annotations",
@@ -54,9 +67,6 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
             body,
         ]
     )
-    if blocking:
-        text = text.replace("async def", "def").replace("await ", "")
-    return text
 
 
 def _imports(module: str, names: set[str]) -> Iterator[str]:
@@ -66,65 +76,89 @@ def _imports(module: str, names: set[str]) -> Iterator[str]:
 
 def _in_dialogue(collection: ir.Collection) -> bool:
     """Return whether a collection has questions or answers."""
-    return collection.columns[0].name == REQUEST
+    return bool(collection.columns) and collection.columns[0].name == REQUEST
 
 
-def _columns(collection: ir.Collection) -> Sequence[ir.Column]:
-    return collection.columns[_in_dialogue(collection) :]
+def _columns(collection: ir.Collection, taken: Iterable[str] = ()) -> dict[str, str]:
+    """Return the names and annotations of the columns that a client sees."""
+    columns = collection.columns[_in_dialogue(collection) :]
+    names = _identifiers((one.name for one in columns), ("self", "timeout", *taken))
+    return {name: _python_type(one.type) for name, one in zip(names, columns, strict=True)}
 
 
-def _row_class(output: ir.Collection) -> Iterator[str]:
-    yield from ("", "", f"class {_class_name(output)}(NamedTuple):")
-    yield f'    """A row of `{output.name}`."""'
-    columns = [f"    {_safe(one.name)}: {_python_type(one.type)}" for one in _columns(output)]
+def _row_class(output: ir.Collection, name: str) -> Iterator[str]:
+    yield from ("", "", f"class {name}(NamedTuple):")
+    yield f"    {_docstring(f'A row of `{output.name}`.')}"
+    fields = _columns(output)
+    names = _identifiers(f"field{one}" if one[0] == "_" else one for one in fields)
+    columns = [f"    {one}: {type_}" for one, type_ in zip(names, fields.values(), strict=True)]
     yield from ("", *columns) if columns else ()
 
 
-def _input_method(program: ir.Program, one: ir.Collection) -> Iterator[str]:
-    columns = _columns(one)
-    parameters = "".join(f", {_safe(c.name)}: {_python_type(c.type)}" for c in columns)
-    values = "".join(f", {_safe(c.name)}" for c in columns)
+def _input_method(
+    one: ir.Collection, name: str, answers: Sequence[tuple[str, str]], blocking: bool
+) -> Iterator[str]:
+    """Yield the method of an input.  `answers` has its outputs, with their classes."""
+    define, wait = ("def", "") if blocking else ("async def", "await ")
+    classes = [class_name for _, class_name in answers]
+    columns = _columns(one, classes)
+    parameters = "".join(f", {column}: {type_}" for column, type_ in columns.items())
+    values = "".join(f", {column}" for column in columns)
     if not _in_dialogue(one):
-        yield from ("", f"    async def {_method_name(one)}(self{parameters}) -> None:")
-        yield f'        """{_summary(one, "Insert a row")}"""'
-        yield f'        await self.node.insert("{one.name}", [({values[2:]},)])'
+        yield from ("", f"    {define} {name}(self{parameters}) -> None:")
+        yield f"        {_summary(one, 'Insert a row')}"
+        row = f"({values[2:]},)" if columns else "()"
+        yield f"        {wait}self.node.insert({value_text(one.name)}, [{row}])"
         return
-    answers = list(answers_to(program, one.name))
-    names = [_class_name(answer) for answer in answers]
+    answer = _identifiers(["answer"], columns)[0]
     yield ""
-    yield f"    async def {_method_name(one)}("
+    yield f"    {define} {name}("
     yield f"        self{parameters}, *, timeout: float | None = 10.0"
-    yield f"    ) -> {' | '.join(names) or 'None'}:"
-    yield f'        """{_summary(one, "Ask, and return the answer")}"""'
-    yield f'        answer = await self.node.ask("{one.name}"{values}, timeout=timeout)'
-    for answer, name in list(zip(answers, names, strict=True))[:-1]:
-        yield f'        if answer.collection == "{answer.name}":'
-        yield f"            return {name}(*answer)"
-    yield f"        return {names[-1]}(*answer)" if names else "        return None"
+    yield f"    ) -> {' | '.join(classes) or 'None'}:"
+    yield f"        {_summary(one, 'Ask, and return the answer')}"
+    yield f"        {answer} = {wait}self.node.ask({value_text(one.name)}{values}, timeout=timeout)"
+    for output, class_name in answers[:-1]:
+        yield f"        if {answer}.collection == {value_text(output)}:"
+        yield f"            return {class_name}(*{answer})"
+    yield f"        return {classes[-1]}(*{answer})" if classes else "        return None"
 
 
-def _output_method(output: ir.Collection) -> Iterator[str]:
-    name = _class_name(output)
-    yield from ("", f"    def {_method_name(output)}(self) -> Watch[{name}]:")
-    yield f'        """{_summary(output, "Watch the rows")}"""'
-    yield f'        return self.node.watch("{output.name}", row={name})'
+def _output_method(output: ir.Collection, name: str, row: str) -> Iterator[str]:
+    yield from ("", f"    def {name}(self) -> Watch[{row}]:")
+    yield f"        {_summary(output, 'Watch the rows')}"
+    yield f"        return self.node.watch({value_text(output.name)}, row={row})"
 
 
 def _summary(collection: ir.Collection, otherwise: str) -> str:
-    return (collection.doc.partition("\n")[0] or f"{otherwise}.").replace('"', "'")
+    return _docstring(collection.doc.partition("\n")[0] or f"{otherwise}.")
 
 
-def _safe(name: str) -> str:
-    return f"{name}_" if iskeyword(name) or name in ("self", "timeout") else name
+def _docstring(text: str) -> str:
+    return f'"""{_escaped(text)}"""'
 
 
-def _method_name(collection: ir.Collection) -> str:
-    return _safe(collection.name.replace(".", "_"))
+def _escaped(text: str) -> str:
+    """Return a text as it must stand between double quotes."""
+    return "".join('\\"' if one == '"' else repr(one)[1:-1] for one in text)
+
+
+def _identifiers(names: Iterable[str], taken: Iterable[str] = ()) -> list[str]:
+    """Return a different Python name for each name.  SQL allows any text as a name."""
+    used = set(taken)
+    found = []
+    for name in names:
+        name = "".join(c if f"_{c}".isidentifier() else "_" for c in normalize("NFKC", name))
+        if not name.isidentifier() or name.startswith("__"):
+            name = f"n{name}"
+        while iskeyword(name) or name in used:
+            name += "_"
+        used.add(name)
+        found.append(name)
+    return found
 
 
 def _class_name(collection: ir.Collection) -> str:
-    words = collection.name.replace(".", "_").split("_")
-    return "".join(word[:1].upper() + word[1:] for word in words)
+    return "".join(word[:1].upper() + word[1:] for word in re.split(r"[\W_]", collection.name))
 
 
 def _python_type(type_: ir.Type) -> str:

@@ -1,0 +1,45 @@
+"""Standard output and standard error, on which a user's text cannot steer the terminal."""
+
+from __future__ import annotations
+
+import codecs
+import io
+import sys
+from typing import TextIO, cast
+
+from bloomish.ir.visible import visible
+
+
+class _Filtered(io.TextIOWrapper):
+    """Writes control characters, and those that the terminal cannot show, as escapes."""
+
+    def __init__(self, original: io.TextIOWrapper) -> None:
+        ascii_only = codecs.lookup(original.encoding).name == "ascii"  # no locale is set
+        super().__init__(
+            original.buffer,
+            "utf-8" if ascii_only else original.encoding,
+            "backslashreplace",
+            line_buffering=original.line_buffering,
+            write_through=True,
+        )
+        self.original = original
+
+    def write(self, text: str, /) -> int:
+        super().write(visible(text))
+        return len(text)
+
+    def close(self) -> None:
+        """Leave the buffer open: it belongs to the original."""
+
+
+def filter_streams() -> None:
+    """Let everything that is printed from now on show its control characters."""
+    for name in ("stdout", "stderr"):
+        if type(stream := getattr(sys, name)) is io.TextIOWrapper:
+            stream.reconfigure(errors="backslashreplace", write_through=True)
+            setattr(sys, name, _Filtered(stream))
+
+
+def unfiltered(stream: TextIO) -> TextIO:
+    """Return the stream for colours and cursor movements.  Pass users' text through `visible`."""
+    return cast(TextIO, getattr(stream, "original", stream))
