@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import click
 
 from bloomish.ir.errors import BloomishError, counted
+from bloomish.readers.text import input_lines
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.start import node_program
@@ -25,7 +25,8 @@ from bloomish.runtime.store.transfer import export_rows, import_rows
     metavar="FILE",
     help="The cluster file. `import` needs it, to know the program of the node.",
 )
-def data(action: str, store: Path, cluster_file: str | None) -> int:
+@click.option("--allow-empty", is_flag=True, help="Let `import` of no rows empty the store.")
+def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) -> int:
     """Write the durable tables of a stopped node as text, or read them back.
 
     \b
@@ -50,7 +51,9 @@ def data(action: str, store: Path, cluster_file: str | None) -> int:
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
         _, version = node_program(ClusterFile.read(cluster_file), store.stem)
-        count = import_rows(store, version.program, TABLES, sys.stdin, adopt(version))
+        count = import_rows(
+            store, version.program, TABLES, input_lines(), adopt(version), allow_empty
+        )
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)

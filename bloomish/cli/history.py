@@ -74,12 +74,13 @@ def history(
     \b
     Examples:
         bloomish history run.jsonl
-        bloomish history run.jsonl --model lock --format json
+        bloomish history - --model lock --format json < run.jsonl
 
     A history is linearizable if each operation could have taken effect at one moment between its
     call and its answer. If it is not, the command prints the operation that no order explains.
 
-    Exit status: 0 if the history passes, 1 if it does not, 3 if a limit was reached first.
+    Exit status: 0 if the history passes, 1 if it does not, 3 if a limit was reached first, or if
+    no operation was answered.
     """
     recorded = read_history(file)
     kind = model or recorded.header.model or fitting_model(recorded.operations)
@@ -96,6 +97,11 @@ def history(
         raise BloomishError(f"{recorded.name}: a {kind} cannot start as {value}") from None
     except RecursionError:
         raise BloomishError(f"{recorded.name}: a value is nested too deeply") from None
+    if judgement.verdict == "yes" and all(one.outcome != "ok" for one in recorded.operations):
+        why = f"{recorded.name}: nothing was tested, because no operation was answered"
+        data = as_data(judgement, consistency, kind) | {"verdict": "unknown", "why": why}
+        click.echo(json.dumps(data, ensure_ascii=False) if form == "json" else why)
+        return STATUS["unknown"]
     if form == "json":
         click.echo(json.dumps(as_data(judgement, consistency, kind), ensure_ascii=False))
     else:
@@ -108,5 +114,5 @@ def history(
 def _parsed(initial: str) -> Any:
     try:
         return json.loads(initial)
-    except ValueError as fault:
+    except (ValueError, RecursionError) as fault:
         raise BloomishError(f"--initial {initial}: not JSON: {fault}") from None

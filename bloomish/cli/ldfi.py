@@ -133,7 +133,7 @@ def ldfi(
     targets = (target.text, *more)
     notes: list[str] = []
     program: ir.Program | None
-    dedalus = all(text.endswith(".ded") for text in targets)
+    dedalus = all(text.lower().endswith(".ded") for text in targets)
     if dedalus and not target.coordinate:
         reading = read_dedalus([Path(text) for text in targets])
         program, notes = reading.program, list(map(str, reading.warnings))

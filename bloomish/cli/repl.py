@@ -19,6 +19,7 @@ from bloomish import ir
 from bloomish.cli.options import EVALUATOR, SEED, TARGET
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import Writer, row_text, type_text
+from bloomish.readers.text import input_lines
 from bloomish.runtime.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.targets.load import load
@@ -98,7 +99,7 @@ def repl(target: str, evaluator: str, seed: int) -> int:
 
 def _lines(names: Sequence[str]) -> Iterable[str]:
     """Return the lines of standard input; a terminal gets line editing and completion."""
-    return _edited(names) if sys.stdin.isatty() else sys.stdin
+    return _edited(names) if sys.stdin.isatty() else input_lines()
 
 
 def _edited(names: Sequence[str]) -> Iterator[str]:

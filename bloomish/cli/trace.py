@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from bloomish.ir.errors import BloomishError, counted
+from bloomish.readers.text import lines
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
 from bloomish.runtime.trace.trace import read
@@ -35,8 +36,10 @@ def trace(file: Path, output: Path | None) -> None:
     if target == file:
         raise BloomishError(f"{file} is the trace itself; name the page with --output")
     try:
-        with file.open("rb") as lines:
-            picture = layout(read(lines))
+        with file.open("rb") as stream:
+            # A kill can end a record within a character, so a node's own file is read as bytes.
+            marked = stream.peek(2)[:1] in (b"\xef", b"\xfe", b"\xff")
+            picture = layout(read(lines(stream, str(file)) if marked else stream))
         if not picture.nodes:
             raise BloomishError(f"{file}: there is no trace in this file")
         target.write_text(page(picture), encoding="utf-8")

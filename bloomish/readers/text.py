@@ -37,10 +37,12 @@ _NOT_TEXT = {
     b"SQLite format 3\0": ("an SQLite database", "export it as text"),
 }
 _UNDECODED = re.compile("[\udc80-\udcff]")
-_DECODED = re.compile("[^\0-\x7f\udc80-\udcff]{2}")
+_DECODED = re.compile("[^\0-\x7f\u0240-\u036f\u0700-\u07ff\udc80-\udcff]")
+"""Real UTF-8.  The rare characters that it leaves out arise by chance, as from `ß“` and `É»`."""
 _OTHER_SCRIPT = re.compile(rb"[\xa1-\xff]{4}|(?:[\x81-\x9f][\x40-\xfc]){3}")
 """Western words have few letters beyond ASCII in a row.  Cyrillic and Asian words have no other."""
 _SAVE = "save the file as UTF-8"
+_NUL = "delete it, or save the file as UTF-8 text"
 
 codecs.register_error("bloomish.mark", lambda fault: ("\udcff", getattr(fault, "end", 0)))
 
@@ -67,20 +69,20 @@ def read_standard_input() -> str:
     return _whole(input_lines(), STANDARD_INPUT)
 
 
-def file_lines(path: str | Path) -> Iterator[str]:
+def file_lines(path: str | Path, report: Report | None = None) -> Iterator[str]:
     """Yield the lines of a file, or raise BadText."""
     try:
         stream = open(path, "rb")  # noqa: SIM115
     except (OSError, ValueError) as fault:  # ValueError: a NUL in the name
         raise BadText(f"{path}: {getattr(fault, 'strerror', fault)}") from None
     with stream:
-        yield from lines(stream, str(path))
+        yield from lines(stream, str(path), report)
 
 
-def input_lines() -> Iterator[str]:
+def input_lines(report: Report | None = None) -> Iterator[str]:
     """Yield the lines of the standard input, or raise BadText."""
     stream = getattr(sys.stdin, "buffer", None)  # a notebook's input has none
-    return lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT)
+    return lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT, report)
 
 
 def lines(
@@ -108,13 +110,13 @@ def lines(
         number += bool(line)
         try:
             if "\0" in line:
-                raise BadText(f"{name}:{number}: this is not text: it has a NUL\n  help: {_SAVE}")
+                raise BadText(f"{name}:{number}: this line has a NUL\n  help: {_NUL}")
             yield line if line.isascii() else legacy.decoded(line, number)
         except BadText as fault:
             if report is None:
                 raise
             report(fault)
-            yield "\n"
+            yield "\n" * line.endswith("\n")
 
 
 def _split(
@@ -174,7 +176,7 @@ class _Legacy:
 def _western(line: str) -> str:
     """Return a line decoded as Windows-1252, or "" if it does not look like that."""
     data = line.encode("utf-8", "surrogateescape")
-    if line.startswith("\ufeff") or _DECODED.search(line) or _OTHER_SCRIPT.search(data):
+    if _DECODED.search(line) or _OTHER_SCRIPT.search(data):
         return ""
     try:
         return data.decode("cp1252")

@@ -7,6 +7,7 @@ import re
 import unicodedata
 from collections.abc import Callable
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 from bloomish import ir
@@ -137,7 +138,7 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
         parse = _parser(type_.args[0], numbers)
         return lambda cell: parse(cell) if cell else None
     if isinstance(type_, ir.TupleOf):
-        return _json
+        return partial(_json, type_=type_)
     parsers: dict[str, Callable[[str], object]] = {
         "str": str,
         "Address": str,
@@ -166,11 +167,11 @@ def _any(cell: str) -> object:
     return from_json(value)
 
 
-def _json(cell: str) -> object:
+def _json(cell: str, type_: ir.Type | None = None) -> object:
     try:
-        return from_json(parse_json(cell))
+        return typed_json(parse_json(cell), type_)
     except ValueError as fault:
-        raise ValueError(f"{shortened(cell)} is not JSON: {fault}") from None
+        raise ValueError(f"{shortened(cell)} cannot be read as JSON: {fault}") from None
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -191,6 +192,19 @@ def parse_json(text: str) -> Any:
         return JSON.decode(text)
     except RecursionError:
         raise ValueError("it is nested too deeply") from None
+
+
+def typed_json(value: object, type_: ir.Type | None) -> object:
+    """Turn a JSON value into one for a type.  An object for a record names its fields."""
+    if not isinstance(type_, ir.TupleOf):
+        return from_json(value)
+    if isinstance(value, dict) and type_.fields:
+        if set(value) != set(type_.fields):
+            raise ValueError(f"a {type_.record} has the fields {', '.join(type_.fields)}")
+        value = [value[field] for field in type_.fields]
+    if isinstance(value, list) and len(value) == len(type_.items):
+        return tuple(map(typed_json, value, type_.items))
+    return from_json(value)
 
 
 def from_json(value: object, depth: int = 0) -> object:

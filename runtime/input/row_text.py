@@ -12,6 +12,7 @@ import logging
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import chain, dropwhile
 from typing import Any, Literal
 
@@ -20,7 +21,7 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, shortened
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.input.cells import Numbers, cell_parser, from_json, holds_numbers
+from bloomish.runtime.input.cells import Numbers, cell_parser, holds_numbers, typed_json
 from bloomish.runtime.input.layout import Layout, Names, Unclear, find_layout, folded, listed
 from bloomish.runtime.input.records import Dialect, Line, Record, json_records
 from bloomish.runtime.trace.trace import plain_value
@@ -56,6 +57,7 @@ class RowReader:
         self.columns = columns
         self.names = Names([column.name for column in columns])
         self._conform = [_conforming(column, values) for column in columns]
+        self._from_json = [partial(typed_json, type_=column.type) for column in columns]
         self._noted: set[str] = set()
 
     def rows(
@@ -171,7 +173,7 @@ class RowReader:
                 data = [data]
             if len(data) != len(names):
                 raise ValueError(f"{len(data)} values for {len(names)} columns")
-            return self.row(data, [from_json] * len(names))
+            return self.row(data, self._from_json)
         except ValueError as fault:
             return self.bad(line, f"{item}{fault}")
 

@@ -20,6 +20,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import row_key
 from bloomish.runtime.store.upgrade import OFFERED, replace_store, saved_program
@@ -53,6 +54,7 @@ def import_rows(
     own: Sequence[ir.Collection],
     lines: Iterable[str],
     changes: Mapping[str, Callable[[Row], Row]] = MappingProxyType({}),
+    allow_empty: bool = True,
 ) -> int:
     """Replace the content of a store by the rows of a text.  Return how many there are.
 
@@ -60,6 +62,11 @@ def import_rows(
     """
     values = _values(program)
     rows = _parse({table.name: table for table in _tables(program, own)}, values, lines)
+    if not (allow_empty or any(rows.values())):
+        raise BadRows(
+            f"there are no rows to import, so {path} is left as it is\n"
+            "  help: to delete all its rows, add `--allow-empty`"
+        )
     for name, change in changes.items():
         rows[name] = [change(row) for row in rows.get(name, ())]
     number, notes = 0, {}
@@ -88,25 +95,36 @@ def _parse(
 ) -> dict[str, list[Row]]:
     keys = {name: row_key(table) for name, table in tables.items()}
     found: dict[str, dict[object, Row]] = {name: {} for name in tables}
-    for number, line in enumerate(lines, 1):
+    for number, name, cells in _entries(lines):
+        if name not in tables:
+            raise BadRows(
+                f"line {number}: the program has no durable table {name!r}; it has: "
+                f"{', '.join(sorted(tables))}\n"
+                "  help: change or leave out the lines of tables that are gone"
+            )
         try:
-            read = json.loads(line)
-            table = tables[read["table"]]
-            row = _row(table, values, dict(read["row"]))
+            table = tables[name]
+            row = _row(table, values, cells)
             if found[table.name].setdefault(keys[table.name](row), row) != row:
                 raise ValueError(
                     f"an earlier row of {table.name} has the same key\n"
                     "  help: leave out one of the two, or change its key"
                 )
-        except KeyError as fault:
-            known = ", ".join(sorted(tables))
-            raise BadRows(
-                f"line {number}: the program has no durable table {fault}; it has: {known}\n"
-                "  help: change or leave out the lines of tables that are gone"
-            ) from fault
-        except (ValueError, TypeError) as fault:
+        except (ValueError, TypeError, RecursionError, BloomishError) as fault:
             raise BadRows(f"line {number}: {fault}") from fault
     return {name: list(rows.values()) for name, rows in found.items()}
+
+
+def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any]]]:
+    """Yield line, table and cells of each row.  Tools such as `jq` also write arrays of rows."""
+    for number, value, fault in json_records(enumerate(lines, 1)):
+        for entry in value if isinstance(value, list) else [value]:
+            match entry:
+                case {"table": str(name), "row": dict(cells)}:
+                    yield number, name, cells
+                case _:
+                    what = fault or 'a row must look like {"table": "stock", "row": {"amount": 3}}'
+                    raise BadRows(f"line {number}: {what}")
 
 
 def _row(table: ir.Collection, values: Values, cells: dict[str, Any]) -> Row:

@@ -251,10 +251,12 @@ def test_a_last_line_that_was_cut_off_within_a_character_is_left_out(tmp_path: P
     whole = line(1, "invoke", "write", value=1).encode()
     file.write_bytes(whole + '{"process": 2, "value": "é'.encode()[:-1])
     assert [one.process for one in read_history(file).operations] == [1]
-    for end in (b'\xe9"}\n', b"\xff"):
-        file.write_bytes(whole + b'{"process": 2, "value": "' + end)
-        with pytest.raises(InvalidHistory, match=r"cut.jsonl:2: not UTF-8: byte 26: "):
-            read_history(file)
+    whole = whole.replace(b"write", "writé".encode())
+    file.write_bytes(whole + '{"process": 2, "value": "é'.encode()[:-1])
+    assert [one.process for one in read_history(file).operations] == [1]
+    file.write_bytes(whole + b'{"process": 2, "value": "\xe9"}\n')
+    with pytest.raises(BloomishError, match=r"cut.jsonl:2: this line is not UTF-8"):
+        read_history(file)
 
 
 def test_a_byte_order_mark_is_no_part_of_the_first_line(tmp_path: Path) -> None:
@@ -262,8 +264,7 @@ def test_a_byte_order_mark_is_no_part_of_the_first_line(tmp_path: Path) -> None:
     file.write_bytes(b"\xef\xbb\xbf" + line(1, "invoke").replace("\n", "\r\n").encode())
     assert [one.process for one in read_history(file).operations] == [1]
     file.write_bytes(line(1, "invoke").encode() + b"\xef\xbb\xbf" + line(2, "invoke").encode())
-    with pytest.raises(InvalidHistory, match=r"marked.jsonl:2: not JSON"):
-        read_history(file)
+    assert [one.process for one in read_history(file).operations] == [1, 2]
 
 
 def test_the_order_of_jepsen_counts_and_not_its_clocks() -> None:
@@ -364,7 +365,7 @@ def test_a_model_that_there_is_not_is_named_with_the_file(tmp_path: Path) -> Non
     for header, text in said.items():
         status, told = judged(tmp_path, [header, line(2, "invoke"), line(2, "ok")])
         assert (status, "run.jsonl:" in told, text in told) == (2, True, True), told
-    assert judged(tmp_path, ['{"type": "history", "model": null}\n', line(1, "invoke")])[0] == 0
+    assert judged(tmp_path, ['{"type": "history", "model": null}\n', line(1, "invoke")])[0] == 3
 
 
 def test_as_data(tmp_path: Path) -> None:

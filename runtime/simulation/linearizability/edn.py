@@ -13,7 +13,7 @@ from typing import Any
 _TOKEN = re.compile(
     r"""[\s,]+ | ;[^\n]*                    # spaces and remarks
     | ( \#_ | \#\{ | [\[\](){}]
-      | "(?:\\.|[^"\\])*"                   # a text
+      | "(?:\\.|[^"\\])*+"                  # a text
       | \\(?:\w+|.)                         # a character
       | [^\s,()\[\]{}";]+ )                 # a number, a keyword, a symbol or a tag""",
     re.VERBOSE | re.DOTALL,
@@ -99,7 +99,10 @@ def _atom(place: int, token: str) -> Any:
     if token in _WORDS:
         return _WORDS[token]
     if token[0] == '"':
-        return json.loads(token, strict=False)
+        try:
+            return json.loads(token, strict=False)
+        except json.JSONDecodeError:
+            raise InvalidEdn(place, "this text has an unknown escape") from None
     if token[0] in ":\\":
         return token[1:]
     if token in _CLOSING.values():

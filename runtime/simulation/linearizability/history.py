@@ -20,13 +20,14 @@ docs/reference/history.md describes all fields.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal, TextIO, get_args
 
 from bloomish.ir.errors import BloomishError
+from bloomish.readers.text import STANDARD_INPUT, file_lines, input_lines
 from bloomish.runtime.simulation.linearizability.records import InvalidHistory, records
 
 VERSION = 1
@@ -41,7 +42,7 @@ class HistoryEvent:
 
     time: int
     """Nanoseconds, from a clock that never goes back."""
-    process: int
+    process: int | str
     type: EventType
     f: str
     key: Any = None
@@ -101,7 +102,7 @@ class HistoryHeader:
 class ClientOperation:
     """An operation from its invocation to its end."""
 
-    process: int
+    process: int | str
     f: str
     key: Any
     value: Any
@@ -146,25 +147,18 @@ class History:
 
 
 def read_history(path: Path) -> History:
-    """Read the history in a file."""
-    try:
-        with path.open("rb") as lines:
-            return parse_history(_decoded(lines, str(path)), str(path))
-    except OSError as fault:
-        raise BloomishError(f"{path}: {fault.strerror}") from None
+    """Read the history in a file; `-` is the standard input."""
+    faults: list[BloomishError] = []
 
+    def whole(lines: Iterable[str]) -> Iterator[str]:
+        for line in lines:
+            if faults and line:  # the last line may end in the middle of a character
+                raise faults[0]
+            yield line
 
-def _decoded(lines: Iterable[bytes], name: str) -> Iterator[str]:
-    """Yield the lines as text; leave out a last line that ends in the middle of a character."""
-    for number, line in enumerate(lines, start=1):
-        try:
-            yield line.decode("utf-8-sig" if number == 1 else "utf-8")
-        except UnicodeDecodeError as fault:
-            if fault.reason == "unexpected end of data":
-                break
-            raise InvalidHistory(
-                name, number, f"not UTF-8: byte {fault.start + 1}: {fault.reason}"
-            ) from None
+    if str(path) == "-":
+        return parse_history(whole(input_lines(faults.append)), STANDARD_INPUT)
+    return parse_history(whole(file_lines(path, faults.append)), str(path))
 
 
 def parse_history(lines: Iterable[str], name: str = "history") -> History:
@@ -177,6 +171,7 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
     events: list[tuple[int, HistoryEvent]] = []
     latest: int | None = None
     jepsen = False
+    clients: set[int | str] = set()
     for number, fields in records(lines, name):
         if fields.get("type") == "history":
             if headed or events or notes:
@@ -192,17 +187,26 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
         latest = time
         if fields.get("type") == "note":
             notes.append((number, HistoryNote(time, str(fields.get("text", "")))))
-        elif isinstance(fields.get("process"), str):  # Jepsen's nemesis injects faults
+        elif _injects_faults(fields, clients):
             said = (fields.get(key) for key in ("process", "f", "value"))
             text = " ".join(str(one) for one in said if one is not None)
             notes.append((number, HistoryNote(time, text)))
         else:
             jepsen = jepsen or "index" in fields
             events.append((number, _event(name, number, fields, time)))
+            clients.add(events[-1][1].process)
     operations = pair_events(with_keys(events), name)
     if jepsen:
         operations = map(_without_echo, operations)
     return History(tuple(operations), header, tuple(notes), name)
+
+
+def _injects_faults(fields: Mapping[str, Any], clients: Container[int | str]) -> bool:
+    """Return whether an event is one of Jepsen's nemesis, or of a process that only informs."""
+    process = fields.get("process")
+    if not isinstance(process, str) or process in clients:
+        return False
+    return process.lstrip(":").lower() == "nemesis" or fields.get("type") == "info"
 
 
 def with_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, HistoryEvent]]:
@@ -257,7 +261,9 @@ def _event(name: str, line: int, fields: Mapping[str, Any], time: int) -> Histor
         )
     if not isinstance(f, str):
         raise InvalidHistory(name, line, "`f`, the name of the operation, is missing")
-    process = _whole(name, line, fields, "process", None)
+    process = fields.get("process")
+    if not isinstance(process, str):
+        process = _whole(name, line, fields, "process", None)
     node = str(fields.get("node", ""))
     return HistoryEvent(time, process, kind, f, fields.get("key"), fields.get("value"), node=node)
 
@@ -269,9 +275,9 @@ def pair_events(
 
     `events` are the events with their lines.
     """
-    open_operations: dict[int, int] = {}
+    open_operations: dict[int | str, int] = {}
     operations: list[tuple[int, HistoryEvent, tuple[int, HistoryEvent] | None]] = []
-    ended: dict[int, int] = {}
+    ended: dict[int | str, int] = {}
     for line, event in events:
         process = event.process
         number = open_operations.get(process)

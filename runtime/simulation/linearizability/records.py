@@ -18,7 +18,7 @@ from bloomish.runtime.simulation.linearizability.edn import InvalidEdn, read_edn
 _SPACE = re.compile(r"[\s,]*")
 _JSON = re.compile(r'\s*\[\s*(\{\s*["}]|\])')
 """How a JSON list of objects begins."""
-_LOGGED = re.compile(r"\s*(?:.*\s-\s+)?(:?\w+)\s+:(invoke|ok|fail|info)\s+:(\S+)(.*)")
+_LOGGED = re.compile(r"\s*+(?:.*\s-\s++)?(:?[\w.-]++)\s++:(invoke|ok|fail|info)\s+:(\S+)(.*)")
 """An operation in a log of Jepsen: the process, the type, the function and the value."""
 Record = tuple[int, dict[str, Any]]
 """The fields of a record, and the line on which it begins."""
@@ -91,7 +91,9 @@ def _logged(lines: Iterable[str], first: int, name: str) -> Iterator[Record]:
             values = [value for _, value in read_edn(f"[{rest}]")]
         except InvalidEdn as fault:
             raise InvalidHistory(name, number, f"not EDN: {fault}") from None
-        who = int(process) if process.isdecimal() else process.lstrip(":")
+        except RecursionError:
+            raise InvalidHistory(name, number, "nested too deep") from None
+        who = int(process) if process.isdecimal() and len(process) < 20 else process.lstrip(":")
         yield number, {"process": who, "type": type_, "f": f, "value": next(iter(values), None)}
     if empty:
         raise InvalidHistory(name, first, "neither JSON, nor EDN, nor a log with operations")
@@ -104,7 +106,7 @@ def _forms(text: str, name: str) -> Iterator[Record]:
         for place, fields in _json_items(text) if _JSON.match(text) else read_edn(text):
             line, before = line + text.count("\n", before, place), place
             if not isinstance(fields, dict):
-                shown = text.splitlines()[line - 1].strip()[:40]
+                shown = text.split("\n")[line - 1].strip()[:40]
                 raise InvalidHistory(name, line, f"not an object or a map: {shown}")
             yield line, fields
     except json.JSONDecodeError as fault:
@@ -114,6 +116,8 @@ def _forms(text: str, name: str) -> Iterator[Record]:
         raise InvalidHistory(name, line, f"not EDN: {fault}") from None
     except RecursionError:
         raise InvalidHistory(name, line, "nested too deep") from None
+    except ValueError as fault:  # a number of thousands of digits
+        raise InvalidHistory(name, line, f"not JSON: {fault}") from None
 
 
 def _json_items(text: str) -> Iterator[tuple[int, Any]]:

@@ -36,9 +36,9 @@ ANYTHING = object()
 END = 1 << 62
 """The time of what must hold at the end."""
 
-_COMMENT = re.compile(r"\s+#[^\"]*$")
-_TIMED = re.compile(r"(\d+(?:\.\d+)?(?:-\d+(?:\.\d+)?)?|end)\s+(.+)")
-_RANDOM = re.compile(r"random (\S+)(?: (\d+) seeds?)?")
+_COMMENT = re.compile(r"(?<!\s)\s+#[^\"]*$")
+_TIMED = re.compile(r"(\d{1,9}(?:\.\d+)?(?:-\d{1,9}(?:\.\d+)?)?|end)\s+(.+)")
+_RANDOM = re.compile(r"random (\S+)(?: (\d{1,9}) seeds?)?")
 _FAULTS = ("partition", "oneway", "crash", "restart", "losedisk", "pause", "jump")
 _UNTIMED_FAULTS = ("drop", "duplicate", "delay", "split", "skew")
 _STEP = re.compile(r"(\S+)\s+(?:(shows no|shows)\s+)?(\w[\w.]*\(.*\))")
@@ -110,7 +110,7 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
     steps: list[Step] = []
     faults: list[str] = []
     rates, seeds = FaultRates(), 1
-    for number, line in enumerate(text.splitlines(), start=1):
+    for number, line in enumerate(text.split("\n"), start=1):
         line = line.strip()
         if line.startswith("#"):
             if not steps and not faults:
@@ -131,8 +131,8 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
                     "`end client-0 shows done(1)`"
                 )
             elif timed[2].split()[0] in _FAULTS:
-                kind, who, *amount = timed[2].split()
-                fault = " ".join([kind, who, timed[1], *amount])
+                words = timed[2].split()
+                fault = " ".join([*words[:2], timed[1], *words[2:]])
                 faults += map(str, parse_schedule(fault, cluster.nodes))
             else:
                 steps.append(_step(number, timed[1], timed[2], cluster))
@@ -170,12 +170,12 @@ def _parse_row(text: str) -> tuple[str, Sequence[Any]]:
     """Return the collection and the values of `put(1, "milk")`."""
     try:
         call = ast.parse(text, mode="eval").body
-        assert isinstance(call, ast.Call)
+        assert isinstance(call, ast.Call) and not call.keywords
         values = [
             ANYTHING if isinstance(arg, ast.Name) and arg.id == "_" else ast.literal_eval(arg)
             for arg in call.args
         ]
-    except (SyntaxError, ValueError, AssertionError):
+    except (SyntaxError, ValueError, TypeError, AssertionError, RecursionError, MemoryError):
         raise BloomishError(
             f"{text!r} is not a row\n  help: write its values as in Python, with texts in quotes: "
             '`put(1, "milk")`'

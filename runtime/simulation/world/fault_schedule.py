@@ -108,10 +108,10 @@ def format_schedule(schedule: Iterable[ScheduledFault]) -> str:
 
 _NODE = r"[^\s|,>#;]+"
 _GROUP = rf"{_NODE}(?:,{_NODE})*"
-_TIME = r"\d+(?:\.\d+)?"
+_TIME = r"\d{1,15}(?:\.\d+)?"
 _FORMS = [
-    (re.compile(rf"(drop|split) ({_NODE})>({_NODE})#(\d+)"), "message"),
-    (re.compile(rf"(duplicate|delay) ({_NODE})>({_NODE})#(\d+) \+({_TIME})"), "message"),
+    (re.compile(rf"(drop|split) ({_NODE})>({_NODE})#(\d{{1,15}})"), "message"),
+    (re.compile(rf"(duplicate|delay) ({_NODE})>({_NODE})#(\d{{1,15}}) \+({_TIME})"), "message"),
     (re.compile(rf"(partition) ({_GROUP})\|({_GROUP}) ({_TIME})-({_TIME})"), "link"),
     (re.compile(rf"(oneway) ({_GROUP})>({_GROUP}) ({_TIME})-({_TIME})"), "link"),
     (re.compile(rf"(crash) ({_NODE}) ({_TIME})"), "node"),

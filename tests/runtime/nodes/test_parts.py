@@ -24,7 +24,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluator import Arrival, Tick, TickFailed
-from bloomish.runtime.input.row_text import BadRow, Format, RowReader, guess_format
+from bloomish.runtime.input.row_text import BadRow, Format, RowReader
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.durable_delivery import SENT, TABLES
@@ -608,14 +608,7 @@ def test_a_bad_line_is_named(lines: str, form: Format, complaint: str) -> None:
         parse(lines, form)
 
 
-def test_a_byte_order_mark_is_no_part_of_a_row() -> None:
-    assert parse('\ufeff1,"a,b",true,"[2, ""x""]","[4, 3]"\n') == [ROW]
-    assert parse('\ufeff[1, "a,b", true, [2, "x"], [3, 4]]', "json") == [ROW]
-    assert guess_format('\ufeff{"a": 1}') == "json"
-
-
-def test_formats_are_guessed_and_rows_are_written_as_programs_write_them() -> None:
-    assert [guess_format(one) for one in ("[1]", ' {"a": 1}', "a,b")] == ["json", "json", "csv"]
+def test_rows_are_written_as_programs_write_them() -> None:
     assert row_text("given", (1, "x", frozenset({2, 1}))) == 'given(1, "x", {1, 2})'
 
 

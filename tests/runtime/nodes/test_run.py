@@ -119,8 +119,8 @@ def test_a_bad_line_of_a_file_is_told_before_anything_starts(
     ("lines", "complaints"),
     [
         (
-            b'[1, "a", "x"]\n["one", "a", "x"]\n{\n[2, "\xff", "x"]\n[2, "a", "x"]\n',
-            ["2: column request", "3: not JSON", "4: column key: '\\udcff'"],
+            b'[1, "a", "x"]\n["one", "a", "x"]\n{\n[2, "\x81", "x"]\n[2, "a", "x"]\n',
+            ["2: column request", "3: not JSON", "4: this line is not UTF-8"],
         ),
         (
             b'value,key,request\nx,a,1\nx,a\n\nx,"a"b,3\nx,a,one\nx,a,2\n"x,a,4\n',
