@@ -9,8 +9,10 @@ reference evaluator, so both evaluators accept the same rows and report the same
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from functools import partial
 
 from bloomish import _engine, ir
+from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import (
@@ -26,6 +28,14 @@ from bloomish.runtime.plan.planner import ARRIVING
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.reference.expressions import keyed
 from bloomish.runtime.reference.relation import CollectionSchema
+from bloomish.runtime.reference.series import series
+
+
+def _tick_and_wake(engine: _engine.Node, waking: Sequence[str], now: float = 0.0) -> Tick:
+    """Take a tick, and ask for another if a rule waits for the end of one of its events."""
+    tick: Tick = engine.tick(now)
+    tick.again = tick.again or any(map(engine.count, waking))
+    return tick
 
 
 class Hooks:
@@ -144,6 +154,9 @@ class NativeEvaluator:
             "hide", "contents", "count", "fingerprint", "snapshot",
         ):  # fmt: skip
             setattr(self, method, getattr(self._engine, method))
+        if waking := waking_events(program):
+            self.tick = partial(_tick_and_wake, self._engine, waking)
+            self.series = partial(series, self.tick)
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""

@@ -26,6 +26,7 @@ from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
+from bloomish.checks.waking import waking_events
 from bloomish.ir import limits
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
@@ -129,6 +130,7 @@ class ReferenceEvaluator:
         }
         ephemeral = ephemeral_collections(program)
         self._ephemeral = {r.name for r in program.rules if is_ephemeral(program, r, ephemeral)}
+        self._waking = waking_events(program)
         self._strata = [self._rules_of(group) for group in strata(program)]
         self._empty = {name: Relation(schema) for name, schema in self._schemas.items()}
         self._last_rules: dict[ir.Operator, list[RuleEvaluator]] = {}
@@ -584,6 +586,8 @@ class TickRun:
 
     def _again(self, tables: dict[str, Relation], staged: dict[str, Staged]) -> bool:
         """Return whether the next tick would start with other rows than this one."""
+        if any(self._db[name].rows for name in self._node._waking):
+            return True
         if any(any(difference(tables[name], self._db[name])) for name in tables):
             return True
         # An event may have saved a row, and the next tick deletes it without the event.

@@ -1,0 +1,63 @@
+"""A node does not sleep while an empty tick would derive more."""
+
+import pytest
+
+from bloomish import Program, _, count, input, notin, scratch, table, variables
+from bloomish.checks.waking import waiting_rules
+from bloomish.runtime.evaluators import make_evaluator
+
+k, n = variables("k n")
+
+
+class Late(Program):
+    put = input(k=int)
+    seen = table(k=int)
+    late = table(k=int)
+    seen(k) <= put(k)
+    late(k) <= seen(k) & notin(put(k))
+
+
+class ThroughAStep(Program):
+    put = input(k=int)
+    seen = table(k=int)
+    step = scratch(k=int)
+    late = table(k=int)
+    seen(k) < +put(k)
+    step(k) < +put(k)
+    late(k) <= seen(k) & notin(step(k))
+
+
+class Total(Program):
+    put = input(k=int)
+    seen = table(k=int)
+    both = scratch(k=int)
+    total = scratch(n=int)
+    late = table(k=int)
+    seen(k) <= put(k)
+    both(k + 1) <= put(k)
+    both(k) <= seen(k)
+    total(count()) <= both(_)
+    late(n) <= total(n) & (n == 1)
+
+
+class Prompted(Program):
+    put = input(k=int)
+    other = input(k=int)
+    alone = table(k=int)
+    alone(k) <= put(k) & notin(other(k))
+
+
+@pytest.mark.parametrize("which", ["auto", "reference"])
+@pytest.mark.parametrize("program", [Late, ThroughAStep, Total])
+def test_a_node_takes_the_empty_tick_that_a_rule_waits_for(program, which):
+    node = make_evaluator(program.ir, which=which)
+    node.insert("put", [(1,)])
+    assert not node.series(0.0, 10, 60.0).again
+    assert node.contents("late") == [(1,)]
+
+
+def test_a_rule_that_needs_a_message_costs_no_tick():
+    assert not waiting_rules(Prompted.ir)
+    node = make_evaluator(Prompted.ir)
+    node.insert("other", [(1,)])
+    assert not node.tick(0.0).again
