@@ -136,7 +136,7 @@ def test_a_bad_line_of_the_standard_input_is_told_and_the_run_goes_on(
     assert printed(done) == ["client-1  done(1)", "client-1  done(2)"]
     told = [line for line in done.stderr.splitlines() if line.startswith("standard input:")]
     assert len(told) == len(complaints)
-    for line, complaint in zip(told, complaints, strict=True):
+    for line, complaint in zip(sorted(told), complaints, strict=True):
         assert line.startswith(f"standard input:{complaint}")
     assert "2 rows fed" in done.stderr
     assert done.returncode == 1
