@@ -1,4 +1,4 @@
-"""One colour per mode, and one for what replicas agree on although its mode is `Nondet`.
+"""One colour per mode and per class, and one for what replicas agree on in the mode `Nondet`.
 
 Red is reserved for points of order, and no pair needs red-green vision.
 """
@@ -19,9 +19,17 @@ MODE_COLOURS: dict[str, str] = {
     "Seq": "#7fb3b0",
     "Nondet": "#f4b6a6",
     "Agreed": "#c9dc9c",
+    "Free": "#9fd3c7",
+    "Ordered": "#f7d87c",
+    "Query": "#a9cdf0",
+    "State": "#e4e4e0",
 }
 
 MODE_MEANING: dict[str, str] = {
     **{mode.word: text for mode, text in MEANING.items()},
     "Agreed": "depends on the schedule, but ends the same at all replicas",
+    "Free": "answered at once, by the replica that gets the call",
+    "Ordered": "answered after the log has run the call",
+    "Query": "reads its own replica",
+    "State": "a table or an invariant of a service",
 }

@@ -47,6 +47,8 @@ def _page(picture: Picture) -> Iterator[str]:
     yield f"<style>\n{_asset('picture.css')}</style></head><body>"
     flagged = sum(verdict.word == "needs coordination" for verdict in picture.report.verdicts)
     summary = f"{flagged} of {len(picture.report.verdicts)} verdicts need coordination"
+    if picture.summary:
+        summary = f"{picture.summary}; {summary}" if flagged else picture.summary
     yield f"<header><h1>{title}</h1><span>{summary}</span>"
     yield '<input id="find" type="search" placeholder="Find a name or text" aria-label="Find">'
     yield '<button id="fit">Show all</button><button id="groups">Close all groups</button>'
@@ -69,6 +71,9 @@ def _legend(picture: Picture) -> Iterator[str]:
         if mode in used:
             meaning = escape(MODE_MEANING[mode])
             yield f'<span title="{meaning}"><i style="background:{colour}"></i>{mode}</span>'
+    if not any(box.is_rule for box in picture.boxes) and picture.summary:
+        yield "<span>solid: reads</span><span>dashed: writes</span></div>"
+        return
     yield f'<span><i style="border:2px solid {RED}"></i>point of order</span>'
     yield "<span>dashed: a later tick or another node</span>"
     yield '<span style="color:#7a3e9d">violet: negation</span></div>'
@@ -117,7 +122,7 @@ def _data(picture: Picture) -> dict[str, Any]:
                 "rule": rules.get((point.role, point.rule), ""),
                 "kind": point.kind,
                 "why": point.why,
-                "gate": gate(point),
+                "gate": gate(point) if point.rule else "",
                 "guards": list(point.guards),
                 "fixes": [f"{fix.cost}: {fix.text}" for fix in point.fixes],
             }

@@ -58,6 +58,8 @@ class Picture:
     boxes: tuple[Box, ...]
     lines: tuple[Line, ...]
     report: Report
+    summary: str = ""
+    """The classes of its services, counted."""
 
 
 def picture_of(target: object, replicas: int = 1) -> Picture:

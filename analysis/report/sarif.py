@@ -87,7 +87,7 @@ def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
         "ruleIndex": index,
         "level": "note" if point.guards or point in report.notes else "warning",
         "message": {"text": "\n".join(lines)},
-        "locations": [_location(point.span, point.rule)],
+        "locations": [location(point.span, point.rule)],
         "partialFingerprints": {"bloomish/v1": f"{point.role}/{point.rule}/{point.kind}"},
         "properties": {"gate": list(point.gate), "role": point.role},
     }
@@ -104,7 +104,7 @@ def _refuted(verdict: Verdict, index: int) -> dict[str, Any]:
         "ruleIndex": index,
         "level": "warning",
         "message": {"text": render_verdict(verdict)},
-        "locations": [_location(verdict.span, verdict.collection)],
+        "locations": [location(verdict.span, verdict.collection)],
         "partialFingerprints": {"bloomish/v1": f"{verdict.collection}/{COUNTEREXAMPLE['id']}"},
         "properties": {"role": verdict.role},
     }
@@ -115,7 +115,7 @@ def _flow(report: Report, path: tuple[Any, ...]) -> list[dict[str, Any]]:
     return [
         {
             "location": {
-                **_location(spans.get((hop.rule, hop.collection), ir.Span()), hop.collection),
+                **location(spans.get((hop.rule, hop.collection), ir.Span()), hop.collection),
                 "message": {"text": hop.collection + (f" (rule {hop.rule})" if hop.rule else "")},
             }
         }
@@ -123,7 +123,8 @@ def _flow(report: Report, path: tuple[Any, ...]) -> list[dict[str, Any]]:
     ]
 
 
-def _location(span: ir.Span, name: str) -> dict[str, Any]:
+def location(span: ir.Span, name: str) -> dict[str, Any]:
+    """Return a place in the source, with the name of what is there."""
     logical: dict[str, Any] = {"logicalLocations": [{"fullyQualifiedName": name}]}
     if not span.file:
         return logical

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -10,7 +11,9 @@ from bloomish.analysis.checking import Checkable
 from bloomish.analysis.report import json, sarif, text
 from bloomish.cli.options import TARGET, Number, coordinated
 from bloomish.ir.errors import BloomishError, where
+from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.checking import check as checked
+from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
 
 FORMATS = {"text": text.render, "json": json.render, "sarif": sarif.render}
@@ -86,6 +89,9 @@ def check(
         bloomish check programs/kvs.py --witness --page kvs.html
         bloomish check programs/cart.py:destructive --coordinate
 
+    For a service, say which operations are free and which are ordered, with a counterexample for
+    each ordered one.
+
     With --coordinate, check the program after its coordination has been inserted.
 
     SQL may come in several files, in a folder, or from standard input (`-`). The report says which
@@ -97,7 +103,7 @@ def check(
         raise click.UsageError(
             "--coordinate cannot be combined with --witness, --page or --dialect."
         )
-    if witness or page is not None:
+    if (witness or page is not None) and not parts_of(target.text):
         from bloomish.cli.witness import check_with_witness
 
         return check_with_witness(target.text, replicas, explain, form, states, page)
@@ -108,9 +114,19 @@ def check(
             return _check_sql((target.text, *more), explain, form, dialect)
     if dialect or more:
         raise BloomishError("--dialect and several targets are for SQL")
-    if target.coordinate:
-        return _print_report(_coordinated(target, replicas), 1, explain, form, explore)
-    return _print_report(target.text, replicas, explain, form, explore)
+    loaded = load(target.text)
+    parts = parts_of(loaded)
+    if parts is not None and page is not None:
+        raise BloomishError("--page draws schedules, and a service has none; use --format html")
+    if parts is not None and form in FORMATS:
+        from bloomish.cli.services import print_report
+
+        if target.coordinate and parts.others is not None:
+            parts = replace(parts, others=_coordinated(parts.others, target, replicas))
+        return print_report(parts, form, replicas, explain, explore)
+    if target.coordinate and parts is None:
+        return _print_report(_coordinated(loaded, target, replicas), 1, explain, form, explore)
+    return _print_report(loaded, replicas, explain, form, explore)
 
 
 def _print_report(
@@ -127,11 +143,11 @@ def _print_report(
     return report.status
 
 
-def _coordinated(target: TargetSpec, replicas: int) -> Checkable:
+def _coordinated(program: Checkable, target: TargetSpec, replicas: int) -> Checkable:
     """Insert coordination, and print why it could not be inserted for some rules."""
     from bloomish.analysis.coordinate import coordinate
 
-    coordinated = coordinate(target.text, target.mechanism, nodes=replicas, shards=target.shards)
+    coordinated = coordinate(program, target.mechanism, nodes=replicas, shards=target.shards)
     for refusal in coordinated.plan.refusals:
         place = f"{where(refusal.span)}: " if where(refusal.span) else ""
         click.echo(f"bloomish: {place}{refusal.rule}: nothing inserted: {refusal.why}", err=True)

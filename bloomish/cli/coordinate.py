@@ -7,18 +7,27 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.coordinate import Coordinated
+from bloomish import ir
 from bloomish.analysis.coordinate import coordinate as insert
+from bloomish.analysis.load import load_target
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
+from bloomish.runtime.simulation.explain.targets import Parts, parts_of
+from bloomish.targets.load import load
+from bloomish.targets.spec import TargetSpec
 
 
 @click.command()
 @TARGET
 @click.option("--plan", is_flag=True, help="Only say what would be inserted, and at what price.")
+@click.option(
+    "--save-plan",
+    is_flag=True,
+    help="Write the classes of a service to NAME.plan.json, which all commands then use.",
+)
 @MECHANISM
 @SHARDS
 @click.option(
@@ -37,6 +46,7 @@ from bloomish.ir.json import to_json
 def coordinate(
     target: str,
     plan: bool,
+    save_plan: bool,
     mechanism: str | None,
     shards: int,
     replicas: int,
@@ -54,10 +64,26 @@ def coordinate(
     Totals and absences get a seal, competing writes a log (Multi-Paxos), and changes that must
     happen at all nodes or at none get two-phase commit. Other rules stay as they are.
 
+    A service becomes the program that its replicas run. Its plan has the class of each operation.
+
     Exit status: 0 if the result needs no further coordination, 1 if it still does; the plan then
     says why.
     """
-    coordinated = insert(target, mechanism or "", nodes=replicas, shards=shards)
+    loaded = load(target)
+    if (parts := parts_of(loaded)) is not None:
+        if parts.others is None and (mechanism or shards != 1):
+            raise BloomishError(
+                "--with and --shards are for a Program; a service always has one log\n"
+                "  help: to order one operation, declare it with `ordered=True`"
+            )
+        spec = TargetSpec(target, parts.others is not None, mechanism or "", shards)
+        return _services(parts, spec, plan, save_plan, output, form)
+    if save_plan:
+        raise BloomishError(
+            f"{target} has no service, and only a service has a plan to save\n"
+            "  help: to keep the coordination of a program, write it to a file with -o"
+        )
+    coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
     only_plan = plan or form == "json"
     if form == "json":
         click.echo(json.dumps(as_data(coordinated), ensure_ascii=False, indent=2))
@@ -70,14 +96,37 @@ def coordinate(
             click.echo(render(coordinated), err=True, nl=False)
         return 1
     if output is not None:
-        _write(output, coordinated)
+        _write(output, coordinated.deployed.deployment)
     elif not only_plan:
         click.echo(printed(coordinated.deployed.deployment), nl=False)
     return 0
 
 
-def _write(output: Path, coordinated: Coordinated) -> None:
-    data = coordinated.deployed.deployment
+def _services(
+    parts: Parts, spec: TargetSpec, plan: bool, save_plan: bool, output: Path | None, form: str
+) -> int:
+    """Save or print the plan of a target with services, or print the program that it becomes."""
+    from bloomish.cli.services import print_plan, save_plans
+
+    if save_plan:
+        save_plans(parts, to_errors=form == "json")
+    only_plan = plan or form == "json"
+    if only_plan or output is not None:
+        others = parts.others and insert(parts.others, spec.mechanism, shards=spec.shards)
+        print_plan(parts, others, form)
+        if others and others.after.status:
+            return 1
+    if output is not None or not (only_plan or save_plan):
+        compiled = load_target(spec)
+        data = compiled.cluster.deployment if compiled.cluster else compiled.programs[0].program
+        if output is None:
+            click.echo(printed(data), nl=False)
+        else:
+            _write(output, data)
+    return 0
+
+
+def _write(output: Path, data: ir.Program | ir.Deployment) -> None:
     text = to_json(data, indent=2) + "\n" if output.suffix == ".json" else printed(data)
     try:
         output.write_text(text, encoding="utf-8")

@@ -11,7 +11,7 @@ from bloomish.analysis.services import prover as proving
 from bloomish.analysis.services.plan import free_operations
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.ir.service import Written
-from tests.services import classified
+from tests.services.programs import classified
 
 KNOWN = {
     name: cls
@@ -58,7 +58,7 @@ QUESTIONS = """
 from bloomish.analysis.services import prover
 from bloomish.analysis.logic.solver import Answer
 from bloomish.ir.service import Written
-from tests.services import classified as c
+from tests.services.programs import classified as c
 
 def solve(theory, goal, rlimit):
     print(theory.script([*theory.axioms, goal]))

@@ -1,6 +1,5 @@
 """Small services whose classes are known.  The docstring of each names its free operations."""
 
-# fmt: off
 from bloomish import (
     Bool,
     Key,
@@ -163,6 +162,19 @@ class Tournament(Service):
     tournaments(k) <- remove_tournament(k)
     enrolled(k, u) <+ enroll(k, u)
     enrolled(k, u) <- leave(k, u)
+
+
+class Room(Service):
+    """free:"""
+
+    inside = table(room=str, person=str)
+    heads = scratch(room=Key(str), people=int)
+    crowded = invariant(room=str)
+    enter = operation(room=str, person=str)
+
+    heads(k, count()) <= inside(k, _)
+    crowded(k) <= heads(k, n) & (n > 40)
+    inside(k, u) <+ enter(k, u)
 
 
 def confirm(key: str, order: str) -> str:

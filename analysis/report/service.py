@@ -1,0 +1,162 @@
+"""The report on a service: as text, JSON and SARIF, as a picture, and as verdicts."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, replace
+from typing import Any
+
+from bloomish.analysis.report.picture import Box, Line, Picture
+from bloomish.analysis.report.sarif import location
+from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
+from bloomish.analysis.services.explanation import Explained, Explanation
+from bloomish.analysis.services.footprints import Footprints, atoms
+from bloomish.ir.errors import counted, where
+from bloomish.ir.service import Written
+from bloomish.ir.text import collection_text, rule_text
+
+WIDTH = 100
+ORDERED = {
+    "id": "ordered-operation",
+    "shortDescription": {"text": "An operation of a service is answered only after the log."},
+    "defaultConfiguration": {"level": "note"},
+}
+"""The rule of SARIF."""
+
+
+def text(service: Explained) -> str:
+    """Return one line per operation, then the details of the ordered ones."""
+    return "\n".join(_lines(service)) + "\n"
+
+
+def _lines(service: Explained) -> Iterator[str]:
+    wide = max((len(one.operation.name) for one in service.operations), default=0)
+    for one in service.operations:
+        yield f"{one.operation.name:<{wide}}  {one.word:<7}  {one.reason}"
+    for one in service.operations:
+        if details := [*_details(one)]:
+            yield ""
+            yield f"{one.operation.name}  {where(one.span)}".rstrip()
+        for label, detail in details:
+            yield textwrap.fill(
+                detail,
+                WIDTH,
+                initial_indent=f"    {label:<6}",
+                subsequent_indent=" " * 10,
+                break_on_hyphens=False,
+            )
+    yield ""
+    locked = f"; the classes are those of {service.lock_file}" if service.lock_file else ""
+    yield f"{service.program.name}: {_summary([service])}{locked}"
+
+
+def _details(one: Explanation) -> Iterator[tuple[str, str]]:
+    if one.witness is not None:
+        yield "why", str(one.witness)
+    elif one.rule is not None:
+        yield "rule", " ".join((one.rule.span.text or rule_text(one.rule)).split())
+    elif one.reason.startswith("not proved"):
+        yield "why", "the solver found no proof, and no replay showed a counterexample"
+    yield from (("fix", fix) for fix in one.fixes)
+    yield from (("note", note) for note in one.notes)
+
+
+def _summary(services: Sequence[Explained]) -> str:
+    words = [one.word for service in services for one in service.operations if one.word != "query"]
+    free = words.count("free")
+    return f"{counted(len(words), 'operation')}, {free} free, {len(words) - free} ordered"
+
+
+def as_data(service: Explained) -> dict[str, Any]:
+    """Return the report for programs."""
+    operations = [
+        {
+            "name": one.operation.name,
+            "kind": one.operation.kind,
+            "class": one.word,
+            "late": one.operation.late,
+            "reason": one.reason,
+            "span": asdict(one.span),
+            "counterexample": one.witness and asdict(one.witness),
+            "rule": one.rule and one.rule.name,
+            "fixes": list(one.fixes),
+            "notes": list(one.notes),
+        }
+        for one in service.operations
+    ]
+    return {"name": service.program.name, "lock_file": service.lock_file, "operations": operations}
+
+
+def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
+    """Add the classes to a SARIF log, and a result for each ordered operation."""
+    (run,) = log["runs"]
+    rules = run["tool"]["driver"]["rules"]
+    rules.append(ORDERED)
+    for id, one in _named(services):
+        run["properties"]["verdicts"][id] = one.word
+        if one.word == "ordered":
+            details = (f"{label.capitalize()}: {detail}." for label, detail in _details(one))
+            result = {
+                "ruleId": ORDERED["id"],
+                "ruleIndex": len(rules) - 1,
+                "level": "note",
+                "message": {"text": "\n".join((f"{id} is ordered: {one.reason}.", *details))},
+                "locations": [location(one.span, id)],
+                "partialFingerprints": {"bloomish/v1": f"{id}/{ORDERED['id']}"},
+            }
+            run["results"].append(result)
+
+
+def _named(services: Sequence[Explained]) -> Iterator[tuple[str, Explanation]]:
+    for service in services:
+        for one in service.operations:
+            yield _id(services, service, one.operation.name), one
+
+
+def _id(services: Sequence[Explained], service: Explained, name: str) -> str:
+    return name if len(services) == 1 else f"{service.program.name}.{name}"
+
+
+def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
+    """Return a report that also has a verdict for each operation: its class."""
+    verdicts = []
+    for service in services:
+        for one in service.operations:
+            id, role = _id(services, service, one.operation.name), service.program.name
+            why = "; ".join([detail for label, detail in _details(one) if label != "fix"])
+            fixes = tuple(Fix("rewrite", fix) for fix in one.fixes)
+            point = Point(id, "is ordered", role, "", "", one.span, why, "", (), "", (), fixes)
+            flags = (Flag(point, ()),) if why or fixes else ()
+            verdicts.append(Verdict(id, role, "input", one.word, "", one.span, one.reason, flags))
+    points = (point for verdict in verdicts for point in verdict.points)
+    return replace(report, verdicts=(*report.verdicts, *verdicts), points=(*report.points, *points))
+
+
+def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
+    """Return a picture that also has the operations, and the tables that they read and write."""
+    boxes, lines = list(picture.boxes), list(picture.lines)
+    for service in services:
+        written, lane = Written(service.program), service.program.name
+        footprints = Footprints(written)
+        classes = {one.operation.name: one for one in service.operations}
+        for name in (*classes, *written.tables, *written.invariants):
+            id, declared, one = (
+                _id(services, service, name),
+                written.collections[name],
+                classes.get(name),
+            )
+            rules = written.rules_of(name) if one else footprints.rules[name]
+            source = [rule.span.text or rule_text(rule) for rule in rules]
+            shown = "\n".join([declared.span.text or collection_text(declared), *source])
+            shape, word = (one.operation.kind, one.word) if one else (declared.kind, "")
+            mode = word.capitalize() or "State"
+            boxes.append(Box(id, name, shape, False, lane, lane, mode, shown, declared.span, word))
+            running = footprints.rules_of(name) if one else rules
+            read = footprints.tables(a.collection for rule in running for a in atoms(rule.body))
+            lines += (Line(_id(services, service, table), id) for table in sorted(read))
+            changed = footprints.of(name).changes if one else ()
+            lines += (Line(id, _id(services, service, table), later=True) for table in changed)
+    lanes = (*picture.lanes, *(service.program.name for service in services))
+    report = with_verdicts(picture.report, services)
+    return Picture(picture.name, lanes, tuple(boxes), tuple(lines), report, _summary(services))

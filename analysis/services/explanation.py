@@ -1,0 +1,52 @@
+"""The report on a service as plain data, from which text, JSON, SARIF and pictures are made."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal as OneOf
+
+from bloomish import ir
+
+SHOWN_ROWS = 6
+
+
+@dataclass(frozen=True, slots=True)
+class Witness:
+    """A legal state and two calls that break a condition.  The `story` is what a replay showed."""
+
+    condition: str
+    state: tuple[str, ...]
+    calls: tuple[str, str]
+    story: str
+
+    def __str__(self) -> str:
+        rows, more = self.state[:SHOWN_ROWS], len(self.state[SHOWN_ROWS:])
+        state = ", ".join(rows) + f" and {more} more" * bool(more)
+        return f"with {state or 'no rows'}: {self.story}"
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """The class of an operation, and the reason for it.
+
+    `rule` is the rule that needs the time, if that is the reason.  Each fix is a change that would
+    make the operation free.
+    """
+
+    operation: ir.Operation
+    word: OneOf["free", "ordered", "query"]
+    reason: str
+    span: ir.Span
+    witness: Witness | None = None
+    rule: ir.Rule | None = None
+    fixes: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Explained:
+    """A service with the explanation of each operation.  `lock_file` may have fixed the classes."""
+
+    program: ir.Program
+    operations: tuple[Explanation, ...]
+    lock_file: str = ""

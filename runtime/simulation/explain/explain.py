@@ -1,0 +1,77 @@
+"""The report on a service: its plan, with a counterexample and fixes for what is ordered."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import islice
+
+from bloomish import ir
+from bloomish.analysis.services.explanation import Explained, Explanation, Witness
+from bloomish.analysis.services.fixes import Fixes
+from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
+from bloomish.analysis.services.prover import Prover, Question
+from bloomish.checks.lattice_elements import Elements
+from bloomish.ir.service import Written
+from bloomish.ir.walk import mentions
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.simulation.explain.replay import Replay
+from bloomish.runtime.simulation.explain.search import confirmed
+from bloomish.runtime.simulation.services.machine import Machine
+
+QUESTIONS = 3
+"""For how many questions about one operation a counterexample is sought."""
+
+
+def explain(service: Compiled) -> Explained:
+    """Return the class of each operation, and why.  Raise BloomishError for an outdated plan."""
+    prover = Prover(Written(service.program))
+    plan = plan_of(service, prover)
+    explainer = _Explainer(service, prover, plan)
+    operations = map(explainer.explanation, prover.written.operations.values())
+    return Explained(service.program, tuple(operations), plan.file)
+
+
+class _Explainer:
+    def __init__(self, service: Compiled, prover: Prover, plan: Plan) -> None:
+        self.prover, self.plan, self.fixes = prover, plan, Fixes(prover, plan.free)
+        self.machine = Machine(service.program, service.externals)
+        self.elements = Elements(self.machine.values)
+        self.timed = frozenset(filter(self._reads_the_time, prover.calls))
+        self._witnesses: dict[Question, Witness | None] = {}
+
+    def _reads_the_time(self, name: str) -> bool:
+        """Return whether the rules of an operation do more with the time than to store it."""
+        faults = self.prover.stamps.faults(name)
+        due = self.prover.footprints.rules.get(f"{name}.due", ())
+        return any(mentions(rule, ir.Now) for rule in (*due, *(rule for rule, _, _ in faults)))
+
+    def explanation(self, operation: ir.Operation) -> Explanation:
+        name, span = operation.name, self.prover.written.collections[operation.name].span
+        if operation.kind == "query":
+            return Explanation(operation, "query", "answered at once, from its replica", span)
+        plain = Explanation(operation, *self.plan.decisions[name], span)
+        if plain.word == "free" or operation.kind != "operation":
+            return plain
+        found = replace(plain, fixes=tuple(self.fixes.of(operation)), notes=self.fixes.notes(name))
+        if operation.ordered:
+            return found
+        for question, _ in islice(self.prover.obstacles(name), QUESTIONS):
+            if witness := self._witness(question.canonical()):
+                reason = BREAKS[question.condition].format(other=question.other)
+                witness = replace(witness, condition=question.condition)
+                return replace(found, reason=reason, witness=witness)
+        rules = (rule for rule, _, _ in self.prover.stamps.faults(name))
+        return replace(found, rule=next(rules, None))
+
+    def _witness(self, question: Question) -> Witness | None:
+        if question not in self._witnesses:
+            replay = Replay(self.machine, question.condition, self.timed)
+            example = self.prover.example(question, lambda type_: self.elements.small(type_)[-1])
+            found = confirmed(self.machine, *question[1:], example, replay.story)
+            self._witnesses[question] = found and Witness(
+                question.condition,
+                tuple(replay.rows(self.machine.state(found.state))),
+                (replay.call_text(found.g), replay.call_text(found.f)),
+                replay.story(found),
+            )
+        return self._witnesses[question]

@@ -1,0 +1,116 @@
+"""Runs two calls in both orders, and says in words how they break a condition."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish import ir
+from bloomish.analysis.services.examples import Example, Invocation, Row
+from bloomish.analysis.services.prover import Condition
+from bloomish.ir.text import value_text
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
+
+
+class Replay:
+    """Replays the examples of one canonical question."""
+
+    def __init__(self, machine: Machine, condition: Condition, timed: frozenset[str]) -> None:
+        self.machine, self.condition = machine, condition
+        self.timed = timed
+        """The operations whose calls are shown with their time."""
+
+    def story(self, example: Example) -> str:
+        """Return what goes wrong; "" if nothing does, or if the state is not legal."""
+        machine = self.machine
+        try:
+            start = machine.state(example.state)
+            f, g = self._call(example.f), self._call(example.g)
+        except (Misfit, Conflict):
+            return ""
+        other = machine.run(start, g)
+        if other.kind != "ok" or f.id == g.id:
+            return ""
+        alone, later = machine.run(start, f), machine.run(other.state, f)
+        story = self._story(example, alone, later, g)
+        return "" if not story or machine.violated(start) else story
+
+    def _call(self, one: Invocation) -> Call:
+        return Call(
+            one.operation, self.machine.schemas[one.operation].row(one.args), one.id, one.now
+        )
+
+    def _story(self, example: Example, alone: Outcome, later: Outcome, other: Call) -> str:
+        f, g = self.call_text(example.f), self.call_text(example.g)
+        if self.condition == "independent" and (alone.kind, later.kind) != ("ok", "ok"):
+            enabled = later.kind == "ok"
+            return f"{f} {_no(alone)}, but succeeds after the late {g}" if enabled else ""
+        if alone.kind != "ok" or later.reason == "repeated":
+            return ""
+        if later.kind != "ok":
+            return f"{g} and {f} each succeed, but after the first, the second {_no(later)}"
+        if alone.rows != later.rows:
+            before, after = (self._answer(example.f.operation, one) for one in (alone, later))
+            return f"{f} answers {before}, but after {g} it answers {after}"
+        mine, then = ([*self._writes(one)] for one in (alone, later))
+        if set(mine) != set(then):
+            before, after = _only(mine, then), _only(then, mine)
+            if not before:
+                return f"{f} {after} only if it comes after {g}"
+            return f"{f} {before}, but after {g} it {after or 'does not'}"
+        both = self.machine.run(alone.state, other)
+        if self.condition != "commuting" or both.kind != "ok" or both.state == later.state:
+            return ""
+        one, two = (self.rows(end.state) for end in (both, later))
+        return (
+            f"{f} and then {g} leave {_only(one, two) or 'no such row'}; "
+            f"the other order leaves {_only(two, one) or 'no such row'}"
+        )
+
+    def _answer(self, operation: str, outcome: Outcome) -> str:
+        rows = (self._row(f"{operation}.answer", row, "") for row in outcome.rows)
+        return ", ".join(rows) or "nothing"
+
+    def _writes(self, outcome: Outcome) -> Iterator[str]:
+        for (table, _), (named, wanted) in outcome.writes.items():
+            key = named[: len(self.machine.schemas[table].key_places)]
+            yield from (f"puts {self._row(table, row)}" for row in wanted.replacing)
+            yield from (f"puts {self._row(table, row)}" for row in wanted.inserted)
+            if wanted.added:
+                total = sum(row[-1] for row in wanted.added if isinstance(row[-1], int))
+                yield f"adds {total} to {self._row(table, key)}"
+            elif not wanted.replacing and not wanted.inserted:
+                yield f"drops {self._row(table, key)}"
+
+    def rows(self, state: State) -> list[str]:
+        """Return the rows of a state as text."""
+        return [self._row(name, row) for name, one in state.tables.items() for row in one.ordered()]
+
+    def call_text(self, call: Invocation) -> str:
+        """Return a call as a user writes it."""
+        text = self._row(call.operation, self._call(call).args)
+        return f"{text} at time {call.now:g}" if call.operation in self.timed else text
+
+    def _row(self, collection: str, row: Row, name: str | None = None) -> str:
+        types = self.machine.schemas[collection].types
+        cells = [*map(_cell, row, types), *"_" * len(types[len(row) :])]
+        return f"{collection if name is None else name}({', '.join(cells)})"
+
+
+def _cell(value: object, type_: ir.Type) -> str:
+    if isinstance(type_, ir.Lattice) and type_.name == "MapUnion" and isinstance(value, tuple):
+        return (
+            "{" + ", ".join(f"{value_text(k)}: {_cell(v, type_.args[1])}" for k, v in value) + "}"
+        )
+    return value_text(value)
+
+
+def _no(outcome: Outcome) -> str:
+    reason = outcome.reason.splitlines()[0] if outcome.reason else ""
+    return f"is refused ({reason})" if outcome.kind == "refused" else f"fails ({reason})"
+
+
+def _only(mine: list[str], others: list[str]) -> str:
+    """Return the first texts that the others lack."""
+    return ", ".join(sorted(set(mine) - set(others))[:2])

@@ -1,0 +1,171 @@
+"""Finds a counterexample that the replay confirms, and makes it small.
+
+The solver's example comes first.  It may rest on a total or a function that the logic does not
+know.  Then its rows are copied until a count is reached, and at last invented calls are tried.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from itertools import chain
+from typing import Any
+
+from bloomish import ir
+from bloomish.analysis.services.examples import Example, Invocation, names
+from bloomish.ir.walk import walk
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.machine import Call, Machine, State
+
+COPIES = 200
+"""The most copies of the rows of one value."""
+STEPS, PAIRS = 25, 6
+"""The invented calls that lead from state to state, and the pairs of calls tried in each."""
+
+Test = Callable[[Example], object]
+
+
+def confirmed(
+    machine: Machine, f: str, g: str, example: Example | None, test: Test
+) -> Example | None:
+    """Return a small example with calls of two operations that passes a test, if one is found."""
+    first = chain([example], _copied(machine, example)) if example else ()
+    found = next(filter(test, chain(first, _invented(machine, f, g))), None)
+    return found and _shrunk(found, test, _numbers(machine))
+
+
+def _numbers(machine: Machine) -> list[int]:
+    """Return the ints in the rules, and their neighbours."""
+    nodes = (node for rule in machine.program.rules for node in walk(rule))
+    found = (n.value for n in nodes if isinstance(n, ir.Const))
+    return sorted({n + step for n in found if type(n) is int for step in (-1, 0, 1)})
+
+
+def _copied(machine: Machine, example: Example) -> Iterator[Example]:
+    """Yield examples in which the rows of one value are there for more values, too."""
+    counts = [n for n in _numbers(machine) if 0 < n <= COPIES]
+    for value in _values(tuple(example.state.values())):
+        for copies in (
+            sorted({*counts, *(n - 1 for n in counts)}) if type(value) in (str, int) else ()
+        ):
+            others = [f"{value}{n}" if isinstance(value, str) else 1000 + n for n in range(copies)]
+            state = {
+                name: (*rows, *(_with(row, value, other) for row in rows for other in others))
+                for name, rows in example.state.items()
+            }
+            yield replace(example, state=state)
+
+
+def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
+    """Yield pairs of invented calls, in the states that other invented calls lead to."""
+    inventor, state = Inventor(machine, random.Random(0)), machine.first
+    for step in range(STEPS):
+        rows = {name: tuple(table.ordered()) for name, table in state.tables.items()}
+        taken = inventor.call(state, step)
+        for _ in range(PAIRS):
+            one, other = (_call_of(inventor, machine, name, state, step) for name in (f, g))
+            if one is None or other is None:
+                continue
+            # Calls compete if they name the same things, best those of a call that succeeds.
+            for model in (None, taken, other):
+                first, second = (
+                    _like(machine, one, model, "id1"),
+                    _like(machine, other, model, "id2"),
+                )
+                yield Example(rows, first, second)
+        if taken is not None:
+            state = machine.run(state, replace(taken, id=f"id{step + 3}")).state
+
+
+def _like(machine: Machine, call: Call, model: Call | None, id: str) -> Invocation:
+    """Return a call with the arguments of a model, for the parameters that both have."""
+    columns = machine.schemas[call.operation].collection.columns
+    theirs = machine.schemas[model.operation].collection.columns if model else ()
+    given = dict(zip(theirs, model.args if model else (), strict=True))
+    return Invocation(call.operation, tuple(map(given.get, columns, call.args)), id, call.time)
+
+
+def _call_of(
+    inventor: Inventor, machine: Machine, name: str, state: State, time: float
+) -> Call | None:
+    if machine.operations[name].kind != "timer":
+        known = _values(tuple(tuple(table.ordered()) for table in state.tables.values()))
+        try:
+            args = [inventor.value(type_, known) for type_ in machine.schemas[name].types]
+        except Misfit:
+            return None
+        return Call(name, tuple(args), "", time)
+    time += 1_000_000  # whatever waits for a time is due by then
+    due = machine.view(state, f"{name}.due", time)
+    return Call(name, due[0], "", time) if due else None
+
+
+# ---------------------------------------------------------------- shrinking
+
+
+def _shrunk(example: Example, test: Test, numbers: list[int]) -> Example:
+    """Return an example with fewer rows and plainer values that still passes the test."""
+    for name in example.state:
+        example = replace(
+            example, state={**example.state, name: (*dict.fromkeys(example.state[name]),)}
+        )
+        for row in example.state[name]:
+            rows = tuple(other for other in example.state[name] if other is not row)
+            smaller = replace(example, state={**example.state, name: rows})
+            example = smaller if test(smaller) else example
+    for _ in range(2):  # one number may have to shrink before another one can
+        for value in _values(_flat(example)):
+            taken = _values(_flat(example))
+            tries = (_renamed(example, value, other) for other in _plainer(value, taken, numbers))
+            example = next(filter(test, tries), example)
+    # Two calls are easier to tell apart if they differ where they may.
+    for place, value in enumerate(example.g.args if example.f.args == example.g.args else ()):
+        if isinstance(value, str):
+            other = next(name for name in names() if name not in _values(_flat(example)))
+            args = (*example.g.args[:place], other, *example.g.args[place + 1 :])
+            if test(apart := replace(example, g=replace(example.g, args=args))):
+                return apart
+    return example
+
+
+def _plainer(value: object, taken: list[Any], numbers: list[int]) -> list[Any]:
+    """Return the values that are easier to read than this one, the easiest first."""
+    plain: list[Any]
+    if isinstance(value, str):
+        free = (name for name in names() if name == value or name not in taken)
+        plain = [next(free)]
+    elif type(value) in (int, float):
+        plain = [*map(type(value), dict.fromkeys((1, 2, 3, 0, -1, *numbers[-8:])))]
+    else:
+        return []
+    return plain[: plain.index(value)] if value in plain else plain
+
+
+def _flat(example: Example) -> tuple[Any, ...]:
+    """Return all that is shown of an example."""
+    return (*example.state.values(), example.g.args, example.f.args, example.g.now, example.f.now)
+
+
+def _values(whole: Any) -> list[Any]:
+    """Return the different plain values in nested tuples and sets."""
+    if not isinstance(whole, (tuple, frozenset)):
+        return [whole]
+    parts = sorted(whole, key=repr) if isinstance(whole, frozenset) else whole
+    return [*{(type(one), one): one for part in parts for one in _values(part)}.values()]
+
+
+def _with(whole: Any, old: object, new: object) -> Any:
+    """Return nested tuples and sets with one value in place of another."""
+    if isinstance(whole, (tuple, frozenset)):
+        return type(whole)(_with(part, old, new) for part in whole)
+    return new if type(whole) is type(old) and whole == old else whole
+
+
+def _renamed(example: Example, old: object, new: object) -> Example:
+    f, g = (
+        Invocation(call.operation, *_with((call.args, call.id, call.now), old, new))
+        for call in (example.f, example.g)
+    )
+    return Example({name: _with(rows, old, new) for name, rows in example.state.items()}, f, g)

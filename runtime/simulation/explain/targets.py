@@ -1,0 +1,61 @@
+"""Divides a target into services, which get classes, and other roles, which get verdicts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.analysis.checking import Checkable, loaded
+from bloomish.analysis.result import Report
+from bloomish.analysis.services.explanation import Explained
+from bloomish.checks.lattice_laws import broken_laws
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import is_source
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.elaborate import Compiled
+from bloomish.targets.externals import find_externals
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
+
+
+@dataclass(frozen=True, slots=True)
+class Parts:
+    """The services of a target as they were written, and a target of its other roles, if any."""
+
+    name: str
+    services: tuple[Compiled, ...]
+    others: Checkable | None
+
+    @property
+    def empty(self) -> Report:
+        """A report without verdicts."""
+        return Report(self.name, (), (), (), {})
+
+    def explained(self) -> list[Explained]:
+        """Return the report on each service.  A lattice that breaks a law raises ProgramError."""
+        from bloomish.runtime.simulation.explain.explain import explain
+
+        for service in self.services:
+            for broken in broken_laws(service.program, service.externals):
+                raise broken.error()
+        return [*map(explain, self.services)]
+
+
+def parts_of(target: Checkable) -> Parts | None:
+    """Return the parts of a target; None if it has no service."""
+    found = loaded(target)
+    if not any(is_source(program) for program, _ in found.programs):
+        return None
+    programs = [Compiled(p, e or find_externals(p) or Externals()) for p, e in found.programs]
+    services = {one.program.name: one for one in programs if is_source(one.program)}
+    others = None
+    if isinstance(found.data, ir.Deployment) and not all(is_source(p.program) for p in programs):
+        kept = [
+            (r, p)
+            for r, p in zip(found.data.roles, programs, strict=True)
+            if not is_source(r.program)
+        ]
+        deployment = replace(found.data, roles=tuple(role for role, _ in kept))
+        cluster = CompiledCluster(deployment, {role.name: one.externals for role, one in kept})
+        others = Target(TargetSpec(deployment.name), tuple(one for _, one in kept), cluster)
+    return Parts(found.data.name, tuple(services.values()), others)
