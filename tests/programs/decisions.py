@@ -15,7 +15,9 @@ from pathlib import Path
 import bloomish.programs
 import tests.programs
 from bloomish import Cluster, Program, coordinate
+from bloomish.analysis.checking import loaded
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import is_source
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
 
@@ -40,6 +42,8 @@ def decisions(module: str) -> list[str]:
         own = isinstance(value, type) and value.__module__ == module
         if not isinstance(value, Cluster) and not (own and issubclass(value, Program)):
             continue
+        if any(is_source(program) for program, _ in loaded(value).programs):
+            continue  # a service has classes instead
         lines.append(f"{module.removeprefix('bloomish.')}:{name}")
         try:
             made = coordinate(value)

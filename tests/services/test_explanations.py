@@ -1,16 +1,18 @@
 """`check` and `coordinate` of a service: one line per operation, counterexamples, the lock file."""
 
+import io
 import json
 import re
+from contextlib import redirect_stdout
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
-from click.testing import CliRunner
 
 from bloomish import compile
 from bloomish.analysis.report.service import text
 from bloomish.analysis.services.plan import free_operations
-from bloomish.cli.main import main
+from bloomish.cli.main import run as main
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.explain.explain import explain
 from bloomish.targets.load import load
@@ -107,7 +109,9 @@ def bank(tmp_path):
 
 
 def run(*args):
-    return CliRunner().invoke(main, [str(arg) for arg in args])
+    with redirect_stdout(io.StringIO()) as printed:
+        status = main([str(arg) for arg in args])
+    return SimpleNamespace(exit_code=status, stdout=printed.getvalue())
 
 
 def classes(output):
@@ -121,7 +125,7 @@ def test_every_format_shows_the_same_classes_and_counterexample(bank):
     outputs = {}
     for form in ("text", "json", "sarif", "html", "dot"):
         result = run("check", bank, "--format", form)
-        assert result.exit_code == 0, result.output
+        assert result.exit_code == 0
         outputs[form] = result.stdout
     assert classes(outputs["text"]) == CLASSES
     assert run("coordinate", bank, "--plan").stdout == outputs["text"]

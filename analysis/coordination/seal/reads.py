@@ -11,6 +11,7 @@ from __future__ import annotations
 import networkx as nx
 
 from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
+from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.result import Point
 
@@ -28,8 +29,21 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
     results = [system.nodes[id] for id in (head, *nx.descendants(system.digraph, head))]
     if not question.passing or any(one.collection.final or one.persisted for one in results):
         return False
+    askers = {kind for use in question.passing for kind in _sources(system, use.node)}
+    if "input" not in askers and not any(one.kind == "channel" for one in results):
+        return False  # no answer goes back to whoever asked, as with the checkout of a cart
     return any(
         end.inputs and not any(one.kind == "ends" for one in system.program(end.role).assumptions)
         for stream in survey.streams.values()
         for end in stream.ends
     )
+
+
+def _sources(system: System, node: str) -> set[str]:
+    """Return the kinds of the collections from which a node derives rows, up to its channels."""
+    queue = [node]
+    for id in queue:
+        if system.nodes[id].kind != "channel":
+            read = (use.node for unit in system.producers[id] for use in unit.positives)
+            queue += [one for one in dict.fromkeys(read) if one not in queue]
+    return {system.nodes[id].kind for id in queue}

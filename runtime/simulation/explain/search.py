@@ -1,7 +1,7 @@
 """Finds a counterexample that the replay confirms, and makes it small.
 
 The solver's example comes first.  It may rest on a total or a function that the logic does not
-know.  Then its rows are copied until a count is reached, and at last invented calls are tried.
+know.  Then invented calls are tried, and repeated until they reach a capacity.
 """
 
 from __future__ import annotations
@@ -13,14 +13,17 @@ from itertools import chain
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.services.examples import Example, Invocation, names
+from bloomish.analysis.services.examples import Example, Invocation, Row, names
 from bloomish.ir.walk import walk
 from bloomish.lattices.values import Misfit
+from bloomish.runtime.reference.relation import Conflict
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 
-COPIES = 200
-"""The most copies of the rows of one value."""
+REPEATS = 200
+"""The greatest capacity that repeated calls try to reach."""
+RENAMED = 20
+"""How many values of an example are made plainer."""
 STEPS, PAIRS = 25, 6
 """The invented calls that lead from state to state, and the pairs of calls tried in each."""
 
@@ -31,8 +34,7 @@ def confirmed(
     machine: Machine, f: str, g: str, example: Example | None, test: Test
 ) -> Example | None:
     """Return a small example with calls of two operations that passes a test, if one is found."""
-    first = chain([example], _copied(machine, example)) if example else ()
-    found = next(filter(test, chain(first, _invented(machine, f, g))), None)
+    found = next(filter(test, chain([example] if example else (), _invented(machine, f, g))), None)
     return found and _shrunk(found, test, _numbers(machine))
 
 
@@ -43,26 +45,44 @@ def _numbers(machine: Machine) -> list[int]:
     return sorted({n + step for n in found if type(n) is int for step in (-1, 0, 1)})
 
 
-def _copied(machine: Machine, example: Example) -> Iterator[Example]:
-    """Yield examples in which the rows of one value are there for more values, too."""
-    counts = [n for n in _numbers(machine) if 0 < n <= COPIES]
-    for value in _values(tuple(example.state.values())):
-        for copies in (
-            sorted({*counts, *(n - 1 for n in counts)}) if type(value) in (str, int) else ()
-        ):
-            others = [f"{value}{n}" if isinstance(value, str) else 1000 + n for n in range(copies)]
-            state = {
-                name: (*rows, *(_with(row, value, other) for row in rows for other in others))
-                for name, rows in example.state.items()
-            }
-            yield replace(example, state=state)
+def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
+    """Repeat a call with new values for one argument until it is refused; yield the last two."""
+    limit = max((n for n in _numbers(machine) if n <= REPEATS), default=0) + 3
+    start = _rows(state)
+    for place, value in enumerate(call.args):
+        rows, before, last = start, start, None
+        for n in range(limit if type(value) in (str, int) else 0):
+            new = f"{value}{n}" if isinstance(value, str) else 1000 + n
+            args = (*call.args[:place], new, *call.args[place + 1 :])
+            this = Invocation(call.operation, args, f"{call.id}.{n}", call.time)
+            # The new value gets the rows that the old one has, such as its account.
+            rows, before = (
+                {
+                    t: (*one[t], *(_with(r, value, new) for r in start[t] if value in r))
+                    for t in start
+                }
+                for one in (rows, before)
+            )
+            try:
+                outcome = machine.run(machine.state(rows), replace(call, args=args, id=this.id))
+            except (Conflict, Misfit):
+                break
+            if outcome.kind != "ok":
+                yield from [Example(before, this, last)] if last else ()
+                break
+            rows, before, last = _rows(outcome.state), rows, this
+
+
+def _rows(state: State) -> dict[str, tuple[Row, ...]]:
+    return {name: tuple(table.ordered()) for name, table in state.tables.items()}
 
 
 def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
     """Yield pairs of invented calls, in the states that other invented calls lead to."""
     inventor, state = Inventor(machine, random.Random(0)), machine.first
+    saturations = 2
     for step in range(STEPS):
-        rows = {name: tuple(table.ordered()) for name, table in state.tables.items()}
+        rows = _rows(state)
         taken = inventor.call(state, step)
         for _ in range(PAIRS):
             one, other = (_call_of(inventor, machine, name, state, step) for name in (f, g))
@@ -75,6 +95,9 @@ def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
                     _like(machine, other, model, "id2"),
                 )
                 yield Example(rows, first, second)
+        if taken is not None and taken.operation == f == g and saturations:
+            saturations -= 1
+            yield from _saturated(machine, state, replace(taken, id="id"))
         if taken is not None:
             state = machine.run(state, replace(taken, id=f"id{step + 3}")).state
 
@@ -91,7 +114,7 @@ def _call_of(
     inventor: Inventor, machine: Machine, name: str, state: State, time: float
 ) -> Call | None:
     if machine.operations[name].kind != "timer":
-        known = _values(tuple(tuple(table.ordered()) for table in state.tables.values()))
+        known = _values(tuple(_rows(state).values()))
         try:
             args = [inventor.value(type_, known) for type_ in machine.schemas[name].types]
         except Misfit:
@@ -116,7 +139,7 @@ def _shrunk(example: Example, test: Test, numbers: list[int]) -> Example:
             smaller = replace(example, state={**example.state, name: rows})
             example = smaller if test(smaller) else example
     for _ in range(2):  # one number may have to shrink before another one can
-        for value in _values(_flat(example)):
+        for value in _values(_flat(example))[:RENAMED]:
             taken = _values(_flat(example))
             tries = (_renamed(example, value, other) for other in _plainer(value, taken, numbers))
             example = next(filter(test, tries), example)
@@ -145,7 +168,7 @@ def _plainer(value: object, taken: list[Any], numbers: list[int]) -> list[Any]:
 
 def _flat(example: Example) -> tuple[Any, ...]:
     """Return all that is shown of an example."""
-    return (*example.state.values(), example.g.args, example.f.args, example.g.now, example.f.now)
+    return (example.g.args, example.f.args, *example.state.values(), example.g.now, example.f.now)
 
 
 def _values(whole: Any) -> list[Any]:
