@@ -6,6 +6,8 @@ The tests find the folders below `programs/book` themselves.
 from __future__ import annotations
 
 import io
+import json
+import re
 import shlex
 import tokenize
 from dataclasses import replace
@@ -20,9 +22,13 @@ from bloomish.runtime.simulation.story.play import play
 from tests.pages import blocks, matches
 
 SYSTEMS = systems()
-LINES = 60
+LINES = 75
 """The most lines of code of a system, without imports."""
 LONGER = {"raft": 130, "zab": 95}
+SYNCHRONOUS = {"three_phase_commit"}
+"""The systems that take a node which pauses for dead."""
+OF_THE_STORE = {"catching_up", "membership_change"}
+"""Their clients reject a second command under the same number, which the simulator may make up."""
 ON_PROCESSES = (
     "partitioning",
     "crash_recovery",
@@ -33,6 +39,9 @@ ON_PROCESSES = (
 """The systems that every run of the tests starts as real processes: one of each chapter."""
 
 named = pytest.mark.parametrize("system", SYSTEMS, ids=lambda system: system.name)
+runnable = pytest.mark.parametrize(
+    "system", [one for one in SYSTEMS if one.has("system")], ids=lambda system: system.name
+)
 
 
 @pytest.mark.slow
@@ -43,6 +52,8 @@ def test_the_page_shows_what_happens(system: System, capsys: pytest.CaptureFixtu
     commands = dict(part.split("\n", 1) for part in shown.split("$ ")[1:])
     for command, wanted in commands.items():
         _, *arguments = shlex.split(command)
+        if arguments[0] == "sim":
+            continue  # it has a test of its own
         status = run(arguments)
         printed = capsys.readouterr().out
         assert status == 0 or arguments[0] == "check", f"{command}\n{printed}"
@@ -55,16 +66,51 @@ def test_the_page_shows_what_happens(system: System, capsys: pytest.CaptureFixtu
 def test_the_page_has_all_parts(system: System) -> None:
     lines = system.page.read_text().splitlines()
     sections = [line.removeprefix("## ") for line in lines if line.startswith("## ")]
-    wanted = ["Run it", "What you will see", "The verdict", "Change one rule"]
+    wanted = ["Run it", "What you will see", "The verdict", "The claim", "Change one rule"]
     if system.has("system"):
         assert sections == wanted and system.has("broken") and list(system.folder.glob("*.txt"))
     assert system.introduction.count("\n\n") >= 1, "say in a paragraph what the book claims"
     assert any("http://book.mixu.net/distsys/" in line for line in lines), "name the chapter"
 
 
-@pytest.mark.parametrize(
-    "system", [one for one in SYSTEMS if one.has("system")], ids=lambda system: system.name
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [6, pytest.param(1_000, marks=pytest.mark.campaign)])
+@runnable
+def test_the_claim_holds_under_the_faults_of_its_page(
+    system: System, seeds: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """`sim` ends with 3 if a system states no property, or if no run has put one to the test."""
+    section = system.page.read_text().partition("## The claim")[2].partition("\n## ")[0]
+    (command,) = re.findall(r"(?m)^\$ bloomish (sim .*)$", section)
+    assert system.target() in command.split()
+    assert "pause=" in command or system.name in SYNCHRONOUS, "pauses let rows share a tick"
+    assert "not survive" in " ".join(section.split()), "say which faults are too much"
+    status = run([*command.split(), "--seeds", str(seeds), "--format", "json"])
+    report = json.loads(capsys.readouterr().out)
+    assert status == 0, report
+    assert not report["rejected"] or system.name in OF_THE_STORE, report["why_rejected"]
+
+
+@pytest.mark.slow
+@runnable
+def test_the_broken_program_violates_the_claim(system: System) -> None:
+    """Play the stories without what they expect, so that only the program's properties judge."""
+    cluster = cluster_of(system.target("broken"))
+    failures = (
+        failure.collection
+        for story in system.stories(cluster)
+        for steps in [tuple(step for step in story.steps if not step.verb)]
+        for failure in play(replace(story, steps=steps), cluster).failures
+    )
+    assert system.module("broken").BREAKS in failures
+
+
+def test_the_systems_stand_in_the_order_in_which_they_are_taught() -> None:
+    order = (SYSTEMS[0].folder.parents[1] / "order.txt").read_text().partition("\n")[2]
+    assert order.split() == [system.name for system in SYSTEMS], "add the system to order.txt"
+
+
+@runnable
 def test_a_system_is_short(system: System) -> None:
     lines = lines_of_code(system.folder / "system.py")
     assert lines <= LONGER.get(system.name, LINES)

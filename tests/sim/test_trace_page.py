@@ -189,8 +189,9 @@ def test_the_page_opens_at_the_violation_and_shows_the_tables(
 ) -> None:
     opened(browser, lost_write)
     finding = browser.find_element("id", "finding").text
-    assert "client-0 should not show done(2), but does" in finding
-    assert browser.find_element("id", "moment").text == "8.000000 s"
+    assert "invariant violated: write_lost(2)" in finding
+    assert browser.find_element("id", "moment").text.startswith("1.10")
+    opened(browser, lost_write, "#at=8")
     assert texts(column(browser, "client-0"), ".table li") == ["1", "2"]
     assert texts(column(browser, "backup-0"), ".table li") == ['1, "milk"']
     assert "crashed" in column(browser, "primary-0").text

@@ -152,7 +152,8 @@ def _tell_broken(system: System, player: Player, page: Path | None) -> bool:
     runs = [player(story, cluster) for story in system.stories(cluster)]
     failures = [failure for run in runs for failure in run.failures]
     breaks = [failure for failure in failures if failure.collection == broken.BREAKS]
-    for failure in breaks[:3]:
+    unexpected = [failure for failure in failures if failure.line and failure not in breaks]
+    for failure in (*unexpected[:2], *breaks[:2]):
         click.echo(f"It breaks: {failure}")
     if not breaks:
         others = ", ".join({failure.collection for failure in failures}) or "nothing"

@@ -12,9 +12,9 @@ from types import ModuleType
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.readers.text import read_text
 from bloomish.runtime.simulation.story.story import Story, parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.modules import read_text
 from bloomish.targets.spec import TargetSpec
 
 PACKAGE = "bloomish.programs.book"
@@ -95,10 +95,13 @@ def cluster_of(target: str) -> SimulatedCluster:
 
 
 def systems() -> list[System]:
-    """Return all systems by chapter and name; the exercises of a chapter come last."""
+    """Return all systems in the order of `order.txt`; others come last in their chapter."""
     book = Path(str(files("bloomish.programs"))) / "book"
     found = [System(page.parent) for page in book.glob("chapter?/*/README.md")]
-    return sorted(found, key=lambda one: (one.chapter, one.has("exercise"), one.name))
+    lines = read_text(book / "order.txt").splitlines()
+    taught = [name for line in lines for name in line.partition("#")[0].split()]
+    places = {name: place for place, name in enumerate(taught)}
+    return sorted(found, key=lambda one: (one.chapter, places.get(one.name, len(places)), one.name))
 
 
 def find_system(name: str) -> System:

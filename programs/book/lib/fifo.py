@@ -21,9 +21,9 @@ class Fifo(Program):
 
     packet = channel(to=Address, sender=Address, number=int, message=Any)
     ranked = scratch(to=Address, rank=int, message=Any)
-    sent = table(to=Key(Address), count=Max(int))
-    waiting = table(sender=Key(Address), number=Key(int), message=Any)
-    taken = table(sender=Key(Address), count=Max(int))
+    sent = table(to=Key(Address), count=Max(int), durable=True)
+    waiting = table(sender=Key(Address), number=Key(int), message=Any, durable=True)
+    taken = table(sender=Key(Address), count=Max(int), durable=True)
 
     ranked(to, index(message, per=to), message) <= send(to, message)
     sent(to, 0) <= send(to, _)

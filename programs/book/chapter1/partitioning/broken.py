@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "got"
+BREAKS = "misplaced"
 DIFFERENCE = """
 - Messages.store(part, key, value) <~ put(key, value) & places(owner(key, size(parts)), part)
 + Messages.store(part, key, value) <~ put(key, value) & places(owner(value, size(parts)), part)

@@ -6,11 +6,11 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 1.
 from zlib import crc32
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, function, here, index, input, output, roster, scratch,
-    size, table, variables,
+    Address, Cluster, Program, _, channel, function, ghost, here, index, input, invariant, output,
+    roster, scratch, size, table, variables,
 )
 
-asker, key, number, part, place, value = variables("asker key number part place value")
+asker, key, part, place, value = variables("asker key part place value")
 
 
 @function
@@ -30,6 +30,15 @@ class Part(Messages):
 
     held(key, value) <= Messages.store(_, key, value)
     Messages.answer(asker, key, value) <~ Messages.ask(_, asker, key) & held(key, value)
+
+    # The claim: a node holds only its own keys.
+    parts = roster("part")
+    places = scratch(place=int, part=Address)
+    misplaced = invariant(key=str)
+    ghost(places, misplaced)
+
+    places(index(part), part) <= parts(part)
+    misplaced(key) <= held(key, _) & places(place, here) & (place != owner(key, size(parts)))
 
 
 class Client(Messages):

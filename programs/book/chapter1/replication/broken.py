@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "got"
+BREAKS = "held"
 DIFFERENCE = """
 - Messages.store(replica, key, value) <~ rows(key, value) & replicas(replica)
 + Messages.store(replica, key, value) <~ put(key, value) & replicas(replica)

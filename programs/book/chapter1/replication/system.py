@@ -4,12 +4,12 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 1.
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, here, index, input, output, roster, scratch, table,
-    variables,
+    Address, Cluster, Program, _, channel, converged, here, index, input, output, roster, scratch,
+    table, variables,
 )
 
-asker, key, number, place, replica, many, value = variables(
-    "asker key number place replica many value"
+asker, key, many, number, place, replica, value = variables(
+    "asker key many number place replica value"
 )
 
 
@@ -24,6 +24,8 @@ class Replica(Messages):
 
     held(key, value) <= Messages.store(_, key, value)
     Messages.answer(asker, number, value) <~ Messages.ask(_, asker, number, key) & held(key, value)
+
+    converged(held)
 
 
 class Client(Messages):

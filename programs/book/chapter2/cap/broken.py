@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "done"
+BREAKS = "stale_read"
 DIFFERENCE = """
 - quorum(size(members) // 2 + 1) <= members(here)
 + quorum(1) <= members(here)

@@ -57,7 +57,8 @@ def _row(target: str) -> tuple[int, int, int, str, str]:
     answers = (_answers(cut, FEW), _answers(cut, MANY), _answers(_play(target, DEATH), FEW + MANY))
     history = History(tuple(pair_events(enumerate(_events(cut.records), start=1))))
     judgement = linearizable(history, find_model("register"), "")
-    return *answers, judgement.verdict, "no" if cut.failures else "yes"
+    differ = any(failure.collection == "store" for failure in cut.failures)
+    return *answers, judgement.verdict, "no" if differ else "yes"
 
 
 def _play(target: str, fault: str) -> Played:

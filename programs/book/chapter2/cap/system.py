@@ -4,12 +4,13 @@ Source: Attiya, Bar-Noy, Dolev, "Sharing Memory Robustly in Message-Passing Syst
 """
 
 from bloomish import (
-    Address, Cluster, Key, Lex, Max, Program, SetUnion, _, channel, converged, field, here, input,
-    notin, output, protocol, roster, scratch, size, table, variables,
+    Address, Cluster, Key, Lex, Max, Program, SetUnion, _, channel, converged, field, ghost, here,
+    input, invariant, notin, output, protocol, roster, scratch, size, table, use, variables,
 )
+from bloomish.programs.book.lib.fresh import Fresh
 
-asker, enough, last, node, nodes, number, value = variables(
-    "asker enough last node nodes number value"
+asker, enough, last, n, node, nodes, number, value = variables(
+    "asker enough last n node nodes number value"
 )
 
 Version = Lex(Max((int, Address)), Max(str))
@@ -23,8 +24,8 @@ class Node(Program):
     quorum = scratch(size=int)
     write = input(number=int, value=str)
     read = input(number=int)
-    writes = table(number=int, value=str)
-    store = table(one=Key(int), last=Version)
+    writes = table(number=int, value=str, durable=True)
+    store = table(one=Key(int), last=Version, durable=True)
     done = output(number=int, value=str)
     converged(store)
 
@@ -32,7 +33,7 @@ class Node(Program):
     store <= [(1, ((0, ""), ""))]
 
     # 1. Ask a quorum for its latest versions.
-    wanted = table(number=int)
+    wanted = table(number=int, durable=True)
     ask = channel(to=Address, asker=Address, number=int)
     answer = channel(to=Address, node=Address, number=int, last=Version)
     answers = table(number=Key(int), nodes=SetUnion(Address), last=Version)
@@ -46,7 +47,7 @@ class Node(Program):
     known(number, last) <= answers(number, nodes, last) & quorum(enough) & (size(nodes) >= enough)
 
     # 2. Copy the new version, or the one that was read, to a quorum.
-    version = table(number=Key(int), last=Version)
+    version = table(number=Key(int), last=Version, durable=True)
     copy = channel(to=Address, asker=Address, number=int, last=Version)
     copied = channel(to=Address, node=Address, number=int)
     copies = table(number=Key(int), nodes=SetUnion(Address))
@@ -63,6 +64,16 @@ class Node(Program):
     done(number, last.value()) <= (
         version(number, last) & copies(number, nodes) & quorum(enough) & (size(nodes) >= enough)
     )
+
+    # The claim: no operation ends with a version older than one that was done before it began.
+    fresh = use(Fresh, reader="node")
+    stale_read = invariant(number=int)
+    ghost(stale_read)
+
+    fresh.began <= wanted
+    fresh.returned(number, field(last.version(), 0, int)) <= done(number, _) & version(number, last)
+    fresh.finished(n) <= fresh.returned(_, n)
+    stale_read(number) <= fresh.stale(number, _, _)
 
 
 cluster = Cluster(node=Node * 5)

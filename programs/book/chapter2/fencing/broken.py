@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "content"
+BREAKS = "stale_text"
 DIFFERENCE = """
 -     Messages.write(_, token, text) & content(1, last, _) & (token >= last)
 +     Messages.write(_, token, text)

@@ -5,8 +5,8 @@ section 2.4, whose sequencers are the tokens here.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, here, input, min_, notin, periodic,
-    protocol, roster, scratch, table, variables,
+    Address, Cluster, Key, Max, Program, _, argmax, channel, ghost, here, input, invariant, max_,
+    min_, notin, periodic, protocol, roster, scratch, table, variables,
 )
 
 client, last, now_, server, text, token, until = variables(
@@ -27,7 +27,8 @@ class Lock(Messages):
     protocol(by="one lock server, and a new token for each holder")
 
     beat = periodic(0.1)
-    lease = table(one=Key(int), client=Address, token=int, until=int)
+    lease = table(one=Key(int), client=Address, token=int, until=int, durable=True)
+    clock = scratch(beats=int)
     held = scratch(until=int)
     waiting = table(client=Address)
     first = scratch(client=Address)
@@ -35,9 +36,10 @@ class Lock(Messages):
     lease <= [(1, "", 0, 0)]
     waiting(client) <= Messages.acquire(_, client)
     first(min_(client)) <= waiting(client)
-    held(until) <= beat(now_) & lease(1, _, _, until) & (now_ < until)
+    clock(max_(now_)) <= beat(now_)     # after a pause, several beats share a tick
+    held(until) <= clock(now_) & lease(1, _, _, until) & (now_ < until)
     lease(1, client, token + 1, now_ + LEASE) <+- (
-        beat(now_) & notin(held(_)) & first(client) & lease(1, _, token, _)
+        clock(now_) & notin(held(_)) & first(client) & lease(1, _, token, _)
     )
     Messages.granted(client, token + 1) <~ (
         beat(_) & notin(held(_)) & first(client) & lease(1, _, token, _)
@@ -48,12 +50,22 @@ class Lock(Messages):
 class File(Messages):
     protocol(by="tokens only grow")
 
-    content = table(one=Key(int), token=int, text=str)
+    content = table(one=Key(int), token=int, text=str, durable=True)
 
     content <= [(1, 0, "")]
-    content(1, token, text) <+- (
+
+    # Of the writes that share a tick, the one with the greatest token wins.
+    content(1, max_(token), argmax(text, by=token)) <+- (
         Messages.write(_, token, text) & content(1, last, _) & (token >= last)
     )
+
+    # The claim: the file never holds the text of an earlier holder than one who has written.
+    latest = table(token=Max(int))
+    stale_text = invariant(token=int, latest=int)
+    ghost(latest, stale_text)
+
+    latest(token) <+ Messages.write(_, token, _)
+    stale_text(token, last) <= content(1, token, _) & latest(last) & (token < last)
 
 
 class Client(Messages):

@@ -2,9 +2,9 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "got"
+BREAKS = "stale_read"
 DIFFERENCE = """
--     log(n, here, number, "") & log(last, _, _, value) & (value != "") & (last < n)
-+     read(number) & log(last, _, _, value) & (value != "")
+- latest(number, max_(last)) <= reads(n, number) & writes(last, _, _, _) & (last < n)
++ latest(number, max_(last)) <= read(number) & writes(last, _, _, _)
 """
 cluster = changed(__file__, DIFFERENCE)

@@ -5,23 +5,23 @@ Source: Schneider, "Implementing Fault-Tolerant Services Using the State Machine
 """
 
 from bloomish import (
-    Address, Cluster, _, argmin, count, field, here, input, max_, min_, notin, output, scratch,
-    size, variables,
+    Address, Cluster, _, argmin, converged, count, field, here, input, max_, min_, notin, now,
+    output, scratch, size, variables,
 )
-from bloomish.programs.book.chapter4.zab.system import Node
+from bloomish.programs.book.chapter4.zab.system import Zab
 
 change, first, last, n, name, node, voters, what = variables(
     "change first last n name node voters what"
 )
 
 
-class Member(Node):
+class Member(Zab):
     ask = input(what=str, name=str)
     log = scratch(n=int, what=str, name=str, node=Address)
 
-    Node.wishes((what, name, here)) <= ask(what, name)
-    log(n, field(change, 0, str), field(change, 1, str), field(change, 2, Address)) <= (
-        Node.delivered(n, change)
+    Zab.wishes((now(), what, name, here)) <= ask(what, name)
+    log(n, field(change, 1, str), field(change, 2, str), field(change, 3, Address)) <= (
+        Zab.delivered(n, change)
     )
 
     # Election: the first candidate wins.
@@ -29,24 +29,28 @@ class Member(Node):
     leads(name, argmin(node, by=n)) <= log(n, "lead", name, node)
 
     # Mutual exclusion: the lock belongs to the first who has not given it back.
+    given_back = scratch(n=int)
     holds = output(lock=str, node=Address)
-    holds(name, argmin(node, by=n)) <= (
-        log(n, "lock", name, node) & notin(log(_, "unlock", name, node))
-    )
+    given_back(n) <= log(n, "lock", name, node) & log(last, "unlock", name, node) & (n < last)
+    holds(name, argmin(node, by=n)) <= log(n, "lock", name, node) & notin(given_back(n))
 
     # Commit: all have said yes before anybody lost patience.
+    yes = scratch(name=str, node=Address, n=int)
     said_yes = scratch(name=str, voters=int, last=int)
     lost_patience = scratch(name=str, first=int)
     too_late = scratch(name=str)
     commits = output(name=str)
     aborts = output(name=str)
-    said_yes(name, count(), max_(n)) <= log(n, "yes", name, _)
+    yes(name, node, min_(n)) <= log(n, "yes", name, node)
+    said_yes(name, count(), max_(n)) <= yes(name, _, n)
     lost_patience(name, min_(n)) <= log(n, "no", name, _)
     too_late(name) <= lost_patience(name, first) & said_yes(name, _, last) & (first < last)
     commits(name) <= (
-        said_yes(name, voters, _) & (voters == size(Node.members)) & notin(too_late(name))
+        said_yes(name, voters, _) & (voters == size(Zab.members)) & notin(too_late(name))
     )
     aborts(name) <= lost_patience(name, _) & notin(commits(name))
+
+    converged(leads, holds, aborts)
 
 
 cluster = Cluster(node=Member * 3)

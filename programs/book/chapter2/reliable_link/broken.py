@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "balance"
+BREAKS = "booked_twice"
 DIFFERENCE = """
 - payments(payer, number, amount) <= Messages.payment(_, payer, number, amount)
 + payments(payer, tick_number(), amount) <= Messages.payment(_, payer, _, amount)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "inside"
+BREAKS = "both_inside"
 DIFFERENCE = """
 - orders(min_(node)) <= nodes(node)
 + orders(here) <= nodes(here)

@@ -5,32 +5,42 @@ Programs" (IEEE TC 1979); Dijkstra, "Cooperating Sequential Processes" (1965), f
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, here, input, min_, notin, roster, scratch, table,
-    variables,
+    Address, Cluster, Program, SetUnion, _, channel, each, ghost, here, input, invariant, min_,
+    notin, roster, scratch, table, variables,
 )
 
-node, owner = variables("node owner")
+node, owner, owners = variables("node owner owners")
 
 
 class Node(Program):
     nodes = roster("node")
     enter = input(number=int)
     submit = channel(to=Address, owner=Address, durable=True)
-    raised = channel(to=Address, owner=Address, durable=True)
+    raised = channel(to=Address, owners=SetUnion(Address))
     orders = scratch(node=Address)
+    ordered = table(owners=SetUnion(Address), durable=True)
     flags = table(owner=Address, durable=True)
     others = scratch(owner=Address)
     inside = table(owner=Address, durable=True)
 
-    # One node orders the flags.  Its messages arrive everywhere in the order of sending.
+    # One node orders the flags.  Each of its messages has all flags so far, so none overtakes.
     orders(min_(node)) <= nodes(node)
     submit(node, here) <~ enter(_) & orders(node)
-    raised(node, owner) <~ submit(_, owner) & nodes(node)
+    ordered({owner}) <= submit(_, owner)
+    raised(node, owners) <~ ordered(owners) & nodes(node)
 
     # Once the own flag is up, look for others.  This asks nobody: each node has a copy.
-    flags(owner) <= raised(_, owner)
+    flags(owner) <= raised(_, owners) & each(owner, owners)
     others(owner) <= flags(owner) & (owner != here)
-    inside(here) <= raised(_, here) & notin(others(_))
+    inside(here) <= flags(here) & notin(others(_))
+
+    # The claim: the two are never both inside.
+    call = channel(to=Address, owner=Address)
+    both_inside = invariant(other=Address)
+    ghost(call, both_inside)
+
+    call(node, here) <~ inside(here) & nodes(node)
+    both_inside(owner) <= inside(here) & call(_, owner) & (owner != here)
 
 
 cluster = Cluster(node=Node * 2)

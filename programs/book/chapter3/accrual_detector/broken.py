@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "dead"
+BREAKS = "false_alarm"
 DIFFERENCE = """
 - phi((now() - last) * WINDOW / (last - first) * 0.434) <= (
 + phi((now() - last) / 0.1 * 0.434) <= (

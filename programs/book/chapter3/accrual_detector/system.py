@@ -5,12 +5,12 @@ Sources: Hayashibara et al., "The phi Accrual Failure Detector" (SRDS 2004); Lak
 """
 
 from bloomish import (
-    Address, Cluster, Key, Min, Program, _, channel, const, input, max_, now, output, periodic,
-    protocol, roster, scratch, table, variables,
+    Address, Cluster, Key, Min, Program, _, channel, const, ghost, input, invariant, max_, now,
+    output, periodic, protocol, roster, scratch, table, variables,
 )
 
-app, busy, first, last, level, limit, mean, n, node, time = variables(
-    "app busy first last level limit mean n node time"
+app, busy, first, last, level, limit, n, node, number = variables(
+    "app busy first last level limit n node number"
 )
 
 WINDOW = 10
@@ -29,19 +29,15 @@ class Heart(Pulse):
     beat = periodic(0.1)
     work = input(every=int)
     load = table(one=Key(int), every=int)
-    sent = table(one=Key(int), number=int)
-    due = scratch(number=int)
 
     load <= [(1, 1)]
-    sent <= [(1, 0)]
-    load(1, busy) <+- work(busy)
-    due(n) <= beat(time) & load(1, busy) & (time % busy == 0) & sent(1, n)
-    Pulse.pulse(node, n) <~ due(n) & watchers(node)
-    sent(1, n + 1) <+- due(n)
+    load(1, max_(busy)) <+- work(busy) & (busy > 0)
+    Pulse.pulse(node, n) <~ beat(n) & load(1, busy) & (n % busy == 0) & watchers(node)
 
 
 class Watcher(Pulse):
     look = periodic(0.05)
+    past = const(number=int)
     arrivals = table(number=Key(int), time=Min(float))
     latest = scratch(number=int)
     phi = scratch(level=float)
@@ -50,7 +46,11 @@ class Watcher(Pulse):
     dead = output(app=str)
 
     limits <= [("load balancer", 1.5), ("replace the disk", 8.0)]
-    arrivals(n, now()) <= Pulse.pulse(_, n)
+
+    # The watcher begins as if the heart had just beaten on time.  It numbers the arrivals itself.
+    past <= [(number,) for number in range(WINDOW + 1)]
+    arrivals(0 - n, now() - n * 0.1) <= past(n)
+    arrivals(n + 1, now()) <+ Pulse.pulse(_, _) & latest(n)
     latest(max_(n)) <= arrivals(n, _)
 
     # If intervals are as long as they were, a silence this long has the chance 10 ** -phi.
@@ -60,6 +60,16 @@ class Watcher(Pulse):
     suspects(app) <+ look(_) & phi(level) & limits(app, limit) & (level > limit)
     suspects(app) <- look(_) & phi(level) & limits(app, limit) & (level <= limit)
     dead(app) <= suspects(app)
+
+    # The claim: a silence of the usual length alarms nobody.
+    false_alarm = invariant(app=str)
+    ghost(false_alarm)
+
+    false_alarm(app) <= (
+        look(_) & phi(level) & limits(app, limit) & (level > limit)
+        & latest(n) & arrivals(n, last) & arrivals(n - WINDOW, first)
+        & (now() - last <= (last - first) / WINDOW)
+    )
 
 
 cluster = Cluster(heart=Heart, watcher=Watcher)

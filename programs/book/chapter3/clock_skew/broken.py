@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "current"
+BREAKS = "write_lost"
 DIFFERENCE = """
 - stamp(key, field(seen.stamp(), 0, float) + 0.000001) <= put(key, _) & store(key, seen)
 """

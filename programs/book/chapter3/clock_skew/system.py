@@ -4,8 +4,8 @@ Source: Kulkarni et al., "Logical Physical Clocks" (OPODIS 2014).
 """
 
 from bloomish import (
-    Address, Cluster, Key, LWWRegister, Max, Program, _, channel, converged, field, here, input,
-    now, output, roster, scratch, table, variables,
+    Address, Cluster, Key, LWWRegister, Max, Program, _, channel, converged, field, ghost, here,
+    input, invariant, now, output, roster, scratch, table, variables,
 )
 
 key, node, seen, time, value, version = variables("key node seen time value version")
@@ -28,6 +28,16 @@ class Replica(Program):
     copy(node, key, version) <~ store(key, version) & replicas(node)
     store(key, version) <= copy(_, key, version)
     current(key, version.value()) <= store(key, version)
+
+    # The claim: a write replaces the version that its writer has seen.
+    replaced = table(key=str, time=float)
+    write_lost = invariant(key=str)
+    ghost(replaced, write_lost)
+
+    replaced(key, field(seen.stamp(), 0, float)) <+ put(key, _) & store(key, seen)
+    write_lost(key) <= (
+        replaced(key, time) & store(key, seen) & (field(seen.stamp(), 0, float) <= time)
+    )
 
 
 cluster = Cluster(replica=Replica * 2)

@@ -22,7 +22,7 @@ class Messages(Program):
 class Server(Messages):
     protocol(by="no clock is off by more than ERROR")
     beat = periodic(0.01)
-    commits = table(client=Key(Address), number=Key(int), stamp=float)
+    commits = table(client=Key(Address), number=Key(int), stamp=float, durable=True)
 
     # The stamp is later than the true time.  Answer when the true time is later than the stamp.
     commits(client, number, now() + ERROR) <+ (
@@ -38,7 +38,7 @@ class Client(Messages):
 
     protocol(by="one stamp for each transaction")
 
-    transaction = input(number=int, server=Address)
+    transaction = input(number=Key(int), server=Address)
     wanted = table(number=int, server=Address)
     done = table(number=Key(int), stamp=float)
     out_of_order = invariant(number=int, stamp=float, later=float)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "suspected"
+BREAKS = "fooled_again"
 DIFFERENCE = """
 - patience(peer, beats + 2) <+ (
 -     heartbeat(_, peer) & suspect(peer) & silence(peer, beats) & (beats < LONG)

@@ -3,10 +3,12 @@
 Source: Chandra, Toueg, "Unreliable Failure Detectors for Reliable Distributed Systems" (JACM 1996).
 """
 
-from bloomish import Address, Cluster, Program, output, roster, use, variables
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish import (
+    Address, Cluster, Program, _, ghost, invariant, output, roster, table, use, variables,
+)
+from bloomish.programs.failure_detector import LONG, FailureDetector
 
-(peer,) = variables("peer")
+beats, before, peer = variables("beats before peer")
 
 
 class Member(Program):
@@ -17,6 +19,21 @@ class Member(Program):
     detector.told(peer) <= members(peer)
     detector.watched(peer) <= members(peer)
     suspected(peer) <= detector.suspect(peer)
+
+    # The claim: every long silence is suspected, and no silence fools a node twice.
+    fooled = table(peer=Address, beats=int)
+    overlooked = invariant(peer=Address)
+    fooled_again = invariant(peer=Address)
+    ghost(fooled, overlooked, fooled_again)
+
+    overlooked(peer) <= detector.silence(peer, beats) & (beats > LONG + 2)
+    fooled(peer, beats) <+ (
+        detector.heartbeat(_, peer) & suspected(peer) & detector.silence(peer, beats)
+        & (beats < LONG)
+    )
+    fooled_again(peer) <= (
+        suspected(peer) & detector.silence(peer, beats) & fooled(peer, before) & (beats <= before)
+    )
 
 
 cluster = Cluster(member=Member * 3)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "suspected"
+BREAKS = "trusted"
 DIFFERENCE = """
 - dead(peer, next) <~ detector.beat(_) & members(peer) & detector.suspect(next)
 + dead(here, next) <~ detector.beat(_) & detector.suspect(next)

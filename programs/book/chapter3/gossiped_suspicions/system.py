@@ -5,8 +5,8 @@ figure 3: from weak to strong completeness.
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, here, index, output, roster, scratch, size, table,
-    use, variables,
+    Address, Cluster, Program, _, channel, converged, ghost, here, index, notin, output, roster,
+    scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
@@ -33,6 +33,13 @@ class Member(Program):
     known(sender) <- alive(_, sender)
     known(peer) <+ dead(_, peer)
     suspected(peer) <= known(peer)
+
+    # The claim: in the end, all nodes that live trust the same nodes.
+    trusted = scratch(peer=Address)
+    ghost(trusted)
+    converged(trusted)
+
+    trusted(peer) <= members(peer) & notin(known(peer))
 
 
 cluster = Cluster(member=Member * 4)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "exactly"
+BREAKS = "guessed"
 DIFFERENCE = """
 -     known(name, followers) & heard(name, answered) & (size(answered) == size(parts))
 +     known(name, followers)

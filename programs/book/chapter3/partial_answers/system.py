@@ -4,8 +4,8 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 3.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, SetUnion, _, channel, here, input, output, roster,
-    size, table, variables,
+    Address, Cluster, Key, Max, Program, SetUnion, _, channel, ghost, here, input, invariant, notin,
+    output, roster, scratch, size, table, variables,
 )
 
 answered, asker, follower, followers, name, node = variables(
@@ -26,6 +26,7 @@ class Part(Messages):
 
     follows(name, {follower}) <= follow(name, follower)
     asked(asker, name) <= Messages.ask(_, asker, name)
+    follows(name, set()) <= asked(_, name)      # "none" is an answer, too
     Messages.answer(asker, here, name, followers) <~ asked(asker, name) & follows(name, followers)
 
 
@@ -46,6 +47,18 @@ class Asker(Messages):
     exactly(name, size(followers)) <= (
         known(name, followers) & heard(name, answered) & (size(answered) == size(parts))
     )
+
+    # The claim: no number is exact before all parts have answered, and in the end one is.
+    answers = table(name=str, part=Address)
+    guessed = invariant(name=str, missing=Address)
+    pre = scratch(name=str)
+    post = scratch(name=str)
+    ghost(answers, guessed, pre, post)
+
+    answers(name, node) <= Messages.answer(_, node, name, _)
+    guessed(name, node) <= exactly(name, _) & parts(node) & notin(answers(name, node))
+    pre <= asked
+    post(name) <= exactly(name, _)
 
 
 cluster = Cluster(part=Part * 3, asker=Asker)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "heads"
+BREAKS = "work_lost"
 DIFFERENCE = """
 - heads(version) <= parent(version, _) & notin(before(version, _))
 + heads(max_(version)) <= parent(version, _) & notin(before(version, _))

@@ -4,8 +4,8 @@ Source: Parker et al., "Detection of Mutual Inconsistency in Distributed Systems
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, input, notin, output, roster, table,
-    variables,
+    Address, Cluster, Program, _, channel, converged, ghost, input, invariant, notin, output,
+    roster, table, variables,
 )
 
 middle, node, old, version = variables("middle node old version")
@@ -28,6 +28,12 @@ class Replica(Program):
     before(old, version) <= parent(version, old)
     before(old, version) <= before(old, middle) & parent(version, middle)
     heads(version) <= parent(version, _) & notin(before(version, _))
+
+    # The claim: a version on which nothing builds is shown.
+    work_lost = invariant(version=str)
+    ghost(work_lost)
+
+    work_lost(version) <= parent(version, _) & notin(parent(_, version)) & notin(heads(version))
 
 
 cluster = Cluster(replica=Replica * 2)

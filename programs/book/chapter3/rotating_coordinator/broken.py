@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "decided"
+BREAKS = "post"
 DIFFERENCE = """
 - round(n + 1) <+ turn(n, leader) & detector.suspect(leader)
 """

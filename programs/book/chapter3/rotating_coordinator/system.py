@@ -5,8 +5,8 @@ section 6.2.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Lex, Max, Program, SetUnion, _, channel, here, index, input, invariant,
-    notin, protocol, roster, scratch, size, table, use, variables,
+    Address, Cluster, Key, Lex, Max, Program, SetUnion, _, channel, ghost, here, index, input,
+    invariant, notin, protocol, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
@@ -22,10 +22,10 @@ class Node(Program):
     detector = use(FailureDetector)
     ring = scratch(place=int, node=Address)
     propose = input(value=str)
-    vote = table(of=Lex(Max(int), Max(str)))        # the last proposal that it accepted
-    round = table(number=Max(int))
+    vote = table(of=Lex(Max(int), Max(str)), durable=True)  # the last proposal that it accepted
+    round = table(number=Max(int), durable=True)
     turn = scratch(round=int, leader=Address)       # its round, and who coordinates it
-    decided = table(value=str)
+    decided = table(value=str, durable=True)
 
     detector.told(node) <= members(node)
     detector.watched(node) <= members(node)
@@ -40,9 +40,10 @@ class Node(Program):
     tell(node, n, here, last) <~ turn(n, _) & vote(last) & members(node)
     heard(n, {node}, last) <= tell(_, n, node, last)
     round(n) <+ tell(_, n, _, _)
+    vote((0, last.value())) <+ tell(_, _, _, last) & notin(vote(_))     # if it has no own value
 
     # 2. With a majority, the coordinator of the round proposes the latest of these values.
-    proposal = table(round=Key(int), value=str)
+    proposal = table(round=Key(int), value=str, durable=True)
     offer = channel(to=Address, round=int, value=str)
     proposal(n, best.value()) <+ (
         turn(n, here) & heard(n, nodes, best) & (size(nodes) > size(members) / 2)
@@ -68,6 +69,14 @@ class Node(Program):
     decided(value) <= tell_decision(_, value)
     tell_decision(node, value) <~ decided(value) & members(node)
     two_decisions(value, other) <= decided(value) & decided(other) & (value < other)
+
+    # The claim has a second half: a node that knows a value decides in the end.
+    pre = scratch(node=Address)
+    post = scratch(node=Address)
+    ghost(pre, post)
+
+    pre(here) <= vote(_)
+    post(here) <= decided(_)
 
 
 cluster = Cluster(node=Node * 3)

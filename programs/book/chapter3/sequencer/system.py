@@ -5,15 +5,15 @@ Survey" (Computing Surveys 2004), section 4.1.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, converged, index, input, protocol, roster,
-    scratch, table, variables,
+    Address, Cluster, Key, Max, Program, _, channel, converged, here, index, input, protocol,
+    roster, scratch, table, variables,
 )
 
-node, number, place, rank, text = variables("node number place rank text")
+client, node, number, place, rank, text = variables("client node number place rank text")
 
 
 class Messages(Program):
-    submit = channel(to=Address, text=str)
+    submit = channel(to=Address, client=Address, text=str)
     ordered = channel(to=Address, number=Key(int), text=str)
 
 
@@ -21,7 +21,7 @@ class Client(Messages):
     sequencers = roster("sequencer")
     say = input(text=str)
 
-    Messages.submit(node, text) <~ say(text) & sequencers(node)
+    Messages.submit(node, here, text) <~ say(text) & sequencers(node)
 
 
 class Sequencer(Messages):
@@ -30,7 +30,7 @@ class Sequencer(Messages):
     ranked = scratch(rank=int, text=str)
 
     next <= [(0,)]
-    ranked(index(text), text) <= Messages.submit(_, text)
+    ranked(index((text, client)), text) <= Messages.submit(_, client, text)
     next(number + rank + 1) <+ next(number) & ranked(rank, _)
     Messages.ordered(node, number + rank, text) <~ (
         next(number) & ranked(rank, text) & replicas(node)

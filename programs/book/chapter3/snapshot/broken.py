@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "all_money"
+BREAKS = "miscounted"
 DIFFERENCE = """
 - deliver(sender, number, message) <= waiting(sender, number, message) & taken(sender, number)
 + deliver(sender, number, message) <= waiting(sender, number, message)

@@ -5,8 +5,8 @@ Source: Chandy, Lamport, "Distributed Snapshots: Determining Global States of Di
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, SetUnion, _, channel, count, field, here, input, not_,
-    notin, output, protocol, roster, scratch, size, sum_, table, use, variables,
+    Address, Cluster, Key, Program, SetUnion, _, channel, count, field, ghost, here, input,
+    invariant, not_, notin, output, protocol, roster, scratch, size, sum_, table, use, variables,
 )
 from bloomish.programs.book.lib.fifo import Fifo
 
@@ -29,13 +29,15 @@ class Bank(Audit):
     links = use(Fifo)
     pay = input(to=Address, amount=int)
     start = input(number=int)
-    money = table(one=Key(int), amount=int)
+    money = table(one=Key(int), amount=int, durable=True)
+    paid = scratch(to=Address, amount=int)
     change = scratch(bank=Address, number=int, amount=int)
     changed = scratch(amount=int)
 
     money <= [(1, 100)]
-    links.send(to, ("pay", amount)) <= pay(to, amount)
-    change(to, OWN, -amount) <= pay(to, amount)
+    paid(to, amount) <= pay(to, amount) & Audit.banks(to) & (to != here)
+    links.send(to, ("pay", amount)) <= paid(to, amount)
+    change(to, OWN, -amount) <= paid(to, amount)
     change(sender, number, field(message, 1, int)) <= (
         links.deliver(sender, number, message) & (field(message, 0, str) == "pay")
     )
@@ -45,7 +47,7 @@ class Bank(Audit):
     # When the count begins, save the own money, and send a marker over each link.
     marker = scratch(sender=Address)
     begins = scratch(bank=Address)
-    saved = table(bank=Address, number=int, amount=int)
+    saved = table(bank=Address, number=int, amount=int, durable=True)
     marker(sender) <= links.deliver(sender, _, message) & (field(message, 0, str) == "marker")
     begins(here) <= start(_) & notin(saved(here, OWN, _))
     begins(here) <= marker(_) & notin(saved(here, OWN, _))
@@ -54,7 +56,7 @@ class Bank(Audit):
 
     # Until the marker of another bank arrives, its payments were on their way: save them, too.
     counting = scratch(bank=Address)
-    closed = table(banks=SetUnion(Address))
+    closed = table(banks=SetUnion(Address), durable=True)
     total = scratch(amount=int)
     closed <= [(set(),)]
     closed({sender}) <+ marker(sender)
@@ -79,6 +81,12 @@ class Auditor(Audit):
     shares(bank, amount) <= Audit.share(_, bank, amount)
     sums(count(), sum_(amount)) <= shares(_, amount)
     all_money(amount) <= sums(number, amount) & (number == size(Audit.banks))
+
+    # The claim: the count finds all money, and no more.
+    miscounted = invariant(amount=int)
+    ghost(miscounted)
+
+    miscounted(amount) <= all_money(amount) & (amount != 100 * size(Audit.banks))
 
 
 cluster = Cluster(bank=Bank * 3, auditor=Auditor)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "before"
+BREAKS = "cause_unknown"
 DIFFERENCE = """
 - latest(stamp) <= Messages.letter(_, _, stamp)
 """

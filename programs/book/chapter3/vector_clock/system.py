@@ -5,8 +5,8 @@ Mattern, "Virtual Time and Global States of Distributed Systems" (1989).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, VectorClock, _, channel, here, input, output, roster,
-    scratch, table, variables,
+    Address, Cluster, Key, Program, VectorClock, _, channel, ghost, here, input, invariant, not_,
+    output, roster, scratch, table, variables,
 )
 
 event, first, one, other, second, stamp, time, to = variables(
@@ -43,6 +43,15 @@ class Node(Messages):
     clock(stamp) <+ stamped(_, stamp)
     Messages.letter(to, event, stamp) <~ tell(event, to) & stamped(event, stamp)
     Messages.report(to, event, stamp) <~ stamped(event, stamp) & observers(to)
+
+    # The claim: the arrival of a letter comes after the letter.
+    cause_unknown = invariant(event=str)
+    ghost(cause_unknown)
+
+    cause_unknown(event) <= (
+        Messages.letter(_, event, time) & stamped("hear of " + event, stamp)
+        & not_(time.before(stamp))
+    )
 
 
 class Observer(Messages):

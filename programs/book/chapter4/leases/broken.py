@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "written"
+BREAKS = "stale_read"
 DIFFERENCE = """
 - written(max_(value)) <= beat(_) & waiting(value) & notin(lent(_))
 + written(max_(value)) <= beat(_) & waiting(value)

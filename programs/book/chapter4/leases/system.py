@@ -5,11 +5,12 @@ Consistency" (SOSP 1989).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, argmax, channel, here, input, max_, notin, now, output,
-    periodic, protocol, roster, scratch, table, variables,
+    Address, Cluster, Key, Program, _, argmax, channel, ghost, here, input, invariant, max_, notin,
+    now, output, periodic, protocol, roster, scratch, table, use, variables,
 )
+from bloomish.programs.book.lib.fresh import Fresh
 
-asked, cache, node, number, value, until = variables("asked cache node number value until")
+asked, cache, n, node, number, until, value = variables("asked cache n node number until value")
 
 LEASE = 1.0
 """For how many seconds a cache may answer without asking."""
@@ -19,30 +20,33 @@ class Messages(Program):
     protocol(by="clocks that are equally fast")
 
     ask = channel(to=Address, cache=Address, asked=float)
-    lend = channel(to=Address, value=str, until=float)
+    lend = channel(to=Address, version=int, value=str, until=float)
+    fresh = use(Fresh, reader="cache")
 
 
 class Server(Messages):
     beat = periodic(0.05)
     write = input(value=str)
-    current = table(one=Key(int), value=str)
+    current = table(one=Key(int), version=int, value=str, durable=True)
     waiting = table(value=str)
-    leases = table(cache=Key(Address), until=float)
+    leases = table(cache=Key(Address), until=float, durable=True)
     lent = scratch(cache=Address)
     written = output(value=str)
 
-    current <= [(1, "old")]
+    current <= [(1, 0, "old")]
     waiting <= write
 
     # While a write waits, there are no new leases.  It waits until the others have run out.
-    Messages.lend(cache, value, asked + LEASE) <~ (
-        Messages.ask(_, cache, asked) & current(1, value) & notin(waiting(_))
+    Messages.lend(cache, n, value, asked + LEASE) <~ (
+        Messages.ask(_, cache, asked) & current(1, n, value) & notin(waiting(_))
     )
     leases(cache, now() + LEASE) <+- Messages.ask(_, cache, _) & notin(waiting(_))
     lent(cache) <= leases(cache, until) & (now() <= until)
     written(max_(value)) <= beat(_) & waiting(value) & notin(lent(_))
-    current(1, value) <+- written(value)
+    current(1, n + 1, value) <+- written(value) & current(1, n, _)
     waiting(value) <- written(value)
+
+    Messages.fresh.finished(n) <= current(1, n, _)
 
 
 class Cache(Messages):
@@ -51,13 +55,21 @@ class Cache(Messages):
     servers = roster("server")
     renew = periodic(0.4)
     read = input(number=int)
-    copy = table(one=Key(int), value=str, until=float)
+    copy = table(one=Key(int), version=int, value=str, until=float)
     got = output(number=int, value=str)
 
-    copy <= [(1, "", 0.0)]
+    copy <= [(1, 0, "", 0.0)]
     Messages.ask(node, here, now()) <~ renew(_) & servers(node)
-    copy(1, argmax(value, by=until), max_(until)) <+- Messages.lend(_, value, until)
-    got(number, value) <= read(number) & copy(1, value, until) & (now() < until)
+    copy(1, max_(n), argmax(value, by=n), argmax(until, by=n)) <+- Messages.lend(_, n, value, until)
+    got(number, value) <= read(number) & copy(1, _, value, until) & (now() < until)
+
+    # The claim: the cache never answers with a value that the server has replaced.
+    stale_read = invariant(number=int)
+    ghost(stale_read)
+
+    Messages.fresh.began(number) <= got(number, _)
+    Messages.fresh.returned(number, n) <= got(number, _) & copy(1, n, _, _)
+    stale_read(number) <= Messages.fresh.stale(number, _, _)
 
 
 cluster = Cluster(server=Server, cache=Cache)

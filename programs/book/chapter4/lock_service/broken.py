@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "owner"
+BREAKS = "two_owners"
 DIFFERENCE = """
 - decided(e, n) <= backed(e, n, many) & (many > size(members) / 2)
 + decided(e, n) <= backed(e, n, many) & (many > 0)

@@ -5,13 +5,13 @@ section 2.4; Burrows, "The Chubby Lock Service for Loosely-Coupled Distributed S
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, field, here, input, min_, notin, roster,
-    scratch, table, use, variables,
+    Address, Cluster, Key, Max, Program, _, channel, field, ghost, here, input, invariant, min_,
+    notin, roster, scratch, table, use, variables,
 )
-from bloomish.programs.book.chapter4.zab.system import Node
+from bloomish.programs.book.chapter4.zab.system import Zab
 from bloomish.programs.failure_detector import FailureDetector
 
-change, client, lock, n, node, session = variables("change client lock n node session")
+change, client, lock, n, node, other, session = variables("change client lock n node other session")
 
 
 class Messages(Program):
@@ -20,7 +20,7 @@ class Messages(Program):
     holds = channel(to=Address, lock=str, n=int, client=Address)
 
 
-class Replica(Node, Messages):
+class Replica(Zab, Messages):
     """Numbers all requests. The first one has the lock, until its session ends."""
 
     clients = roster("client")
@@ -29,9 +29,9 @@ class Replica(Node, Messages):
     queue = scratch(lock=str, n=int, client=Address, session=int)
     first = scratch(lock=str, n=int)
 
-    Node.wishes((client, session, lock)) <= Messages.acquire(_, client, session, lock)
+    Zab.wishes((client, session, lock)) <= Messages.acquire(_, client, session, lock)
     requests(n, field(change, 0, Address), field(change, 1, int), field(change, 2, str)) <= (
-        Node.delivered(n, change)
+        Zab.delivered(n, change)
     )
     ended(client, session) <= requests(_, client, session, "")
     queue(lock, n, client, session) <= (
@@ -45,8 +45,8 @@ class Replica(Node, Messages):
     # The leader ends the session of a client that falls silent.
     Messages.sessions.told(client) <= clients(client)
     Messages.sessions.watched(client) <= clients(client)
-    Node.wish(here, (client, session, "")) <~ (
-        Node.detector.beat(_) & Node.detector.leader(here) & Messages.sessions.suspect(client)
+    Zab.wish(here, (client, session, "")) <~ (
+        Zab.detector.beat(_) & Zab.detector.leader(here) & Messages.sessions.suspect(client)
         & queue(_, _, client, session)
     )
 
@@ -59,6 +59,14 @@ class Client(Messages):
     Messages.sessions.told(node) <= nodes(node)
     Messages.acquire(node, here, session, lock) <~ take(session, lock) & nodes(node)
     owner(lock, (n, client)) <= Messages.holds(_, lock, n, client)
+
+    # The claim: no two clients get a lock under the same number.
+    grants = table(n=int, client=Address)
+    two_owners = invariant(n=int, one=Address, other=Address)
+    ghost(grants, two_owners)
+
+    grants(n, client) <= Messages.holds(_, _, n, client)
+    two_owners(n, client, other) <= grants(n, client) & grants(n, other) & (client < other)
 
 
 cluster = Cluster(node=Replica * 3, client=Client * 2)

@@ -21,9 +21,9 @@ class Primary(Messages):
     protocol(by="one node orders all writes")
 
     backups = roster("backup")
-    next = table(n=Max(int))
+    next = table(n=Max(int), durable=True)
     new = scratch(rank=int, text=str)
-    log = table(n=Key(int), text=str)
+    log = table(n=Key(int), text=str, durable=True)
 
     next <= [(1,)]
     new(index(text), text) <= Messages.write(_, _, text)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "answer"
+BREAKS = "post"
 DIFFERENCE = """
 - return len(replicas) // 2 + 1
 + return 3

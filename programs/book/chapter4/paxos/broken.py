@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "decided"
+BREAKS = "two_decisions"
 DIFFERENCE = """
 -     & (size(acceptors) > size(Paxos.nodes) / 2) & (best.version() == NEVER)
 +     & (size(acceptors) > size(Paxos.nodes) / 2)

@@ -1,19 +1,18 @@
-"""Raft: a leader copies its log to the others, and the log of a majority is what counts.
+"""Raft: a leader copies its log to the others, and commits the entries of its own term.
 
 Source: Ongaro, Ousterhout, "In Search of an Understandable Consensus Algorithm" (ATC 2014).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, SetUnion, _, channel, here, index, input, invariant,
-    max_, min_, notin, output, periodic, protocol, random, roster, scratch, size, table,
-    variables,
+    Address, Cluster, Key, Max, Program, SetUnion, _, channel, here, index, input, invariant, max_,
+    min_, notin, output, periodic, protocol, random, roster, scratch, size, table, variables,
 )
 
-at, beats, before, candidate, commit, i, j, leader, limit = variables(
-    "at beats before candidate commit i j leader limit"
+at, beats, before, candidate, i, j, leader, limit, mine, n = variables(
+    "at beats before candidate i j leader limit mine n"
 )
-mine, n, node, nodes, old, other, rank, t, text, voter, voters, yours = variables(
-    "mine n node nodes old other rank t text voter voters yours"
+node, nodes, old, other, rank, t, text, voter, voters, yours = variables(
+    "node nodes old other rank t text voter voters yours"
 )
 
 

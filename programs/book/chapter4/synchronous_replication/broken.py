@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "done"
+BREAKS = "write_lost"
 DIFFERENCE = """
 -     writes(client, number, _) & copies(number, backups) & (size(backups) == size(members))
 +     writes(client, number, _)

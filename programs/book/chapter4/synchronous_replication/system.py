@@ -4,8 +4,8 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 4.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, SetUnion, _, channel, here, input, roster, size, table,
-    variables,
+    Address, Cluster, Key, Program, SetUnion, _, channel, ghost, here, input, invariant, notin,
+    roster, size, table, variables,
 )
 
 backup, backups, client, number, server, value = variables(
@@ -20,11 +20,13 @@ class Store(Program):
     copy = channel(to=Address, primary=Address, number=int, value=str)
     copied = channel(to=Address, backup=Address, number=int)
     written = channel(to=Address, number=int)
+    inspect = channel(to=Address, number=int)
+    ghost(inspect)
 
 
 class Primary(Store):
     members = roster("backup")
-    writes = table(client=Address, number=int, value=str)
+    writes = table(client=Address, number=int, value=str, durable=True)
     copies = table(number=Key(int), backups=SetUnion(Address))
 
     writes(client, number, value) <= Store.write(_, client, number, value)
@@ -36,19 +38,27 @@ class Primary(Store):
 
 
 class Backup(Store):
-    store = table(number=int, value=str)
+    store = table(number=int, value=str, durable=True)
 
     store(number, value) <= Store.copy(_, _, number, value)
     Store.copied(server, here, number) <~ Store.copy(_, server, number, _)
 
+    # The claim: whoever was told that a write is done finds it at every backup.
+    write_lost = invariant(number=int)
+    ghost(write_lost)
+
+    write_lost(number) <= Store.inspect(_, number) & notin(store(number, _))
+
 
 class Client(Store):
     primaries = roster("primary")
-    put = input(number=int, value=str)
+    members = roster("backup")
+    put = input(number=Key(int), value=str)
     done = table(number=int)
 
     Store.write(server, here, number, value) <~ put(number, value) & primaries(server)
     done(number) <= Store.written(_, number)
+    Store.inspect(backup, number) <~ Store.written(_, number) & members(backup)
 
 
 cluster = Cluster(primary=Primary, backup=Backup * 2, client=Client)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "outcome"
+BREAKS = "post"
 DIFFERENCE = """
 - done(tx, False) <+ (
 -     voted(tx, node) & Messages.detector.suspect(node) & notin(knows(tx)) & notin(done(tx, _))

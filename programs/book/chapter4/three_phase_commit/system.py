@@ -4,12 +4,12 @@ Source: Skeen, "Nonblocking Commit Protocols" (SIGMOD 1981).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, SetUnion, _, channel, here, input, notin, output, protocol,
-    roster, size, table, use, variables,
+    Address, Cluster, Key, Program, SetUnion, _, channel, converged, ghost, here, input, notin,
+    output, protocol, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
-commit, coordinator, node, nodes, tx = variables("commit coordinator node nodes tx")
+node, nodes, tx = variables("node nodes tx")
 
 
 class Messages(Program):
@@ -28,24 +28,36 @@ class Messages(Program):
     ready = channel(to=Address, tx=str, node=Address)
     commit = channel(to=Address, tx=str, coordinator=Address)
     committed = channel(to=Address, tx=str, node=Address)
+    abort = channel(to=Address, tx=str)
 
 
 class Coordinator(Messages):
     begin = input(tx=str)
+    begun = table(tx=str)
     voters = table(tx=Key(str), nodes=SetUnion(Address))
-    prepared = table(tx=Key(str), nodes=SetUnion(Address))
+    unanimous = scratch(tx=str)
+    aborted = table(tx=str)
+    prepared = table(tx=str, node=Address)
+    awaited = scratch(tx=str)
     finished = table(tx=str, node=Address)  # the coordinator need not tell these nodes any more
 
+    Messages.detector.watched(node) <= Messages.participants(node)
+    begun <= begin
     Messages.ask(node, tx, here) <~ begin(tx) & Messages.participants(node)
-    voters(tx, {node}) <= Messages.yes(_, tx, node)
-    Messages.prepare(node, tx, here) <~ (
-        voters(tx, nodes) & (size(nodes) == size(Messages.participants))
-        & Messages.participants(node)
+    voters(tx, {node}) <= Messages.yes(_, tx, node) & notin(aborted(tx))
+    unanimous(tx) <= voters(tx, nodes) & (size(nodes) == size(Messages.participants))
+
+    # If a participant dies before all have voted, abort.  If it dies later, go on without it.
+    aborted(tx) <+ begun(tx) & Messages.detector.suspect(_) & notin(unanimous(tx))
+    Messages.abort(node, tx) <~ aborted(tx) & Messages.participants(node)
+    Messages.prepare(node, tx, here) <~ unanimous(tx) & Messages.participants(node)
+    prepared(tx, node) <= Messages.ready(_, tx, node)
+    awaited(tx) <= (
+        unanimous(tx) & Messages.participants(node)
+        & notin(prepared(tx, node)) & notin(Messages.detector.suspect(node))
     )
-    prepared(tx, {node}) <= Messages.ready(_, tx, node)
     Messages.commit(node, tx, here) <~ (
-        prepared(tx, nodes) & (size(nodes) == size(Messages.participants))
-        & Messages.participants(node) & notin(finished(tx, node))
+        prepared(tx, node) & notin(awaited(tx)) & notin(finished(tx, node))
     )
     finished(tx, node) <= Messages.committed(_, tx, node)
 
@@ -61,6 +73,7 @@ class Participant(Messages):
     knows(tx) <= Messages.prepare(_, tx, _) & notin(done(tx, False))
     Messages.ready(node, tx, here) <~ Messages.prepare(_, tx, node) & notin(done(tx, False))
     done(tx, True) <+ Messages.commit(_, tx, _) & notin(done(tx, _))
+    done(tx, False) <+ Messages.abort(_, tx) & notin(done(tx, _))
     Messages.committed(node, tx, here) <~ Messages.commit(_, tx, node)
 
     # If the coordinator is dead, what the participant knows decides.
@@ -71,6 +84,15 @@ class Participant(Messages):
         voted(tx, node) & Messages.detector.suspect(node) & notin(knows(tx)) & notin(done(tx, _))
     )
     outcome <= done
+
+    # The claim: all participants reach the same outcome, and none waits for ever.
+    pre = scratch(tx=str)
+    post = scratch(tx=str)
+    ghost(pre, post)
+    converged(outcome)
+
+    pre(tx) <= voted(tx, _)
+    post(tx) <= done(tx, _)
 
 
 cluster = Cluster(coordinator=Coordinator, participant=Participant * 2)

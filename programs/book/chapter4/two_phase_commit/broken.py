@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "done"
+BREAKS = "committed"
 DIFFERENCE = """
   outcome(tx, False) <= voted(tx, _, False)
 + outcome(tx, False) <+ in_doubt(tx, coordinator) & Commit.detector.suspect(coordinator)

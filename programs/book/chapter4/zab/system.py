@@ -5,16 +5,16 @@ Source: Junqueira, Reed, Serafini, "Zab: High-Performance Broadcast for Primary-
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, converged, count, each,
-    either, field, function, here, index, input, not_, notin, protocol, roster, scratch, size,
-    table, use, variables,
+    Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, converged, count, each, either,
+    field, function, here, index, input, not_, notin, protocol, roster, scratch, size, table, use,
+    variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
-best, change, changes, copied, e, item, leader, many, mine = variables(
-    "best change changes copied e item leader many mine"
+best, change, changes, copied, e, item, leader, many = variables(
+    "best change changes copied e item leader many"
 )
-n, node, nodes, of, old, rank = variables("n node nodes of old rank")
+mine, n, node, nodes, of, old, rank = variables("mine n node nodes of old rank")
 
 
 @function
@@ -28,7 +28,9 @@ def contains(changes: Any, change: Any) -> bool:
     return any(change == one for _, one in changes)
 
 
-class Node(Program):
+class Zab(Program):
+    """Delivers all `wishes` of all nodes, in one order."""
+
     protocol(by="one leader per epoch, majorities meet, and nobody leaves out a change")
 
     members = roster("node")
@@ -93,7 +95,6 @@ class Node(Program):
     )
 
     # 3. Broadcast.  The leader numbers the changes, and everybody takes them one after the other.
-    submit = input(change=Any)
     wishes = table(change=Any, durable=True)
     wish = channel(to=Address, change=Any)
     new = scratch(rank=int, change=Any)
@@ -101,7 +102,6 @@ class Node(Program):
     proposals = table(epoch=Key(int), n=Key(int), change=Any)
     propose = channel(to=Address, epoch=int, n=int, change=Any)
     received = table(epoch=Key(int), n=Key(int), change=Any)
-    wishes <= submit
     wish(leader, change) <~ (
         detector.beat(_) & detector.leader(leader) & wishes(change) & notin(delivered(_, change))
     )
@@ -120,6 +120,12 @@ class Node(Program):
         received(e, n, change) & promise(1, e, _) & history(1, e, changes)
         & (n == last(changes) + 1)
     )
+
+
+class Node(Zab):
+    submit = input(change=Any)
+
+    Zab.wishes <= submit
 
 
 cluster = Cluster(node=Node * 3)

@@ -12,6 +12,9 @@ def _quorum(write: int, read: int) -> Cluster:
     difference = f"""
 - quorum <= [(2, 2)]                      # of three replicas
 + quorum <= [({write}, {read})]
+
+- cluster = Cluster(replica=Replica * 3, client=Watched * 2)
++ cluster = Cluster(replica=Replica * 3, client=Client * 2)
 """
     return changed(str(SYSTEM), difference)
 

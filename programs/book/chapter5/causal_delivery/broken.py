@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "chat"
+BREAKS = "too_early"
 DIFFERENCE = """
 - read(1, {text}) <= arrived(text, after) & read(1, texts) & all_read(after, texts)
 + read(1, {text}) <= arrived(text, _)

@@ -4,11 +4,11 @@ Source: Birman, Joseph, "Reliable Communication in the Presence of Failures" (TO
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Program, SetUnion, _, channel, each, function, input, output,
-    roster, table, variables,
+    Address, Any, Cluster, Key, Program, SetUnion, _, channel, converged, each, function, ghost,
+    input, invariant, notin, output, roster, scratch, table, variables,
 )
 
-after, person, text, texts = variables("after person text texts")
+after, other, person, text, texts = variables("after other person text texts")
 
 
 @function(monotone=True)
@@ -30,6 +30,17 @@ class Person(Program):
     arrived(text, after) <= tell(_, text, after)
     read(1, {text}) <= arrived(text, after) & read(1, texts) & all_read(after, texts)
     chat(text) <= read(1, texts) & each(text, texts)
+
+    # The claim: a message is shown only together with all that its author had read.
+    missing = scratch(text=str, after=Any)
+    explained = scratch(text=str)
+    too_early = invariant(text=str)
+    ghost(missing, explained, too_early)
+    converged(chat)
+
+    missing(text, after) <= arrived(text, after) & each(other, after) & notin(chat(other))
+    explained(text) <= arrived(text, after) & notin(missing(text, after))
+    too_early(text) <= chat(text) & notin(explained(text))
 
 
 cluster = Cluster(person=Person * 3)

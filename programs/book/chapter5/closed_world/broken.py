@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "no"
+BREAKS = "wrong_no"
 DIFFERENCE = """
 -     asked(start, end) & notin(route(start, end))
 -     & known(1, heard) & (size(heard) == size(airlines))

@@ -4,12 +4,12 @@ Source: Reiter, "On Closed World Data Bases" (1978).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, SetUnion, _, channel, each, here, input, notin, output,
-    roster, size, table, variables,
+    Address, Any, Cluster, Key, Program, SetUnion, _, channel, each, ghost, here, input, invariant,
+    notin, output, roster, scratch, size, table, variables,
 )
 
-agent, airline, end, flight, flights, heard, start, stop = variables(
-    "agent airline end flight flights heard start stop"
+agent, airline, end, flight, flights, heard, one, other, start, stop = variables(
+    "agent airline end flight flights heard one other start stop"
 )
 
 
@@ -46,6 +46,18 @@ class Agent(Messages):
         asked(start, end) & notin(route(start, end))
         & known(1, heard) & (size(heard) == size(airlines))
     )
+
+    # The claim: a "no" never turns into a "yes", unless an airline publishes twice.
+    timetables = table(airline=Address, flights=Any)
+    changed = scratch(airline=Address)
+    refused = table(start=str, end=str)
+    wrong_no = invariant(start=str, end=str)
+    ghost(timetables, changed, refused, wrong_no)
+
+    timetables(airline, flights) <= Messages.timetable(_, airline, flights)
+    changed(airline) <= timetables(airline, one) & timetables(airline, other) & (one != other)
+    refused <+ no
+    wrong_no(start, end) <= refused(start, end) & notin(no(start, end)) & notin(changed(_))
 
 
 cluster = Cluster(airline=Airline * 3, agent=Agent)

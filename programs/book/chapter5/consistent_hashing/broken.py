@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "passed_on"
+BREAKS = "needless_move"
 DIFFERENCE = """
 - places(place_of(node, number), node) <= member(node) & numbers(number)
 + ranks = scratch(rank=int, node=Address)

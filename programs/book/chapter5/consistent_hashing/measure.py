@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from bloomish.programs.book.lib.ring import place_of
+from collections import Counter
+
+from bloomish.programs.book.lib.ring import CIRCLE, PLACES, place_of
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
@@ -27,16 +29,36 @@ def measure() -> Measured:
     places = [place_of(key, 0) for key in KEYS]
     remainder = sum(place % 3 != place % 4 for place in places) / len(KEYS)
     ring = len(moved) / len(KEYS)
+    largest = max(Counter(after.values()).values()) / len(KEYS)
+    shares = {places: _shares(places) for places in (1, PLACES, 128)}
     return Measured(
-        ("rule", "keys that move"),
-        [("remainder of a division by 3, then by 4", f"{remainder:.0%}"), ("ring", f"{ring:.0%}")],
+        ("rule", "keys that move", "largest share of a node"),
+        [
+            ("remainder of a division by 3, then by 4", f"{remainder:.0%}", "25%"),
+            ("the program, with 400 keys", f"{ring:.0%}", f"{largest:.0%}"),
+            *(
+                (f"ring, places per node: {places}", f"{one[-1]:.0%}", f"{max(one):.0%}")
+                for places, one in shares.items()
+            ),
+        ],
         {
             "with a ring, keys move to the new node only": {after[key] for key in moved}
             == {"node-3"},
             "that is about a quarter of them, instead of three quarters": ring < 0.35 < remainder,
+            "more places make the shares more even": max(shares[1]) > max(shares[128]),
+            "with 128 places, at most a tenth too many keys move": shares[128][-1] <= 1.1 / 4,
         },
     )
 
 
 def _owners(world: World) -> dict[str, str]:
     return {str(key): node for node in world.nodes for (key,) in world.rows(node, "serves")}
+
+
+def _shares(places: int) -> list[float]:
+    """Return the part of the circle that belongs to each of four nodes with so many places."""
+    ring = sorted((place_of(f"node-{node}", n), node) for node in range(4) for n in range(places))
+    shares = [0.0] * 4
+    for at, (place, node) in enumerate(ring):
+        shares[node] += (place - ring[at - 1][0]) % CIRCLE / CIRCLE
+    return shares

@@ -4,7 +4,8 @@ Source: Karger et al., "Consistent Hashing and Random Trees" (STOC 1997).
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, here, input, output, roster, table, use, variables,
+    Address, Cluster, Program, _, channel, ghost, here, input, invariant, output, roster, table,
+    use, variables,
 )
 from bloomish.programs.book.lib.ring import Ring
 
@@ -37,6 +38,14 @@ class Node(Program):
     served(key) <+ serves(key)
     passed_on(key, node) <= served(key) & ring.home(key, 0, node) & (node != here)
     tell_member(node, member) <~ members(member) & nodes(node)
+
+    # The claim: a key moves only to a node that is new.
+    spared = table(key=str, node=Address)       # these were members while this node served the key
+    needless_move = invariant(key=str, node=Address)
+    ghost(spared, needless_move)
+
+    spared(key, node) <+ serves(key) & members(node) & (node != here)
+    needless_move(key, node) <= spared(key, node) & ring.home(key, 0, node)
 
 
 cluster = Cluster(node=Node * 4)

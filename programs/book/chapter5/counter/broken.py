@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "total"
+BREAKS = "post"
 DIFFERENCE = """
 - me(here) <= nodes(here)
 + me("everybody") <= nodes(here)

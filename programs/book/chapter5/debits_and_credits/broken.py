@@ -2,10 +2,10 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "balance"
+BREAKS = "post"
 DIFFERENCE = """
 - changes(here, number, amount) <= change(number, amount)
-+ changes(here, number, old + amount) <+ change(number, amount) & balance(old)
++ changes(here, number, n + amount) <+ change(number, amount) & balance(n)
 
 - balance(sum_(amount)) <= changes(_, _, amount)
 + balance(argmax(amount, by=(number, teller))) <= changes(teller, number, amount)

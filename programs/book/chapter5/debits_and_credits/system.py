@@ -4,10 +4,12 @@ Source: Helland, "Building on Quicksand" (CIDR 2009).
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, here, input, output, roster, sum_, table, variables,
+    Address, Cluster, Program, _, channel, ghost, here, input, output, roster, scratch, sum_, table,
+    use, variables,
 )
+from bloomish.programs.book.lib.ledger import Ledger
 
-amount, node, number, old, teller = variables("amount node number old teller")
+amount, n, node, number, teller = variables("amount n node number teller")
 
 
 class Branch(Program):
@@ -16,7 +18,7 @@ class Branch(Program):
     branches = roster("branch")
     change = input(number=int, amount=int)
     tell = channel(to=Address, teller=Address, number=int, amount=int)
-    changes = table(teller=Address, number=int, amount=int)
+    changes = table(teller=Address, number=int, amount=int, durable=True)
     balance = output(amount=int)
 
     changes <= [("opening", 0, 100)]
@@ -24,6 +26,16 @@ class Branch(Program):
     changes(teller, number, amount) <= tell(_, teller, number, amount)
     tell(node, teller, number, amount) <~ changes(teller, number, amount) & branches(node)
     balance(sum_(amount)) <= changes(_, _, amount)
+
+    # The claim: in the end, each branch shows 100 and all changes.
+    ledger = use(Ledger, node="branch")
+    pre = scratch(amount=int)
+    post = scratch(amount=int)
+    ghost(pre, post)
+
+    ledger.change(number, n) <= change(number, n)
+    pre(100 + amount) <= ledger.total(amount)
+    post <= balance
 
 
 cluster = Cluster(branch=Branch * 2)

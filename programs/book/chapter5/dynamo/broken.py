@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "done"
+BREAKS = "post"
 DIFFERENCE = """
 - ring.member <= alive
 + ring.member <= nodes

@@ -4,7 +4,7 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 """
 
 from bloomish import (
-    Address, Cluster, Key, MVRegister, Max, Program, SetUnion, _, channel, each, here, input,
+    Address, Cluster, Key, MVRegister, Max, Program, SetUnion, _, channel, each, ghost, here, input,
     notin, now, output, periodic, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.book.lib.ring import Ring
@@ -74,6 +74,14 @@ class Node(Program):
     got(request, value) <= (
         answers(request, nodes_, values) & (size(nodes_) >= 2) & each(value, values.values())
     )
+
+    # The claim: each write is confirmed, whichever nodes have died.
+    pre = scratch(request=int)
+    post = scratch(request=int)
+    ghost(pre, post)
+
+    pre(request) <= new(request, _, _)
+    post <= done
 
 
 cluster = Cluster(node=Node * 5)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "knows"
+BREAKS = "loose_end"
 DIFFERENCE = """
 - knows(first, second) <= links(first, second) & present(first) & present(second)
 + knows(first, second) <= links(first, second)

@@ -5,8 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Bool, Cluster, Program, _, channel, converged, input, not_, output, roster,
-    scratch, table, variables,
+    Address, Bool, Cluster, Program, _, channel, converged, ghost, input, invariant, not_, output,
+    roster, scratch, table, variables,
 )
 
 first, gone, name, phone, second = variables("first gone name phone second")
@@ -36,6 +36,13 @@ class Phone(Program):
 
     present(name) <= people(name, gone) & not_(gone)
     knows(first, second) <= links(first, second) & present(first) & present(second)
+
+    # The claim: no connection leads to a person who was removed.
+    loose_end = invariant(name=str)
+    ghost(loose_end)
+
+    loose_end(name) <= knows(name, _) & people(name, True)
+    loose_end(name) <= knows(_, name) & people(name, True)
 
 
 cluster = Cluster(phone=Phone * 3)

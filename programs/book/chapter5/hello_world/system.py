@@ -4,8 +4,8 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 5.
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, collect, field, function,
-    input, roster, scratch, table, use, variables,
+    Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, collect, converged, field,
+    function, input, roster, scratch, table, use, variables,
 )
 from bloomish.programs.ordering import Outbox, Sequenced
 
@@ -32,21 +32,23 @@ def joined(words: Any) -> str:
 
 class Room(Talk):
     heard = scratch(words=Any)                      # all words that arrive together
-    text = table(one=Key(int), text=str)
+    text = table(one=Key(int), text=str, durable=True)
     heard(collect(word)) <= Talk.say(_, word)
     text <= [(1, "")]
     text(1, before + joined(words)) <+- heard(words) & text(1, before)
 
-    known = table(words=SetUnion(str))
+    known = table(words=SetUnion(str), durable=True)
     known({word}) <= Talk.say(_, word)
 
-    last = table(word=Max(str))                     # the last one in a dictionary
+    last = table(word=Max(str), durable=True)  # the last one in a dictionary
     last(word) <= Talk.say(_, word)
 
     order = use(Sequenced, replica="room")          # one room numbers the words for all
-    log = table(one=Key(int), text=str)
+    log = table(one=Key(int), text=str, durable=True)
     log <= [(1, "")]
     log(1, before + field(command, 0, str)) <+- order.deliver(_, command) & log(1, before)
+
+    converged(known, last, log)                     # the claim; it does not hold for `text`
 
 
 cluster = Cluster(speaker=Speaker * 2, room=Room * 3)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "status"
+BREAKS = "earlier_wins"
 DIFFERENCE = """
 - known(user, ((now(), here), text)) <= write(user, text)
 + known(user, ((0.0, here), text)) <= write(user, text)

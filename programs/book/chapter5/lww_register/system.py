@@ -4,11 +4,11 @@ Source: Johnson, Thomas, "The Maintenance of Duplicate Databases" (RFC 677, 1975
 """
 
 from bloomish import (
-    Address, Cluster, Key, LWWRegister, Program, _, channel, converged, here, input, now,
-    output, roster, table, variables,
+    Address, Cluster, Key, LWWRegister, Max, Program, _, channel, converged, field, ghost, here,
+    input, invariant, now, output, roster, table, variables,
 )
 
-latest, node, text, user = variables("latest node text user")
+latest, node, text, time, user = variables("latest node text time user")
 
 
 class Replica(Program):
@@ -23,6 +23,16 @@ class Replica(Program):
     known(user, latest) <= tell(_, user, latest)
     tell(node, user, latest) <~ known(user, latest) & replicas(node)
     status(user, latest.value()) <= known(user, latest)
+
+    # The claim: no write is replaced by an earlier one, by the clocks of the writers.
+    written = table(user=Key(str), time=Max(float))
+    earlier_wins = invariant(user=str)
+    ghost(written, earlier_wins)
+
+    written(user, now()) <= write(user, _)
+    earlier_wins(user) <= (
+        written(user, time) & known(user, latest) & (field(latest.stamp(), 0, float) < time)
+    )
 
 
 cluster = Cluster(replica=Replica * 3)

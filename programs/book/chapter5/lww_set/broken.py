@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "items"
+BREAKS = "still_there"
 DIFFERENCE = """
 - known(item, (time, False)) <= remove(item, time)
 + known(item, (0, False)) <= remove(item, _)

@@ -5,8 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, converged, field, input, output, roster,
-    table, variables,
+    Address, Cluster, Key, Max, Program, _, channel, converged, field, ghost, input, invariant,
+    output, roster, table, variables,
 )
 
 item, latest, phone, time = variables("item latest phone time")
@@ -26,6 +26,16 @@ class Phone(Program):
     known(item, latest) <= tell(_, item, latest)
     tell(phone, item, latest) <~ known(item, latest) & phones(phone)
     items(item) <= known(item, latest) & field(latest, 1, bool)
+
+    # The claim: a removed thing is on the list only if an addition is at least as late.
+    removed = table(item=Key(str), time=Max(int))
+    still_there = invariant(item=str)
+    ghost(removed, still_there)
+
+    removed(item, time) <= remove(item, time)
+    still_there(item) <= (
+        items(item) & removed(item, time) & known(item, latest) & (field(latest, 0, int) < time)
+    )
 
 
 cluster = Cluster(phone=Phone * 3)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "total"
+BREAKS = "counted_twice"
 DIFFERENCE = """
 - parts = table(number=Key(int), words=Words)
 + parts = table(worker=Key(Address), number=Key(int), words=Words)

@@ -7,8 +7,8 @@ et al., "Dynamo: Amazon's Highly Available Key-value Store" (SOSP 2007), section
 from hashlib import blake2b
 
 from bloomish import (
-    Address, Any, Cluster, Key, Max, Program, _, channel, collect, const, converged, function,
-    here, input, periodic, roster, scratch, table, variables,
+    Address, Any, Cluster, Key, Max, Program, _, channel, collect, const, converged, function, here,
+    input, notin, periodic, roster, scratch, table, variables,
 )
 
 digest, key, mine, node, rows, size, start, theirs, version = variables(
@@ -53,6 +53,9 @@ class Replica(Program):
     compare(node, here, size // 4, key, digest) <~ (
         differs(node, size, start) & digests(size // 4, key, digest)
         & (key >= start) & (key < start + size)
+    )
+    compare(node, here, size, start, b"") <~ (     # this replica has no key in that range
+        compare(_, node, size, start, _) & notin(digests(size, start, _))
     )
     send(node, key, version) <~ differs(node, 1, key) & store(key, version)
 

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "items"
+BREAKS = "addition_lost"
 DIFFERENCE = """
 - items(item) <= known(item, _, gone) & not_(gone)
 + items(item) <= known(item, _, gone) & not_(gone) & notin(known(item, _, True))

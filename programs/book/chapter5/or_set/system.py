@@ -5,8 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Bool, Cluster, Key, Program, _, channel, converged, here, input, not_, now, output,
-    roster, table, variables,
+    Address, Bool, Cluster, Key, Program, _, channel, converged, ghost, here, input, invariant,
+    not_, notin, now, output, roster, table, variables,
 )
 
 gone, item, phone, tag = variables("gone item phone tag")
@@ -21,11 +21,19 @@ class Phone(Program):
     items = output(item=str)
     converged(items)
 
-    known(item, (here, now()), False) <= add(item)      # each addition has its own tag
+    known(item, (here, now()), False) <+ add(item)      # each addition has its own tag
     known(item, tag, True) <= remove(item) & known(item, tag, _)
     known(item, tag, gone) <= tell(_, item, tag, gone)
     tell(phone, item, tag, gone) <~ known(item, tag, gone) & phones(phone)
     items(item) <= known(item, _, gone) & not_(gone)
+
+    # The claim: a thing stays on the list until somebody removes this very addition.
+    added = table(item=str, tag=(Address, float))
+    addition_lost = invariant(item=str)
+    ghost(added, addition_lost)
+
+    added(item, (here, now())) <+ add(item)
+    addition_lost(item) <= added(item, tag) & notin(known(item, tag, True)) & notin(items(item))
 
 
 cluster = Cluster(phone=Phone * 3)

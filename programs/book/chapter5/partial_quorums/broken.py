@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "got"
+BREAKS = "stale_read"
 DIFFERENCE = """
 - quorum <= [(2, 2)]                      # of three replicas
 + quorum <= [(1, 1)]

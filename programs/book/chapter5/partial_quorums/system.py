@@ -4,9 +4,10 @@ Source: Gifford, "Weighted Voting for Replicated Data" (SOSP 1979).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, SetUnion, _, channel, const, here, input, notin,
-    roster, size, table, variables,
+    Address, Cluster, Key, Max, Program, SetUnion, _, channel, const, ghost, here, input, invariant,
+    notin, roster, size, table, use, variables,
 )
+from bloomish.programs.book.lib.fresh import Fresh
 
 client, node, nodes, number, page, r, text, version, w = variables(
     "client node nodes number page r text version w"
@@ -23,7 +24,7 @@ class Messages(Program):
 
 
 class Replica(Messages):
-    pages = table(one=Key(int), page=Max((int, str)))
+    pages = table(one=Key(int), page=Max((int, str)), durable=True)
 
     pages <= [(1, (0, ""))]
     pages(1, (version, text)) <= Messages.write(_, _, version, text)
@@ -56,4 +57,17 @@ class Client(Messages):
     )
 
 
-cluster = Cluster(replica=Replica * 3, client=Client * 2)
+class Watched(Client):
+    """The claim: no read misses a write that was done before the read began."""
+
+    fresh = use(Fresh, reader="client")
+    stale_read = invariant(number=int)
+    ghost(stale_read)
+
+    fresh.finished <= Client.done
+    fresh.began <= Client.get
+    fresh.returned(number, version) <= Client.got(number, (version, _))
+    stale_read(number) <= fresh.stale(number, _, _)
+
+
+cluster = Cluster(replica=Replica * 3, client=Watched * 2)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "items"
+BREAKS = "uncounted"
 DIFFERENCE = """
 - changes(item, (here, now()), 1) <= add(item)
 + changes(item, ("anybody", 0.0), 1) <= add(item)

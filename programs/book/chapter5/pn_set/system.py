@@ -5,11 +5,11 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, converged, here, input, now, output, roster,
-    scratch, sum_, table, variables,
+    Address, Cluster, Key, Program, _, channel, converged, ghost, here, input, invariant, now,
+    output, roster, scratch, sum_, table, variables,
 )
 
-change, count, item, phone, tag = variables("change count item phone tag")
+change, count, item, n, phone, tag = variables("change count item n phone tag")
 
 
 class Phone(Program):
@@ -28,6 +28,18 @@ class Phone(Program):
     tell(phone, item, tag, change) <~ changes(item, tag, change) & phones(phone)
     total(item, sum_(change)) <= changes(item, _, change)
     items(item) <= total(item, count) & (count > 0)
+
+    # The claim: each addition counts by itself.
+    added = table(item=str, time=float)
+    made = scratch(item=str, additions=int)
+    counted = scratch(item=str, additions=int)
+    uncounted = invariant(item=str)
+    ghost(added, made, counted, uncounted)
+
+    added(item, now()) <= add(item)
+    made(item, sum_(1)) <= added(item, _)
+    counted(item, sum_(change)) <= changes(item, _, change) & (change > 0)
+    uncounted(item) <= made(item, n) & counted(item, count) & (count < n)
 
 
 cluster = Cluster(phone=Phone * 3)

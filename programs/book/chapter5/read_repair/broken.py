@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "pages"
+BREAKS = "post"
 DIFFERENCE = """
 - Messages.write(replica, page) <~ answered(replica, number) & got(number, page)
 """

@@ -4,12 +4,11 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, here, input, roster, table, variables,
+    Address, Cluster, Key, Max, Program, _, channel, ghost, here, input, roster, scratch, table,
+    variables,
 )
 
-client, number, page, replica, text, version = variables(
-    "client number page replica text version"
-)
+client, number, page, replica, text, version = variables("client number page replica text version")
 
 
 class Messages(Program):
@@ -34,14 +33,24 @@ class Client(Messages):
     replicas = roster("replica")
     put = input(replica=Address, version=int, text=str)
     get = input(number=int)
+    gets = table(number=int)
     answered = table(replica=Address, number=int)
     got = table(number=Key(int), page=Max((int, str)))
 
     Messages.write(replica, (version, text)) <~ put(replica, version, text)
-    Messages.read(replica, here, number) <~ get(number) & replicas(replica)
+    gets <= get
+    Messages.read(replica, here, number) <~ gets(number) & replicas(replica)
     answered(replica, number) <= Messages.answer(_, replica, number, _)
     got(number, page) <= Messages.answer(_, _, number, page)
     Messages.write(replica, page) <~ answered(replica, number) & got(number, page)
+
+    # The claim: in the end, each replica answers with the newest page that was read.
+    pre = scratch(replica=Address, page=(int, str))
+    post = table(replica=Address, page=(int, str))
+    ghost(pre, post)
+
+    pre(replica, page) <= gets(number) & got(number, page) & replicas(replica)
+    post(replica, page) <= Messages.answer(_, replica, _, page)
 
 
 cluster = Cluster(replica=Replica * 3, client=Client)

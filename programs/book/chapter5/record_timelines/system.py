@@ -4,12 +4,12 @@ Source: Cooper et al., "PNUTS: Yahoo!'s Hosted Data Serving Platform" (VLDB 2008
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, argmax, channel, const, index, input, invariant, max_, output,
-    protocol, roster, scratch, table, variables,
+    Address, Cluster, Program, _, argmax, channel, const, converged, index, input, invariant, max_,
+    now, output, protocol, roster, scratch, table, variables,
 )
 
-home, last, node, number, other, rank, text, user = variables(
-    "home last node number other rank text user"
+home, last, node, number, other, rank, text, time, user = variables(
+    "home last node number other rank text time user"
 )
 
 
@@ -18,21 +18,22 @@ class Replica(Program):
     homes = const(user=str, home=Address)
     replicas = roster("replica")
     save = input(user=str, text=str)
-    forward = channel(to=Address, user=str, text=str, durable=True)
+    forward = channel(to=Address, user=str, time=float, text=str, durable=True)
     tell = channel(to=Address, user=str, number=int, text=str)
     history = table(user=str, number=int, text=str, durable=True)
     latest = scratch(user=str, last=int)
     arrived = scratch(user=str, rank=int, text=str)
     profile = output(user=str, text=str)
     fork = invariant(user=str, number=int)
+    converged(profile)
 
     homes <= [("ann", "replica-0"), ("ben", "replica-2")]
     history(user, 0, "") <= homes(user, _)
     latest(user, max_(number)) <= history(user, number, _)
 
     # The home gives each change the next number, and tells everybody.
-    forward(home, user, text) <~ save(user, text) & homes(user, home)
-    arrived(user, index(text, per=user), text) <= forward(_, user, text)
+    forward(home, user, now(), text) <~ save(user, text) & homes(user, home)
+    arrived(user, index((time, text), per=user), text) <= forward(_, user, time, text)
     history(user, last + 1 + rank, text) <+ arrived(user, rank, text) & latest(user, last)
     tell(node, user, number, text) <~ history(user, number, text) & replicas(node)
     history(user, number, text) <= tell(_, user, number, text)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "result"
+BREAKS = "corrected"
 DIFFERENCE = """
 - result(party, count()) <= ballots(_, _, party) & notin(open(_))
 + result(party, count()) <= ballots(_, _, party)

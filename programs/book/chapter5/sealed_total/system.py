@@ -5,8 +5,8 @@ seals.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, count, here, input, notin, output, protocol,
-    roster, scratch, table, variables,
+    Address, Cluster, Key, Program, _, channel, count, ghost, here, input, invariant, notin, output,
+    protocol, roster, scratch, table, variables,
 )
 
 number, office, party, station = variables("number office party station")
@@ -24,13 +24,14 @@ class Station(Messages):
     offices = roster("office")
     vote = input(number=int, party=str)
     close = input(hour=int)
-    ballots = table(number=int, party=str)
-    closed = table(hour=int)
+    ballots = table(number=int, party=str, durable=True)
+    closed = table(hour=int, durable=True)
     counted = scratch(ballots=int)
 
     ballots(number, party) <= vote(number, party) & notin(closed(_))
     closed <+ close
     counted(count()) <= ballots(_, _)
+    counted(0) <= closed(_) & notin(ballots(_, _))
     Messages.ballot(office, here, number, party) <~ ballots(number, party) & offices(office)
     Messages.seal(office, here, number) <~ closed(_) & counted(number) & offices(office)
 
@@ -48,8 +49,17 @@ class Office(Messages):
     seals(station, number) <= Messages.seal(_, station, number)
     arrived(station, count()) <= ballots(station, _, _)
     complete(station) <= seals(station, number) & arrived(station, number)
+    complete(station) <= seals(station, 0)
     open(station) <= stations(station) & notin(complete(station))
     result(party, count()) <= ballots(_, _, party) & notin(open(_))
+
+    # The claim: a result that was announced never changes.
+    announced = table(party=str, ballots=int)
+    corrected = invariant(party=str, ballots=int)
+    ghost(announced, corrected)
+
+    announced <+ result
+    corrected(party, number) <= announced(party, number) & notin(result(party, number))
 
 
 cluster = Cluster(station=Station * 2, office=Office)

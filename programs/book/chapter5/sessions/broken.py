@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "got"
+BREAKS = "went_back"
 DIFFERENCE = """
 - cache(1, (version, text)) <= save(_, version, text)
 """

@@ -4,8 +4,8 @@ Source: Terry et al., "Session Guarantees for Weakly Consistent Replicated Data"
 """
 
 from bloomish import (
-    Address, Cluster, Key, Lex, Max, Program, _, channel, here, input, output, roster, table,
-    variables,
+    Address, Cluster, Key, Lex, Max, Program, _, channel, ghost, here, input, invariant, output,
+    roster, table, variables,
 )
 
 client, node, number, page, replica, text, version = variables(
@@ -26,6 +26,7 @@ class Replica(Messages):
     pages = table(one=Key(int), page=Lex(Max(int), Max(str)))
     questions = table(client=Address, number=int)
 
+    pages <= [(1, (0, ""))]
     pages(1, page) <= Messages.write(_, page)
     Messages.write(node, page) <~ pages(1, page) & replicas(node)
     questions(client, number) <= Messages.read(_, client, number)
@@ -45,6 +46,15 @@ class Client(Messages):
     cache(1, page) <= Messages.answer(_, _, page)
     answered(number) <= Messages.answer(_, number, _)
     got(number, page) <= answered(number) & cache(1, page)
+
+    # The claim: the client shows nothing older than what it has written or shown before.
+    newest = table(version=Max(int))
+    went_back = invariant(number=int)
+    ghost(newest, went_back)
+
+    newest(version) <+ save(_, version, _)
+    newest(page.version()) <+ got(_, page)
+    went_back(number) <= got(number, page) & newest(version) & (page.version() < version)
 
 
 cluster = Cluster(replica=Replica * 2, client=Client)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "text"
+BREAKS = "jumped"
 DIFFERENCE = """
 - walk((time, who), path + ((0 - time, who),)) <= (
 -     words(time, who, after, _, _) & walk(after, path)

@@ -8,18 +8,18 @@ Applications" (2011), "RGA"; Grishchenko, "Deep Hypertext with Embedded Revision
 """
 
 from bloomish import (
-    Address, Any, Bool, Cluster, Max, Program, _, channel, collect, converged, function, here,
-    index, input, not_, output, roster, scratch, table, variables,
+    Address, Any, Bool, Cluster, Max, Program, _, channel, collect, converged, function, ghost,
+    here, index, input, invariant, max_, not_, output, roster, scratch, table, variables,
 )
 
-after, gone, parts, path, person, place, time, who, word = variables(
-    "after gone parts path person place time who word"
+after, gone, last, other, parts, path, person, place, rank, time, who, word = variables(
+    "after gone last other parts path person place rank time who word"
 )
 
 
 @function
 def joined(parts: Any) -> str:
-    return " ".join(word for _, word in parts)
+    return " ".join(word for place, word in parts if place > 0)
 
 
 class Person(Program):
@@ -29,6 +29,9 @@ class Person(Program):
     tell = channel(to=Address, time=int, who=Address, after=Any, word=str, gone=Bool)
 
     words = table(time=int, who=Address, after=Any, word=str, gone=Bool, durable=True)
+    length = scratch(words=int)
+    new = scratch(rank=int, place=int, word=str)
+    behind = scratch(rank=int, place=int)
     clock = table(time=Max(int))
     walk = scratch(word=Any, path=Any)
     shown = scratch(place=int, id=Any, word=str)
@@ -36,13 +39,19 @@ class Person(Program):
     text = output(text=str)
     converged(text)
 
+    # Words that share a tick get different times.  A place beyond the end means the end.
+    length(max_(place)) <= shown(place, _, _)
+    new(index((0 - place, word)), place, word) <= write(place, word)
+    behind(rank, place) <= new(rank, place, _) & length(last) & (place <= last)
+    behind(rank, last) <= new(rank, place, _) & length(last) & (place > last)
+
     # A word is known by its time and its author. The first one stands for the start of the text.
     words <= [(0, "", (), "", False)]
-    words(time + 1, here, after, word, False) <+ (
-        write(place, word) & clock(time) & shown(place, after, _)
+    words(time + 1 + rank, here, after, word, False) <+ (
+        new(rank, _, word) & behind(rank, place) & clock(time) & shown(place, after, _)
     )
     words(time, who, after, word, True) <+ (
-        erase(place) & shown(place, (time, who), _) & words(time, who, after, word, _)
+        erase(place) & (place > 0) & shown(place, (time, who), _) & words(time, who, after, word, _)
     )
     words(time, who, after, word, gone) <= tell(_, time, who, after, word, gone)
     tell(person, time, who, after, word, gone) <~ (
@@ -58,8 +67,17 @@ class Person(Program):
     shown(index(path), (time, who), word) <= (
         words(time, who, _, word, gone) & not_(gone) & walk((time, who), path)
     )
-    lines(collect((place, word))) <= shown(place, _, word) & (place > 0)
+    lines(collect((place, word))) <= shown(place, _, word)
     text(joined(parts)) <= lines(parts)
+
+    # The claim: a word stands behind the word after which it was written.
+    jumped = invariant(word=str)
+    ghost(jumped)
+
+    jumped(word) <= (
+        words(time, who, after, word, _) & shown(place, (time, who), _) & shown(other, after, _)
+        & (place <= other)
+    )
 
 
 cluster = Cluster(person=Person * 3)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "receipt"
+BREAKS = "corrected"
 DIFFERENCE = """
 - for chosen in product(*(known.get(request, ()) for request in listed)):
 + for chosen in product(*(known[request] for request in listed if request in known)):

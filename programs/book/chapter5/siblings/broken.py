@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "current"
+BREAKS = "post"
 DIFFERENCE = """
 - store(key, ({here: 1}, value)) <+ put(key, value) & notin(store(key, _))
 - store(key, (seen.clock().tick(here), value)) <+ put(key, value) & store(key, seen)

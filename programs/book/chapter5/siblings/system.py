@@ -4,8 +4,8 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 """
 
 from bloomish import (
-    Address, Cluster, Key, MVRegister, Program, _, channel, each, here, input, notin, output,
-    roster, table, variables,
+    Address, Cluster, Key, MVRegister, Program, _, channel, converged, each, ghost, here, input,
+    notin, output, roster, scratch, table, variables,
 )
 
 key, node, seen, value = variables("key node seen value")
@@ -24,6 +24,21 @@ class Node(Program):
     tell(node, key, seen) <~ store(key, seen) & nodes(node)
     store(key, seen) <= tell(_, key, seen)
     current(key, value) <= store(key, seen) & each(value, seen.values())
+
+    # The claim: a value is gone only if a later writer had seen it.
+    tell_replaced = channel(to=Address, key=str, value=str)
+    replaced = table(key=str, value=str, durable=True)
+    pre = table(key=str, value=str)
+    post = scratch(key=str, value=str)
+    ghost(tell_replaced, replaced, pre, post)
+    converged(current)
+
+    replaced(key, value) <+ put(key, _) & current(key, value)
+    tell_replaced(node, key, value) <~ replaced(key, value) & nodes(node)
+    replaced(key, value) <= tell_replaced(_, key, value)
+    pre <= put
+    post <= current
+    post <= replaced
 
 
 cluster = Cluster(node=Node * 2)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "done"
+BREAKS = "post"
 DIFFERENCE = """
 - homes <= [("replica-0", "replica-2"), ("replica-1", "replica-3")]
 + homes <= [("replica-0", "replica-0"), ("replica-1", "replica-1")]

@@ -5,8 +5,8 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, const, here, input, notin, periodic,
-    roster, table, variables,
+    Address, Cluster, Key, Max, Program, _, channel, const, ghost, here, input, notin, periodic,
+    roster, scratch, table, variables,
 )
 
 client, home, number, other, page, stand_in, text, version = variables(
@@ -54,7 +54,9 @@ class Client(Messages):
     done = table(version=int)
     puts <= put
     late(version) <+ clock(_) & puts(version, _)
-    Messages.write(home, here, home, version, text) <~ put(version, text) & homes(home, _)
+    Messages.write(home, here, home, version, text) <~ (
+        puts(version, text) & homes(home, _) & notin(stored(version, home))
+    )
     Messages.write(stand_in, here, home, version, text) <~ (
         clock(_) & late(version) & puts(version, text) & homes(home, stand_in)
         & notin(stored(version, home))
@@ -68,13 +70,23 @@ class Client(Messages):
     got = table(number=Key(int), page=Max((int, str)))
     gets <= get
     late(number) <+ clock(_) & gets(number)
-    Messages.read(home, here, home, number) <~ get(number) & homes(home, _)
+    Messages.read(home, here, home, number) <~ (
+        gets(number) & homes(home, _) & notin(answers(number, home, _))
+    )
     Messages.read(stand_in, here, home, number) <~ (
         clock(_) & late(number) & gets(number) & homes(home, stand_in)
         & notin(answers(number, home, _))
     )
     answers(number, home, page) <= Messages.answer(_, home, number, page)
     got(number, page) <= answers(number, home, page) & answers(number, other, _) & (home != other)
+
+    # The claim: each write is confirmed, even if a home has died.
+    pre = scratch(version=int)
+    post = scratch(version=int)
+    ghost(pre, post)
+
+    pre(version) <= puts(version, _)
+    post <= done
 
 
 cluster = Cluster(replica=Replica * 4, client=Client * 2)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "certainly"
+BREAKS = "double_booked"
 DIFFERENCE = """
 - certainly(room, who) <= taken(room, who)
 + certainly(room, who) <= requests(_, room, who)

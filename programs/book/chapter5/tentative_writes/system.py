@@ -5,11 +5,11 @@ System" (SOSP 1995).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, argmin, channel, input, notin, now, output, protocol,
-    roster, table, variables,
+    Address, Cluster, Key, Program, _, argmin, channel, converged, ghost, input, invariant, notin,
+    now, output, protocol, roster, table, variables,
 )
 
-node, room, time, who = variables("node room time who")
+node, other, room, time, who = variables("node other room time who")
 
 
 class Messages(Program):
@@ -22,7 +22,7 @@ class Primary(Messages):
 
     protocol(by="one node decides", ordered=Messages.decision)
     replicas = roster("replica")
-    taken = table(room=Key(str), who=str)
+    taken = table(room=Key(str), who=str, durable=True)
 
     taken(room, argmin(who, by=time)) <+ (
         Messages.request(_, time, room, who) & notin(taken(room, _))
@@ -36,7 +36,7 @@ class Replica(Messages):
     primaries = roster("primary")
     replicas = roster("replica")
     book = input(room=str, who=str)
-    requests = table(time=float, room=str, who=str)
+    requests = table(time=float, room=str, who=str, durable=True)
     taken = table(room=Key(str), who=str)
     probably = output(room=str, who=str)
     certainly = output(room=str, who=str)
@@ -49,6 +49,13 @@ class Replica(Messages):
     taken(room, who) <= Messages.decision(_, room, who)
     certainly(room, who) <= taken(room, who)
     probably(room, argmin(who, by=time)) <= requests(time, room, who) & notin(taken(room, _))
+
+    # The claim: no room is certain for two people, and all replicas end with the same bookings.
+    double_booked = invariant(room=str)
+    ghost(double_booked)
+    converged(certainly)
+
+    double_booked(room) <= certainly(room, who) & certainly(room, other) & (who < other)
 
 
 cluster = Cluster(primary=Primary, replica=Replica * 2)

@@ -2,7 +2,7 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "items"
+BREAKS = "came_back"
 DIFFERENCE = """
 - known(item, True) <= remove(item) & known(item, _)
 + known(item, gone) <- remove(item) & known(item, gone)

@@ -5,8 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Bool, Cluster, Key, Program, _, channel, converged, input, not_, output, roster,
-    table, variables,
+    Address, Bool, Cluster, Key, Program, _, channel, converged, ghost, input, invariant, not_,
+    output, roster, table, variables,
 )
 
 gone, item, phone = variables("gone item phone")
@@ -26,6 +26,14 @@ class Phone(Program):
     known(item, gone) <= tell(_, item, gone)
     tell(phone, item, gone) <~ known(item, gone) & phones(phone)
     items(item) <= known(item, gone) & not_(gone)
+
+    # The claim: a removed thing never comes back.
+    removed = table(item=str)
+    came_back = invariant(item=str)
+    ghost(removed, came_back)
+
+    removed(item) <+ remove(item) & known(item, _)
+    came_back(item) <= removed(item) & items(item)
 
 
 cluster = Cluster(phone=Phone * 3)

@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "notes"
 DIFFERENCE = """
-- removals(note) <- removals(note) & notes(note)
-+ removals(note) <- removals(note)
+- waiting(note, tag) <- waiting(note, tag) & held(note, tag)
++ waiting(note, tag) <- waiting(note, tag)
 """
 cluster = changed(__file__, DIFFERENCE)

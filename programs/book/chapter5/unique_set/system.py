@@ -5,10 +5,11 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, input, protocol, roster, table, variables,
+    Address, Cluster, Program, _, channel, converged, here, input, now, protocol, roster, scratch,
+    table, variables,
 )
 
-note, screen = variables("note screen")
+note, screen, tag = variables("note screen tag")
 
 
 class Screen(Program):
@@ -16,18 +17,23 @@ class Screen(Program):
     screens = roster("screen")
     add = input(note=str)
     remove = input(note=str)
-    tell_added = channel(to=Address, note=str, durable=True)
-    tell_removed = channel(to=Address, note=str, durable=True)
-    notes = table(note=str, durable=True)
-    removals = table(note=str, durable=True)    # those that wait for their note
+    tell_added = channel(to=Address, note=str, tag=(Address, float), durable=True)
+    tell_removed = channel(to=Address, note=str, tag=(Address, float), durable=True)
+    held = table(note=str, tag=(Address, float), durable=True)
+    waiting = table(note=str, tag=(Address, float), durable=True)   # removals without their note
+    notes = scratch(note=str)
+    removals = scratch(note=str)
     converged(notes)
 
-    tell_added(screen, note) <~ add(note) & screens(screen)
-    tell_removed(screen, note) <~ remove(note) & notes(note) & screens(screen)
-    notes(note) <= tell_added(_, note)
-    removals(note) <= tell_removed(_, note)
-    notes(note) <- removals(note) & notes(note)
-    removals(note) <- removals(note) & notes(note)
+    # Who wrote a note, and when, makes it unique, even if another one has the same text.
+    tell_added(screen, note, (here, now())) <~ add(note) & screens(screen)
+    tell_removed(screen, note, tag) <~ remove(note) & held(note, tag) & screens(screen)
+    held(note, tag) <= tell_added(_, note, tag)
+    waiting(note, tag) <= tell_removed(_, note, tag)
+    held(note, tag) <- waiting(note, tag) & held(note, tag)
+    waiting(note, tag) <- waiting(note, tag) & held(note, tag)
+    notes(note) <= held(note, _)
+    removals(note) <= waiting(note, _)
 
 
 cluster = Cluster(screen=Screen * 3)
