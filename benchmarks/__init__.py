@@ -1,4 +1,4 @@
-"""Every figure that the README quotes, measured beside the peers in one run:
+"""Every figure of docs/reference/benchmarks.md, measured beside the peers in one run:
 
 `python -m benchmarks`.
 """
