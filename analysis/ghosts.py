@@ -16,13 +16,13 @@ from bloomish.ir.walk import walk
 def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     """Return a target without its ghosts; raise BloomishError if anything else depends on one."""
     programs = [target] if isinstance(target, ir.Program) else [r.program for r in target.roles]
-    if not any(map(_declared, programs)):
+    if not any(map(ghosts, programs)):
         return target
     wires = {
         one.wire or one.name
         for program in programs
         for one in program.collections
-        if one.kind == "channel" and one.name in _declared(program)
+        if one.kind == "channel" and one.name in ghosts(program)
     }
     if isinstance(target, ir.Program):
         return _without(target, wires)
@@ -30,36 +30,37 @@ def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deploy
     return replace(target, roles=tuple(roles))
 
 
-def _declared(program: ir.Program) -> set[str]:
+def ghosts(program: ir.Program) -> set[str]:
+    """Return the collections that a program names in `ghost(...)`."""
     return {one.collection for one in program.assumptions if one.kind == "ghost"}
 
 
 def _without(program: ir.Program, wires: set[str]) -> ir.Program:
     """Return a program without its ghosts.  A channel is one at all roles if it is at any."""
-    ghosts = _declared(program) | {
+    hidden = ghosts(program) | {
         one.name
         for one in program.collections
         if one.kind == "channel" and (one.wire or one.name) in wires
     }
-    rules = tuple(rule for rule in program.rules if rule.head not in ghosts)
+    rules = tuple(rule for rule in program.rules if rule.head not in hidden)
     for rule in rules:
-        if read := sorted(_read_by(rule) & ghosts):
+        if read := sorted(_read_by(rule) & hidden):
             raise BloomishError(
                 f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`\n"
                 f"  help: name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it"
             )
     for one in program.collections:
-        if one.name in ghosts and one.kind == "output":
+        if one.name in hidden and one.kind == "output":
             raise BloomishError(
                 f"{program.name}: clients read the output `{one.name}`, so it cannot be a ghost\n"
                 f"  help: take `{one.name}` out of `ghost(...)`, or declare it as a `scratch`"
             )
     return replace(
         program,
-        collections=tuple(one for one in program.collections if one.name not in ghosts),
+        collections=tuple(one for one in program.collections if one.name not in hidden),
         rules=rules,
-        facts=tuple(facts for facts in program.facts if facts.collection not in ghosts),
-        assumptions=tuple(one for one in program.assumptions if one.collection not in ghosts),
+        facts=tuple(facts for facts in program.facts if facts.collection not in hidden),
+        assumptions=tuple(one for one in program.assumptions if one.collection not in hidden),
     )
 
 

@@ -17,6 +17,7 @@ from typing import Any
 import psutil
 import pytest
 
+from bloomish.cli.book.systems import systems
 from tests.pages import ROOT
 
 pytestmark = pytest.mark.timeout(400)  # any test may be the one that builds the site
@@ -87,6 +88,28 @@ def test_a_system_of_the_book_stands_beside_its_program(browser: Any, site: str)
     until(browser, "h1", "Lamport")
     assert "class" in browser.find_element("css selector", ".beside .code").text
     assert not errors(browser)
+
+
+def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str) -> None:
+    browser.get(f"{site}/docs/index.html")
+    script = "return [...document.querySelectorAll('.md-nav--primary a')].map(one => one.href)"
+    links = browser.execute_script(script)
+    listed = [link.split("/")[-2] for link in links if "/book/chapter" in link]
+    assert listed == [system.name for system in systems()]
+    for page in (ROOT / "docs").glob("*/*.md"):
+        assert f"{site}/{page.relative_to(ROOT).with_suffix('.html')}" in links
+
+
+def test_the_program_stands_beside_the_run_with_colours_and_names(browser: Any, site: str) -> None:
+    browser.get(f"{site}/playground.html#counter")
+    until(browser, ".run li", "up=")
+    program, run = (browser.find_element("css selector", one).rect for one in (".program", ".run"))
+    assert program["x"] + program["width"] <= run["x"] and max(program["y"], run["y"]) < 400
+    assert browser.find_elements("css selector", ".program .editor .keyword")
+    until(browser, ".table-counts th", "owner")
+    browser.get(f"{site}/playground.html#raft")
+    until(browser, "button[aria-pressed=true]", "space-time diagram")
+    assert browser.find_element("css selector", "#play iframe").is_displayed()
 
 
 def test_search_finds_a_page_without_another_host(browser: Any, site: str) -> None:
@@ -189,7 +212,9 @@ def test_visitors_drag_messages_to_another_time_or_off_the_picture(browser: Any,
     browser.get(f"{site}/playground.html#two_phase_set")
     messages = "section:nth-child(2) ol li"
     until(browser, messages, "tell(")
-    until(browser, "details pre", "\n", seconds=120)  # the verdict, which moves what is below it
+    until(
+        browser, ".program details pre", "\n", seconds=120
+    )  # the verdict, which moves what is below it
     first, second = browser.find_elements("css selector", messages)[:2]
     drag(browser, first, 0, second.rect["y"] - first.rect["y"] + 20)
     assert "\ndelay " in text_of(browser, "story")
@@ -209,7 +234,7 @@ def test_visitors_solve_an_exercise(browser: Any, site: str) -> None:
     press(browser, "the solution")
     until(browser, ".conclusion", "as told", seconds=120)
     until(browser, ".replay", "exercise_overdrawn.solution")
-    browser.find_element("xpath", "//summary[contains(., 'whole run')]").click()
+    press(browser, "space-time diagram")
     browser.switch_to.frame(browser.find_element("css selector", "#play iframe"))
     until(browser, "h1", "exercise_overdrawn")
     browser.switch_to.default_content()

@@ -22,21 +22,27 @@ from website import playground, scenes
 from website.titles import title
 
 ROOT = Path(__file__).parents[1]
+DOCS = ROOT / "docs"
 BOOK = ROOT / "programs/book"
 LANGUAGES = {".py": "python", ".txt": "text", ".ded": "prolog"}
 LINK = re.compile(r"(?<=\]\()(?!https?:|#)([^)#\s]+)(?=[)#])")
 FENCE = re.compile(r"^( *```\w+) .*$", re.MULTILINE)
 """A code block with words for the tests after its language, which Markdown would not accept."""
-GROUP = re.compile(r"^\*\*(.+)\*\*$|\[([^]]+)\]\(([^)#]+)\)", re.MULTILINE)
+GROUPS = {
+    "tutorial": "Learn",
+    "how-to": "Do one thing",
+    "reference": "Look something up",
+    "explanation": "Understand",
+}
 
 
 def on_config(config: MkDocsConfig) -> None:
     """Lay out the navigation: the playground, the book by chapter, the documentation by purpose."""
     config.nav = [
-        {"Hello, World!": "index.md"},
+        {"Home": "index.md"},
         {"Playground": "playground.md"},
-        {"The book, running": ["programs/book/README.md", *_chapters()]},
-        {"Documentation": ["docs/README.md", *_documentation()]},
+        {"The book, running": [{"Contents": "programs/book/README.md"}, *_chapters()]},
+        {"Documentation": [{"Contents": "docs/README.md"}, *_documentation()]},
     ]
 
 
@@ -56,14 +62,20 @@ def _contents() -> Iterator[str]:
 
 
 def _documentation() -> Iterator[dict[str, Any]]:
-    """Yield the groups of docs/README.md, each with the pages to which it links."""
-    pages: list[dict[str, str]] = []
-    for group, text, target in GROUP.findall((ROOT / "docs/README.md").read_text()):
-        if group:
-            pages = []
-            yield {group: pages}
-        elif not target.startswith(".."):
-            pages.append({text[0].upper() + text[1:]: f"docs/{target}"})
+    """Yield the pages of docs/ by folder, in the order in which docs/README.md links to them."""
+    linked = LINK.findall((DOCS / "README.md").read_text())
+
+    def place(page: Path) -> tuple[int, Path]:
+        name = page.relative_to(DOCS).as_posix()
+        return linked.index(name) if name in linked else len(linked), page
+
+    yield from map(_entry, sorted(set(DOCS.glob("*.md")) - {DOCS / "README.md"}, key=place))
+    for folder, group in GROUPS.items():
+        yield {group: [_entry(page) for page in sorted((DOCS / folder).glob("*.md"), key=place)]}
+
+
+def _entry(page: Path) -> dict[str, str]:
+    return {page.read_text().partition("\n")[0].removeprefix("# ").replace("`", ""): _path(page)}
 
 
 def on_files(files: Files, config: MkDocsConfig) -> None:

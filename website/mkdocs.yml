@@ -7,6 +7,7 @@ strict: true
 use_directory_urls: false # so the pages open from a folder, too
 hooks: [hooks.py]
 
+# Without navigation.indexes: it would take the first system of a chapter for the chapter's page.
 theme:
   name: material
   font: false # fonts would come from another host
@@ -14,7 +15,6 @@ theme:
     logo: material/flower-outline
   features:
     - navigation.tabs
-    - navigation.indexes
     - navigation.top
     - navigation.footer
     - search.highlight

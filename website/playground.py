@@ -16,6 +16,7 @@ from mkdocs.exceptions import PluginError
 
 PYODIDE = "314.0.8"
 SORTABLE = "1.15.7"
+PRISM = "1.30.0"
 PYODIDE_FILES = (
     "pyodide.mjs",
     "pyodide.asm.mjs",
@@ -47,6 +48,10 @@ def install(folder: Path, cache: Path) -> None:
         shutil.copy(pyodide / name, folder)
     sortable = _package("sortablejs", SORTABLE, cache)
     shutil.copy(sortable / "modular/sortable.esm.js", folder / "sortable.mjs")
+    prism = _package("prismjs", PRISM, cache) / "components"
+    parts = [(prism / f"prism-{part}.min.js").read_text() for part in ("core", "python")]
+    module = ["window.Prism = { manual: true };", *parts, "export default Prism;"]
+    (folder / "prism.mjs").write_text("\n".join(module))
     for name, packages in ARCHIVES.items():
         shutil.copy(_compiled(name, packages, pyodide, cache), folder / f"{name}.zip")
 

@@ -20,12 +20,14 @@ import bloomish
 from bloomish import BloomishError
 from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
 from bloomish.programs.book.lib.changed import changed_text
-from bloomish.runtime.simulation.story.scene import scene
+from bloomish.runtime.simulation.story.scene import Scene, picture, scene
 from website.titles import title
 
 PACKAGE = "bloomish.programs."
 PROGRAMS = Path(str(files(PACKAGE.rstrip("."))))
 IMPORT = re.compile(rf"^from ({re.escape(PACKAGE)}\S+) import", re.MULTILINE)
+MANY_NODES, MANY_MESSAGES = 5, 40
+"""From so many nodes or messages on, a run opens as a diagram: the lists would be too long."""
 HELLO = "hello_world"
 WAYS = {
     "text": ("a text", "Each room appends a word when it arrives."),
@@ -100,13 +102,21 @@ def _data(system: System) -> dict[str, object]:
     stories = {path.stem: path.read_text(encoding="utf-8") for path in system.story_files}
     data["stories"] = stories
     if stories:
-        data["scene"] = scene(next(iter(stories.values())), cluster_of(target))
+        story, cluster = next(iter(stories.values())), cluster_of(target)
+        data["scene"] = first = scene(story, cluster)
+        if _is_large(first) and system.name != HELLO:
+            data["picture"] = picture(story, cluster)
     for change in ("broken", "solution"):
         if system.has(change):
             changed = _change(system.module(change), files)
             data["change"] = {**changed, "story": _telling(system, change, stories)}
             data["changed"] = system.target(change)
     return data
+
+
+def _is_large(run: Scene) -> bool:
+    messages = sum(len(node["heard"]) for node in run["nodes"])
+    return len(run["nodes"]) >= MANY_NODES or messages >= MANY_MESSAGES
 
 
 def _telling(system: System, change: str, stories: Mapping[str, str]) -> str:

@@ -21,6 +21,8 @@ const isPlain = (group) =>
 
 const open = new Set([...groups.keys()].filter((key) => isPlain(groups.get(key))));
 
+let upright = false;  // Do lines lead down even if all groups are open?
+
 // Return the box that stands for another one: itself, or its closed group.
 const standsFor = (id) => open.has(groupOf(id)) ? id : groupOf(id);
 
@@ -78,7 +80,7 @@ function route(from, to, points, down) {
 
 // Return the places of all visible boxes, lines and frames, and the size of the whole.
 function layOut() {
-  const down = open.size < groups.size;
+  const down = upright || open.size < groups.size;
   const graph = new dagre.graphlib.Graph({ compound: true });
   graph.setGraph({ rankdir: down ? "TB" : "LR", nodesep: down ? 24 : 8, edgesep: 6, ranksep: 34, marginx: 20, marginy: 24 });
   const frames = new Map();  // by id: the name, and the group if it can be closed

@@ -159,6 +159,26 @@ def test_the_picture_opens_readable_and_no_box_lies_on_another(
     assert text.rect["height"] >= 9
 
 
+OUT_OF_VIEW = """
+    const frame = document.getElementById("sheet").getBoundingClientRect();
+    const paths = pathsOf(data.verdicts.find((verdict) => verdict.bad).id);
+    return ["shopper.do", "shopper.pay", ...paths.flat()].filter((id) => {
+        const box = drawn.get(standsFor(id)).getBoundingClientRect();
+        return box.left < frame.left || box.right > frame.right
+            || box.top < frame.top || box.bottom > frame.bottom;
+    });
+"""
+
+
+@pytest.mark.parametrize("cart", ["destructive", "disorderly"])
+def test_the_picture_opens_with_the_whole_path_to_blame(
+    browser: Any, tmp_path: Path, cart: str
+) -> None:
+    opened(browser, picture_of(f"bloomish.programs.cart:{cart}"), tmp_path)
+    assert browser.execute_script(OUT_OF_VIEW) == []
+    assert browser.find_element("css selector", ".box.collection text").rect["height"] >= 9
+
+
 def test_a_large_program_is_opened_part_by_part(browser: Any, tmp_path: Path) -> None:
     opened(browser, picture_of("bloomish.programs.multipaxos"), tmp_path)
     assert len(browser.find_elements("css selector", ".box")) < 40

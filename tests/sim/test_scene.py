@@ -24,7 +24,9 @@ def test_only_the_text_depends_on_the_order(fault: str, differ: list[str]) -> No
     said = [one for one in room["heard"] if one["rows"][0].startswith("Talk.say(")]
     heard = [one["sender"] for one in said if not one["lost"]]
     assert heard == (["speaker-1", "speaker-0"] if fault else ["speaker-0", "speaker-1"])
-    assert [one["rows"] for one in said if one["lost"]] == [['Talk.say("Hello ")']] * bool(fault)
+    lost = [one["rows"] for one in said if one["lost"]]
+    assert lost == [['Talk.say(word="Hello ")']] * bool(fault)
+    assert room["columns"]["text"] == ["one", "text"]
     assert room["holds"]["text"] == [["1", '"World!Hello "' if fault else '"Hello World!"']]
     assert played["differ"] == differ and not played["failures"]
 

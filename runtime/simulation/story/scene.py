@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from typing import TypedDict
 
+from bloomish import ir
+from bloomish.analysis.ghosts import ghosts
 from bloomish.ir.order import order_key
-from bloomish.ir.text import row_text, value_text
+from bloomish.ir.text import value_text
 from bloomish.runtime.simulation.story.play import Played, play, shown_rows
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -38,6 +41,8 @@ class Node(TypedDict):
     """Is it running at the end?"""
     heard: list[Message]
     holds: dict[str, list[list[str]]]
+    columns: dict[str, list[str]]
+    """The names of the columns of what it holds."""
 
 
 class Wrong(TypedDict):
@@ -62,13 +67,17 @@ def scene(story: str, cluster: SimulatedCluster) -> Scene:
     """Play the text of a story, and return what happened."""
     played = play(parse_story(story, "story.txt", cluster), cluster)
     assert played.world is not None
-    heard = _heard(played)
+    heard = _heard(played, cluster)
     nodes = [
         Node(
             name=name,
             up=played.world.nodes[name].up,
             heard=heard.get(name, []),
             holds=_holds(played.world, name),
+            columns={
+                one.name: [column.name for column in one.columns]
+                for one in _shown(cluster.member(name).program)
+            },
         )
         for name in cluster.nodes
     ]
@@ -88,15 +97,25 @@ def picture(story: str, cluster: SimulatedCluster) -> str:
     return page(layout(played.records))
 
 
-def _heard(played: Played) -> dict[str, list[Message]]:
+def _heard(played: Played, cluster: SimulatedCluster) -> dict[str, list[Message]]:
     """Return what each node heard for the first time, and what was lost before."""
     found: defaultdict[str, list[Message]] = defaultdict(list)
     known: set[tuple[str, str]] = set()
     missed: set[tuple[str, str]] = set()
     sent: dict[str, Send] = {}
+    channels = {
+        one.wire or one.name: one
+        for member, one in cluster.collections("channel")
+        if one.name not in ghosts(member.program)
+    }
 
     def hear(node: str, sender: str, id: str, rows: Rows, time: float, lost: bool) -> None:
-        texts = [row_text(name, tuple(row[1:])) for name, some in rows.items() for row in some]
+        texts = [
+            _with_names(channels[name], row)
+            for name, some in rows.items()
+            if name in channels
+            for row in some
+        ]
         new = [text for text in texts if (node, text) not in (known | missed if lost else known)]
         (missed if lost else known).update((node, text) for text in new)
         if new and sender != node:
@@ -114,15 +133,28 @@ def _heard(played: Played) -> dict[str, list[Message]]:
     return found
 
 
+def _with_names(channel: ir.Collection, row: Sequence[object]) -> str:
+    """Return a message without its receiver: `tell(item="milk")`."""
+    named = zip(channel.columns[1:], row[1:], strict=True)
+    values = (f"{column.name}={value_text(value)}" for column, value in named)
+    return f"{channel.wire or channel.name}({', '.join(values)})"
+
+
+def _shown(program: ir.Program) -> Iterator[ir.Collection]:
+    """Yield the invariants, tables and outputs, without ghosts and those of embedded programs."""
+    for one in program.collections:
+        hidden = "." in one.name or (one.name in ghosts(program) and one.kind != "invariant")
+        if one.kind in SHOWN and not hidden:
+            yield one
+
+
 def _holds(world: World, node: str) -> dict[str, list[list[str]]]:
-    """Return the rows of the node's own tables and outputs, without those of embedded modules."""
     return {
         one.name: [
             [value_text(value) for value in row]
             for row in sorted(shown_rows(world, node, one.name), key=order_key)
         ]
-        for one in world.cluster.member(node).program.collections
-        if one.kind in SHOWN and "." not in one.name
+        for one in _shown(world.cluster.member(node).program)
     }
 
 

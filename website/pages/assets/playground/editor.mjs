@@ -1,5 +1,6 @@
-// A text field that can light up lines.  It grows with its text, so the browser scrolls as usual.
+// A text field with syntax colours that can light up lines.  It grows with its text, so the browser scrolls as usual.
 
+import { coloured } from "./colours.mjs";
 import { element } from "./element.mjs";
 
 /** Return an element with the field; `changed` is called when the visitor types. */
@@ -28,8 +29,8 @@ export function editor(label, changed) {
     const lines = field.value.split("\n");
     field.rows = lines.length;
     field.cols = Math.max(40, ...lines.map((line) => line.length)) + 1;
-    behind.replaceChildren(...lines.map((line, index) => {
-      return element("span", { className: lit.get(index + 1) ?? "" }, `${line}\n`);
+    behind.replaceChildren(...coloured(field.value).map((line, index) => {
+      return element("span", { className: lit.get(index + 1) ?? "" }, ...line, "\n");
     }));
   }
 
@@ -45,10 +46,10 @@ export function editor(label, changed) {
       lit = lines;
       draw();
     },
-    /** Scroll to a line, but leave the page where it is. */
-    show(line) {
+    /** Scroll to a line if it is out of sight, or `always`; leave the page where it is. */
+    show(line, always = false) {
       const top = behind.children[line - 1]?.offsetTop ?? 0;
-      if (top < whole.scrollTop || top > whole.scrollTop + whole.clientHeight - 40) whole.scrollTop = top - 60;
+      if (always || top < whole.scrollTop || top > whole.scrollTop + whole.clientHeight - 40) whole.scrollTop = top - 30;
     },
   });
 }

@@ -14,7 +14,7 @@ export function drawNodes(place, nodes, wrong, story, tell) {
   place.replaceChildren(...nodes.map((node) => drawNode(node, wrong, story, tell)));
 }
 
-function drawNode({ name, up, heard, holds }, wrong, story, tell) {
+function drawNode({ name, up, heard, holds, columns }, wrong, story, tell) {
   const arrived = heard.filter((one) => !one.lost);
   const lost = heard.filter((one) => one.lost);
   const list = element("ol", {}, ...arrived.map((message) =>
@@ -28,17 +28,23 @@ function drawNode({ name, up, heard, holds }, wrong, story, tell) {
     (from) => tell(lose(story, arrived[from].id)));
   const missed = lost.map((message) => drawMessage(message,
     isDropped(story, message.id) ? { deliver: ["the network delivers it", () => tell(deliver(story, message.id))] } : {}));
-  const tables = Object.entries(holds).map(([table, rows]) =>
-    element("div", { className: wrong.has(table) ? `table-${table} odd` : `table-${table}` },
-      ...rows.map((row) => element("output", {}, readable(`${table}(${row.join(", ")})`)))));
+  const tables = Object.entries(holds).filter(([, rows]) => rows.length)
+    .map(([table, rows]) => drawTable(table, columns[table], rows, wrong.has(table)));
   return element("section", {},
     element("h3", {}, name),
     element("p", {}, arrived.length ? "hears" : "hears nothing new"),
     list,
     ...(missed.length ? [element("p", {}, "lost on the way"), element("ul", {}, ...missed)] : []),
-    element("p", {}, !up ? "is down at the end" : tables.some((one) => one.children.length) ? "holds at the end" : "holds nothing at the end"),
+    element("p", {}, !up ? "is down at the end" : tables.length ? "holds at the end" : "holds nothing at the end"),
     ...tables,
   );
+}
+
+function drawTable(name, columns, rows, isWrong) {
+  const line = (tag, cells) => element("tr", {}, ...cells.map((cell) => element(tag, {}, readable(cell))));
+  return element("div", { className: `rows table-${name}${isWrong ? " odd" : ""}` },
+    element("table", { className: "plain" },
+      element("caption", {}, name), line("th", columns), ...rows.map((row) => line("td", row))));
 }
 
 function drawMessage({ id, sender, time, rows }, actions) {
@@ -46,8 +52,8 @@ function drawMessage({ id, sender, time, rows }, actions) {
     element("button", { type: "button", title, ariaLabel: `${label}: ${id}`, onclick }, label));
   return element("li", { title: id },
     element("small", {}, `${time.toFixed(2)} s, from ${sender}`),
-    element("div", {}, ...buttons),
     ...rows.map((row) => element("span", {}, readable(row.replace(/^[\w.]*\.(?=\w+\()/, "")))),
+    element("div", {}, ...buttons),
   );
 }
 

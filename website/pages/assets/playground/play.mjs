@@ -40,7 +40,8 @@ for (const [chapter, inside] of Map.groupBy(systems, (one) => one.chapter)) {
   const options = inside.map((one) => element("option", { value: one.name }, one.title));
   choice.append(element("optgroup", { label: chapter }, ...options));
 }
-const about = element("div", { className: "about" });
+const about = element("div", {});
+const explanation = element("details", { className: "about" }, element("summary", {}, "What is this system for?"), about);
 const story = editor("story", wait);
 const result = element("p", { className: "conclusion", role: "status" });
 const blame = element("p", { className: "blame" });
@@ -55,12 +56,22 @@ const report = element("code", {}, "…");
 const judged = element("summary", {});
 const verdict = element("details", {}, judged, element("pre", {}, report));
 const whole = element("iframe", { title: "the whole run" });
-const picture = element("details", { ontoggle: () => picture.open && ask("draw") }, element("summary", {}, "The whole run, tick by tick"), whole);
+const views = element("div", { className: "ways" });
 const again = element("p", { className: "replay" });
-const run = element("div", {},
+const lists = element("div", {},
   element("p", {}, "Drag a message to another place, so that it arrives later or earlier; or off the picture, so that it is lost."), nodes);
+const outcome = element("div", { className: "outcome" }, result, blame);
+const run = element("div", { className: "run" }, element("header", {}, element("h2", {}, "The run"), views), lists, whole);
+const told = element("div", { className: "story" }, element("header", {}, element("h2", {}, "The story"), stories), story, again);
 
-const told = element("div", { className: "story" }, element("h2", {}, "The story"), stories, story, again);
+/** Show the run as a space-time diagram, or as the messages and tables of each node. */
+function view(asDiagram) {
+  whole.hidden = !asDiagram;
+  lists.hidden = asDiagram;
+  views.replaceChildren(
+    button("node by node", () => view(false), !asDiagram),
+    button("space-time diagram", () => { view(true); ask("draw"); }, asDiagram));
+}
 
 /** Return whether the system has a story.  Some exercises only ask for verdicts. */
 const isTold = () => Object.keys(system.stories).length > 0;
@@ -129,7 +140,7 @@ function hear({ data }) {
   } else if (data.kind === "play") {
     show(data.scene);
     judge();
-    if (picture.open) ask("draw");
+    if (!whole.hidden) ask("draw");
   } else {
     report.textContent = data.report;
     if (!isTold()) result.textContent = "";
@@ -260,22 +271,26 @@ async function begin() {
   about.innerHTML = system.about;
   about.append(element("p", {}, element("a", { href: system.page }, "Read more")));
   story.write(Object.values(system.stories)[0] ?? "");
-  for (const one of [run, told, picture]) one.hidden = !isTold();
+  for (const one of [run, told]) one.hidden = !isTold();
+  view(Boolean(system.picture));
+  whole.srcdoc = system.picture ?? "";
+  explanation.open = system.exercise;
   verdict.open = !system.exercise;
-  judged.textContent = system.exercise ? "What does `bloomish check` say? Guess first." : "What `bloomish check` says of it";
+  judged.textContent = system.exercise ? "What does bloomish check say? Guess first." : "What bloomish check says of it";
   texts = { ...system.texts };
   forget();
-  open(Object.keys(texts)[0]);
+  const [main] = Object.keys(texts);
+  open(main);
+  program.scrollTop = 0;
+  program.show(texts[main].split("\n").findIndex((line) => line.startsWith("class ")) + 1, true);
   if (system.scene) show(system.scene);
   judge();
 }
 
-place.replaceChildren(choice, about, ways, why, run,
-  element("div", { className: "outcome" }, result, blame),
+place.replaceChildren(choice, explanation, outcome,
   element("div", { className: "texts" },
-    told,
-    element("div", { className: "program" }, element("h2", {}, "The program"), files, program, legend)),
-  verdict, picture);
+    element("div", { className: "program" }, element("header", {}, element("h2", {}, "The program"), ways, files), why, program, legend, verdict),
+    element("div", {}, run, told)));
 startPython();
 addEventListener("hashchange", begin);
 begin();
