@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from bloomish.deprecated import moved
+
 if TYPE_CHECKING:
     from bloomish.analysis.checking import check
     from bloomish.analysis.result import Fix, Flag, Hop, Point, Report, Verdict
@@ -20,7 +22,7 @@ __all__ = ["Flag", "Hop", "Fix", "Point", "Report", "Verdict", "check"]
 def __getattr__(name: str) -> Any:
     """Import public names on first use, because pytest loads this package in every run."""
     if name not in __all__:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return moved(__name__, name)
     if name == "check":
         from bloomish.analysis.checking import check
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir import Span
 
 
@@ -19,6 +20,9 @@ class ProgramError(BloomishError):
     the kind of mistake; the pages in docs/reference/errors have an entry for each.
     """
 
+    mend = former_name("mend", "fix")
+
+    @former_keywords(mend="fix")
     def __init__(
         self, span: Span, what: str, fix: str = "", notes: tuple[str, ...] = (), *, code: str = ""
     ) -> None:

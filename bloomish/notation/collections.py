@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from bloomish import ir
+from bloomish.deprecated.programs import with_keys
 from bloomish.ir.errors import counted
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
@@ -64,6 +65,7 @@ class Collection(Declared, Operand):
     def __call__(self, *args: Any, **kwargs: Any) -> Atom:
         names = [column.name for column in self.columns]
         self._needs_name()
+        args = args if kwargs else with_keys(self._data, args)
         if len(args) > len(names) or (len(args) < len(names) and not kwargs):
             fail(
                 "COL01",

@@ -26,6 +26,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from bloomish import ir
+from bloomish.deprecated import former_keywords
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
 from bloomish.lattices.structure import ARITY
@@ -344,6 +345,7 @@ def _marked(kind: ir.MethodClass, method_or_result: Any) -> Any:
 def morphism(method_or_result: F) -> F: ...
 @typing.overload
 def morphism(method_or_result: Any) -> Callable[[F], F]: ...
+@former_keywords(given="method_or_result")
 def morphism(method_or_result: Any) -> Any:
     """Mark a method f with f(bottom) = bottom and f(a | b) = f(a) | f(b).
 
@@ -357,6 +359,7 @@ def morphism(method_or_result: Any) -> Any:
 def monotone(method_or_result: F) -> F: ...
 @typing.overload
 def monotone(method_or_result: Any) -> Callable[[F], F]: ...
+@former_keywords(given="method_or_result")
 def monotone(method_or_result: Any) -> Any:
     """Mark a method that keeps the order: if a <= b, then f(a) <= f(b).
 

@@ -22,7 +22,8 @@ from bloomish.ir.errors import ProgramError
 def _is_ours(module: object) -> bool:
     """Return whether a module belongs to the notation, and not to the user's program."""
     return isinstance(module, str) and (
-        module.startswith("bloomish.notation.") or module == "bloomish.readers.sql.embed"
+        module.startswith("bloomish.notation.")
+        or module in ("bloomish.readers.sql.embed", "bloomish.deprecated")
     )
 
 

@@ -24,6 +24,7 @@ from types import TracebackType
 from typing import Any, Literal
 
 from bloomish.analysis.load import load_target, missing_coordination
+from bloomish.deprecated.running import DirectoryFile, former_launch
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
@@ -65,7 +66,7 @@ class LaunchSettings:
     seed: int = 0
     data: Path | None = None
     trace: Path | None = None
-    cluster_file: Path | None = None
+    cluster_file: Path | DirectoryFile | None = None
     tls: Path | None = None
     restart: Restart = "never"
     limits: Mapping[str, float] = field(default_factory=dict)
@@ -222,8 +223,11 @@ class RunningCluster:
 
     def _tell_clients(self) -> None:
         """Write the cluster file for clients."""
-        if self._settings.cluster_file is not None:
-            self._file(self.directory).write(self._settings.cluster_file)
+        path = self._settings.cluster_file
+        if isinstance(path, DirectoryFile):
+            path.write(self.directory)
+        elif path is not None:
+            self._file(self.directory).write(path)
 
     async def _open(self, member: Member) -> None:
         """Start a process, and wait until its node answers.
@@ -429,7 +433,7 @@ class RunningCluster:
         if self._tasks:
             await asyncio.wait(self._tasks)
         if self._settings.cluster_file is not None:
-            self._settings.cluster_file.unlink(missing_ok=True)
+            Path(self._settings.cluster_file).unlink(missing_ok=True)
 
 
 def _exit_text(status: int) -> str:
@@ -506,6 +510,7 @@ class launch:
     - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
     """
 
+    @former_launch
     def __init__(
         self,
         target: str | Path | Roles,
@@ -539,7 +544,7 @@ class launch:
             seed,
             _absolute(data),
             _absolute(trace),
-            _absolute(cluster_file),
+            cluster_file if isinstance(cluster_file, DirectoryFile) else _absolute(cluster_file),
             _absolute(tls),
             restart,
             limits or {},

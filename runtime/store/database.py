@@ -33,6 +33,7 @@ from bloomish.runtime.store.tables import (
     sql_names,
     stored_table,
 )
+from bloomish.version import __version__
 
 log = logging.getLogger("bloomish.store")
 FORMAT = "3"
@@ -44,6 +45,8 @@ NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
+RELEASE = "release"
+"""The name under which META holds the version of bloomish that opened the file last."""
 _META = quoted(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
 _SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
@@ -196,6 +199,11 @@ class Database:
         """Open the file."""
         self._db = sqlite3.connect(self.path, timeout=1.0, isolation_level=None)
 
+    @property
+    def connection(self) -> sqlite3.Connection:
+        """The open file, for work that changes no row."""
+        return self._db
+
     def take(self, content: Content | None, last: CommitId) -> None:
         """Take the file for this process alone, and create the tables that it lacks.
 
@@ -218,6 +226,7 @@ class Database:
         if content is None:
             self._db.executemany(_SET_META, [*self._meta.items(), ("state", self._state(last))])
         run(_SET_META, self._program)
+        run(_SET_META, (RELEASE, __version__))
         run("COMMIT")
         # The last process may have been killed before it synced its last commit.  We have read
         # this commit, so others may hear of it, and the marker will name it: sync it now.
@@ -298,7 +307,7 @@ class Database:
 
     def notes(self) -> dict[str, str]:
         """Return all texts that `set_note` has saved, by name."""
-        own = {*self._meta, PROGRAM, "state"}
+        own = {*self._meta, PROGRAM, RELEASE, "state"}
         rows = self._db.execute(f"SELECT name, value FROM {_META}")
         return {name: text for name, text in rows if name not in own}
 

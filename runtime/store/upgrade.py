@@ -3,12 +3,14 @@
 The file holds the program that wrote it.  If that program has other durable tables, their rows are
 copied into a new file, which then replaces the old one.  New tables get the program's facts, and
 new columns their defaults.  Nothing is dropped silently: what the new program cannot hold is a
-reason to refuse the start.
+reason to refuse the start.  A file of an older format is copied in the same way.
 """
 
 from __future__ import annotations
 
+import logging
 import os
+import re
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
@@ -19,14 +21,18 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json
 from bloomish.ir.text import type_text
-from bloomish.lattices.values import Values
+from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.changes import pack_changes
-from bloomish.runtime.store.database import META, PROGRAM
+from bloomish.runtime.store.database import FORMAT, META, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
+from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted, row_key
+from bloomish.version import __version__
+
+log = logging.getLogger("bloomish.store")
 
 OFFERED = "offered"
 """The note with the versions of the program that a replica has offered to its log."""
@@ -57,8 +63,30 @@ def saved_note(path: Path, name: str) -> str:
     return str(found[0]) if found else ""
 
 
+def is_format_2(path: Path) -> bool:
+    """Return whether a store has the format before the present one."""
+    return saved_note(path, "format") == "2"
+
+
+def _refuse_newer(path: Path) -> None:
+    """Raise StoreError if a later release has opened a store.  Its data may mean something else."""
+
+    def numbers(text: str) -> list[int]:
+        return [int(number) for number in re.findall(r"\d+", text)[:3]]
+
+    release, format_ = saved_note(path, RELEASE), saved_note(path, "format")
+    is_newer = numbers(release) > numbers(__version__)
+    if is_newer or numbers(format_) > numbers(FORMAT):
+        raise StoreError(
+            f"{path} was written by {f'bloomish {release}' if is_newer else 'a newer release'} "
+            f"(format {format_}), and this is bloomish {__version__} (format {FORMAT})\n"
+            "  help: install that release, or a later one"
+        )
+
+
 def saved_program(path: Path) -> ir.Program | None:
     """Return the program that wrote a store, or None if the file does not tell."""
+    _refuse_newer(path)
     text = saved_note(path, PROGRAM)
     try:
         program = from_json(text) if text else None
@@ -75,6 +103,8 @@ def open_store(
     own: Sequence[ir.Collection] = (),
 ) -> Store:
     """Open the store of a node, after copying it if the durable tables have changed."""
+    if is_format_2(path):
+        _migrate(path, address, program, values, own)
     saved = saved_program(path)
     if saved is not None and _layout(saved) != _layout(program):
         old = Store(path, address, saved, values, own)
@@ -83,6 +113,30 @@ def open_store(
         rows = None if tables is None else upgraded(saved, program, tables, values, path)
         replace_store(path, address, program, values, own, rows, number, notes)
     return Store(path, address, program, values, own)
+
+
+def _migrate(
+    path: Path, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
+) -> None:
+    """Replace a store of format 2.  Until the last step, its own release can still open it."""
+    log.warning("%s: migrating from format 2 to format %s", path, FORMAT)
+    old = read_format_2(path, program)
+    try:
+        rows = upgraded(old.program, program, old.rows, values, path) if old.number else None
+    except Misfit as fault:
+        raise UpgradeRefused(
+            f"{path} was written by another version of the program: {fault}\n"
+            "  help: start the program that wrote it once, and change it afterwards"
+        ) from fault
+    try:
+        # SQLite would apply the log of the old file to the new one.  This moves it into the file.
+        with closing(sqlite3.connect(path, timeout=1.0)) as db:
+            db.execute("PRAGMA journal_mode = DELETE")
+    except sqlite3.Error as fault:
+        raise store_error(path, fault) from fault
+    if not old.number:
+        path.with_suffix(".mark").unlink(missing_ok=True)  # the new file has another commit 0
+    replace_store(path, address, program, values, own, rows, old.number, {})
 
 
 def replace_store(

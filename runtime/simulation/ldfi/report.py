@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from bloomish.deprecated import json_keys
 from bloomish.ir.errors import counted
 from bloomish.runtime.simulation.coverage_report import idle_data, idle_lines
 from bloomish.runtime.simulation.ldfi.exhaustive import number_of_sets
@@ -138,7 +139,7 @@ def as_json(result: AttackResult, warnings: list[str]) -> dict[str, Any]:
             for (time, sender, receiver), rows in sorted(sent_rows(run).items())
             for collection, row in sorted(rows, key=str)
         ]
-    return data
+    return json_keys.of_lineage_search(data)
 
 
 def lineage_dot(result: AttackResult) -> Iterator[str]:

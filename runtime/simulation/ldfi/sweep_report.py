@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from bloomish.deprecated import json_keys
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage_report import coverage_data, coverage_lines
@@ -57,7 +58,7 @@ def as_text(result: SweepResult, replay: str) -> Iterator[str]:
 
 def as_json(result: SweepResult, warnings: list[str]) -> dict[str, Any]:
     """Return the result for `--format json`."""
-    return {
+    data = {
         "verdict": word(result),
         "bounds": bounds_data(result.bounds),
         **coverage_data(result.tried),
@@ -78,3 +79,4 @@ def as_json(result: SweepResult, warnings: list[str]) -> dict[str, Any]:
             for sender, receiver, collection, row, arrives in tick.sent
         ],
     }
+    return json_keys.of_sweep(data)

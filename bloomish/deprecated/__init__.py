@@ -1,0 +1,113 @@
+"""Keeps the spellings of earlier releases working.  Each one warns, and names the present one.
+
+All shims are in this package.  The code that they stand for has a hook of one line:
+
+- `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
+- `running.py`: arguments and files of `launch`, `connect` and `bloomish run`.
+- `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.
+- `programs.py`, `paxos.py`: programs that were written against the first log.
+
+This file has what renames an argument, an attribute or a name of a module.
+"""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from collections.abc import Callable, Mapping
+from functools import wraps
+from importlib import import_module
+from types import FrameType
+from typing import Any, TypeVar, cast
+
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+MOVED = {
+    "bloomish.analysis.Mend": "bloomish.analysis.Fix",
+    "bloomish.runtime.cluster.RunningCluster": "bloomish.runtime.cluster.cluster.RunningCluster",
+    "bloomish.runtime.cluster.StartFailed": "bloomish.StartFailed",
+    "bloomish.runtime.cluster.launch": "bloomish.launch",
+    "bloomish.runtime.trace.Happening": "bloomish.runtime.trace.trace.EventRecord",
+    **{
+        f"bloomish.runtime.trace.{name}": f"bloomish.runtime.trace.trace.{name}"
+        for name in "Receive RunRecord Send TickRecord TraceFile from_line read to_line".split()
+    },
+}
+"""Names that have left a package which still exists."""
+RELATIONS = {"mend": "fix"}
+"""Old relations of `bloomish ask`, and their present names."""
+VERBS = {"set_aside": "rejected_rows"}
+"""Requests of old clients, and their present names."""
+
+
+def warn(old: str, instead: str) -> None:
+    """Warn at the user's line that has led here."""
+    frame: FrameType | None = sys._getframe()
+    level = 1
+    while frame is not None:
+        package = str(frame.f_globals.get("__name__")).partition(".")[0]
+        if "importlib._bootstrap" not in frame.f_code.co_filename:  # `warnings` skips these itself
+            if package not in ("bloomish", "click", "importlib", "_pytest"):
+                break
+            level += 1
+        frame = frame.f_back
+    warnings.warn(f"{old} is deprecated\n  help: {instead}", DeprecationWarning, stacklevel=level)
+
+
+def moved(package: str, name: str) -> Any:
+    """Return what a package had under this name, or raise AttributeError."""
+    present = MOVED.get(f"{package}.{name}")
+    if present is None:
+        raise AttributeError(f"module {package!r} has no attribute {name!r}")
+    warn(f"`{package}.{name}`", f"use `{present}`")
+    module, _, name = present.rpartition(".")
+    return getattr(import_module(module), name)
+
+
+def present_name(name: str, names: Mapping[str, str]) -> str:
+    """Return the present name for one that may be among these old ones."""
+    if name in names:
+        warn(f"`{name}`", f"write `{names[name]}`")
+    return names.get(name, name)
+
+
+def former_name(old: str, present: str) -> Any:
+    """Return a property that stands for another attribute or method."""
+
+    def get(self: object) -> Any:
+        warn(f"`{old}`", f"use `{present}`")
+        return getattr(self, present)
+
+    return property(get, doc=f"Deprecated: use `{present}`.")
+
+
+def former_keywords(**present: str) -> Callable[[Function], Function]:
+    """Let a function take arguments under their old names: `former_keywords(old="present")`."""
+
+    def rename(arguments: list[Any], keywords: dict[str, Any]) -> None:
+        for old in present.keys() & keywords.keys():
+            if present[old] in keywords:
+                raise TypeError(f"`{old}=` is the old name of `{present[old]}=`: give only one")
+            warn(f"`{old}=`", f"write `{present[old]}=`")
+            keywords[present[old]] = keywords.pop(old)
+
+    return translating(rename, *present)
+
+
+def translating(
+    translate: Callable[[list[Any], dict[str, Any]], None], *old_keywords: str
+) -> Callable[[Function], Function]:
+    """Let `translate` change the arguments of each call.  It handles `old_keywords`."""
+
+    def decorate(function: Function) -> Function:
+        @wraps(function)
+        def translated(*given: Any, **keywords: Any) -> Any:
+            arguments = list(given)
+            translate(arguments, keywords)
+            return function(*arguments, **keywords)
+
+        known = getattr(function, "former_keywords", ())
+        vars(translated)["former_keywords"] = (*known, *old_keywords)
+        return cast(Function, translated)
+
+    return decorate

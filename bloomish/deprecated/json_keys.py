@@ -1,0 +1,77 @@
+"""Adds the keys that JSON reports had in earlier releases.  Each function changes its argument."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from bloomish.analysis.sql.verdicts import SqlReport
+
+Data = dict[str, Any]
+SQL_WORDS = {
+    "Const": "monotone",
+    "Grow": "monotone",
+    "Flux": "eventual",
+    "Nondet": "needs coordination",
+}
+"""What `check` would call a collection with the mode of a view."""
+
+
+def _also(data: Data, **present: str) -> Data:
+    data.update({old: data[key] for old, key in present.items()})
+    return data
+
+
+def of_check(data: Data) -> Data:
+    """Add the old keys of `bloomish check`."""
+    for one in (*data["points"], *data["notes"], *data["invariants"]):
+        _also(one, mends="fixes")
+    return data
+
+
+def of_sql(data: Data, report: SqlReport) -> Data:
+    """Add the old keys of `bloomish check` for SQL."""
+    for verdict in data["verdicts"]:
+        for clause in (*verdict["reasons"], *verdict["gaps"]):
+            clause.setdefault("gate", [])
+            clause["mends"] = [clause["fix"]] if clause["fix"] else []
+        _also(verdict, not_analysed="gaps")
+        verdict["word"] = SQL_WORDS.get(verdict["mode"], "not analysed")
+        verdict["needs_coordination_when_acted_upon"] = verdict["mode"] in ("Flux", "Nondet")
+    statements = (one for one in data["verdicts"] if one["what"] == "statement")
+    return data | {
+        "name": ", ".join(report.dialects),
+        "dialect": next(iter(report.dialects.values()), ""),
+        "tables": [
+            {"name": one.name, "declared": one.said or "stream", "span": asdict(one.span)}
+            for one in report.tables
+        ]
+        + [{**one, "declared": "undeclared"} for one in data["assumed"]],
+        "not_analysed": [gap for one in statements for gap in one["gaps"]],
+    }
+
+
+def of_sim(data: Data) -> Data:
+    """Add the old keys of `bloomish sim`."""
+    return _also(data, set_aside="rejected")
+
+
+def of_lineage_search(data: Data) -> Data:
+    """Add the old keys of `bloomish ldfi` where it follows the lineage.
+
+    Each run but the first one, which has no faults, tests a hypothesis.
+    """
+    return data | {"hypotheses": max(0, data["runs"] - 1)}
+
+
+def of_sweep(data: Data) -> Data:
+    """Add the old keys of `bloomish ldfi` where it tries all faults."""
+    return _also(data, checks="properties")
+
+
+def of_status(data: Data) -> Data:
+    """Add the old keys of the status of a node.  `bloomish run` prints its counters."""
+    counters = data["counters"]
+    _also(counters, rows_set_aside="rows_rejected", readers_disconnected="clients_disconnected")
+    return _also(data, quiet="idle_seconds", set_aside="rejected_rows", taken="received")

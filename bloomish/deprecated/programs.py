@@ -1,0 +1,98 @@
+"""Lets programs compile that were written against the first log.
+
+Such a program embeds `Log`, or it has a copy of that log, which `bloomish coordinate -o` printed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from bloomish import ir
+from bloomish.deprecated import warn
+
+if TYPE_CHECKING:
+    from bloomish.notation.elaborate import Compiled
+
+INT = ir.Plain("int")
+OLD_BALLOT = ir.Lattice("Max", (ir.TupleOf((INT, ir.Plain("Address"))),))
+"""The type of `promised` before ballots had an epoch."""
+_AGAIN = "print the program again, with `bloomish coordinate -o`"
+
+
+def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Return the arguments of an atom, completed if it is `Log.propose(command)`."""
+    if len(arguments) == 1 and [column.name for column in declared.columns] == ["command", "keys"]:
+        log = import_module("bloomish.programs.multipaxos").Log
+        if declared.span == log.propose._data.span:
+            warn("`propose(command)`", "write `propose(command, ())`, or name the command's keys")
+            return (*arguments, ())
+    return arguments
+
+
+def moved_collection(program: type, name: str) -> Any:
+    """Return a collection that a program of the library has passed on to another one, or None."""
+    if (program.__name__, name) == ("MultiPaxos", "replicas"):
+        library = import_module("bloomish.programs.multipaxos")
+        if program is library.MultiPaxos:
+            warn("`MultiPaxos.replicas`", "write `Log.replicas`, or `Log.members`")
+            return library.Log.replicas
+    return None
+
+
+def sealed_as_third(regained: Any, sealed: Any) -> tuple[Any, Any]:
+    """Return these two arguments of `protocol`.  `sealed` had the position of `regained`."""
+    if sealed is None and (regained is None or isinstance(regained, dict)):
+        warn("`sealed` as the third argument of `protocol`", "write `sealed=`")
+        return (), regained
+    return regained, sealed
+
+
+def repaired(made: Compiled, new: list[ir.Rule]) -> tuple[Compiled, list[ir.Rule]]:
+    """Return a program and its new rules, changed if they have a copy of the first log."""
+    types = {
+        (c.name, column.name): column.type for c in made.program.collections for column in c.columns
+    }
+    if types.get(("promised", "ballot")) == OLD_BALLOT:
+        made = _with_old_ballots(made)
+    if ("skip", "rule") in types and any(guard.ordered for guard in made.program.guards):
+        made = replace(made, program=_skipping_ranks(made.program))
+        names = {rule.name for rule in new}
+        new = [rule for rule in made.program.rules if rule.name in names]
+    return made, new
+
+
+def _with_old_ballots(made: Compiled) -> Compiled:
+    """Replace the functions that the copy imports from Multi-Paxos by those for its own ballots."""
+    library, old = (
+        import_module(f"bloomish.{m}") for m in ("programs.multipaxos", "deprecated.paxos")
+    )
+    pythons, declared = dict(made.externals.functions), []
+    for one in made.program.functions:
+        if one.name in old.__all__ and pythons[one.name] is getattr(library, one.name).__wrapped__:
+            warn(f"`{one.name}` for ballots without an epoch", _AGAIN)
+            function = getattr(old, one.name)
+            one, pythons[one.name] = function._decl, function.__wrapped__
+        declared.append(one)
+    program = replace(made.program, functions=tuple(declared))
+    return replace(made, program=program, externals=replace(made.externals, functions=pythons))
+
+
+def _skipping_ranks(program: ir.Program) -> ir.Program:
+    """Give `skip` the columns that a node inserts now.  The copy only asks whether it has a row."""
+
+    def literal(one: Any) -> Any:
+        is_skip = isinstance(one, ir.Atom) and one.collection == "skip"
+        return replace(one, args=(ir.Wild(), ir.Wild())) if is_skip else one
+
+    warn("`skip = input(rule=str)` in a log", _AGAIN)
+    columns = (ir.Column("start", INT), ir.Column("end", INT))
+    return replace(
+        program,
+        collections=tuple(
+            replace(one, columns=columns) if one.name == "skip" else one
+            for one in program.collections
+        ),
+        rules=tuple(replace(one, body=tuple(map(literal, one.body))) for one in program.rules),
+    )

@@ -1,0 +1,99 @@
+"""Old arguments and files of `launch`, `simulate`, `connect` and `bloomish run`."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from pathlib import Path
+from typing import Any
+
+from bloomish.deprecated import Function, former_keywords, translating, warn
+from bloomish.runtime.network.directory import Directory, host_port_text
+
+_OPTIONS = re.compile(r"(.*\S) --coordinate(?: --with (\w+))?(?: --shards (\d+))?")
+
+
+class DirectoryFile(str):
+    """The path of a cluster file that is written as the JSON of `directory=`."""
+
+    def write(self, directory: Directory) -> None:
+        """Replace the file atomically."""
+        nodes = {name: host_port_text(address) for name, address in directory.nodes.items()}
+        text = json.dumps({"cluster": directory.cluster, "nodes": nodes})
+        draft = Path(f"{self}.{os.getpid()}")
+        draft.write_text(f"{text}\n", "utf-8")
+        draft.replace(self)
+
+
+def directory_as_cluster_file(text: str) -> dict[str, Any] | None:
+    """Return the content of a cluster file for the JSON of `directory=`; None for other text."""
+    if not text.lstrip().startswith("{"):
+        return None
+    data = json.loads(text)
+    return {"name": data.get("cluster", ""), "nodes": data.get("nodes")}
+
+
+def certificate_name(folder: Path, name: str) -> str:
+    """Return the name of the files with a certificate.  Those of a client were called `host`."""
+    if name == "client" and not (folder / "client.pem").exists() and (folder / "host.pem").exists():
+        warn("`host.pem` with `host.key`", "rename them to `client.pem` and `client.key`")
+        return "host"
+    return name
+
+
+def _split_target(arguments: list[Any], keywords: dict[str, Any], place: int) -> None:
+    """Turn `"X --coordinate --with 2pc"` into arguments.  The target may have this position."""
+    by_place = len(arguments) > place
+    target = arguments[place] if by_place else keywords.get("target")
+    if isinstance(target, str) and (found := _OPTIONS.fullmatch(target)):
+        warn("`--coordinate` in a target", "write `coordinate=True`, `mechanism=` and `shards=`")
+        keywords |= {"coordinate": True, "mechanism": found[2] or "", "shards": int(found[3] or 1)}
+        if by_place:
+            arguments[place] = found[1]
+        else:
+            keywords["target"] = found[1]
+
+
+def former_simulate(simulate: Function) -> Function:
+    """Let `simulate` take its old arguments."""
+    split = translating(lambda arguments, keywords: _split_target(arguments, keywords, 0))
+    return former_keywords(cluster="target")(split(simulate))
+
+
+def _launch(arguments: list[Any], keywords: dict[str, Any]) -> None:
+    from bloomish.runtime.cluster.launcher import LocalProcesses
+
+    _split_target(arguments, keywords, 1)
+    if (directory := keywords.pop("directory", None)) is not None:
+        warn("`directory=`", "write `cluster_file=`, which gets TOML instead of JSON")
+        keywords["cluster_file"] = DirectoryFile(Path(directory).absolute())
+    if (host := keywords.pop("host", None)) is not None:
+        warn("`host=`", "write `launcher=LocalProcesses(host=...)`")
+        keywords["launcher"] = keywords.get("launcher") or LocalProcesses(host=host)
+    if (resend := keywords.pop("resend", None)) is not None:
+        warn("`resend=`", 'write `limits={"resend_first": ..., "resend_last": ...}`')
+        limits = {"resend_first": resend[0], "resend_last": resend[1]}
+        keywords["limits"] = {**(keywords.get("limits") or {}), **limits}
+    if (loaded := keywords.pop("loaded", None)) is not None:
+        warn("`loaded=`", "give the roles as the target")
+        keywords.pop("target", None)
+        keywords["target"], arguments[1:] = loaded, []
+
+
+def former_launch(constructor: Function) -> Function:
+    """Let the constructor of `launch` take its old arguments."""
+    translated = translating(_launch, "directory", "host", "resend", "loaded")(constructor)
+    return former_keywords(seen="routes")(translated)
+
+
+def directory_option(command: Function) -> Function:
+    """Give `bloomish run` its old option `--directory`."""
+    import click
+
+    def translate(arguments: list[Any], keywords: dict[str, Any]) -> None:
+        if (directory := keywords.pop("directory")) is not None:
+            warn("`--directory`", "write `--cluster`, which gets TOML instead of JSON")
+            keywords["cluster_file"] = DirectoryFile(Path(directory).absolute())
+
+    return click.option("--directory", hidden=True)(translating(translate)(command))

@@ -1,0 +1,1 @@
+"""Old modules of `bloomish.runtime`, which imports them as its own."""

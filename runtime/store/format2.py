@@ -1,0 +1,219 @@
+"""Reads a store of format 2, and returns its rows as format 3 has them.
+
+Format 2 has the same SQL tables and digests, but no journals, and it does not hold its program.  So
+the types of its columns come from the program that runs now; without one, they are guessed.  Its
+logs have another layout:
+
+- A ballot had no epoch.  All old ballots belong to the first one, whose replicas are the roster.
+- A slot held commands instead of turns.  Each command gets a turn of its own, so its number stays.
+
+Votes and entries are converted alike at each replica.  So what was decided stays decided.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import sqlite3
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from hashlib import blake2b
+from itertools import chain, combinations, islice
+from pathlib import Path
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store.commit_marker import (
+    CHECKSUM_BYTES,
+    CommitId,
+    MarkerDamaged,
+    read_marker,
+)
+from bloomish.runtime.store.database import META
+from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.tables import DIGESTS, SqlRow, quoted, stored_table
+
+log = logging.getLogger("bloomish.store")
+
+ANY, BOOL, INT, STR = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("int"), ir.Plain("str")
+PLAIN = {"INTEGER": INT, "REAL": ir.Plain("float"), "TEXT": STR, "BLOB": ir.Plain("bytes")}
+PAXOS = ("promised", "vote", "log", "applied", "current", "floor")
+SEQUENCER = ("free", "seen", "lows", "unstored", "log", "applied")
+"""The tables by which the two kinds of logs are recognised."""
+OLD_BALLOT = ir.Lattice("Max", (ir.TupleOf((INT, ir.Plain("Address"))),))
+MOST_GUESSES = 4096
+
+
+@dataclass(frozen=True)
+class OldStore:
+    """What a store of format 2 holds."""
+
+    number: int
+    """The number of its last commit."""
+    program: ir.Program
+    """Its tables, as a program without rules."""
+    rows: Mapping[str, Sequence[Row]]
+
+
+class _Unchecked(Values):
+    """Leaves values as they are stored, because those of a log fit only after their conversion."""
+
+    def conform(self, type_: ir.Type) -> Callable[[Any], Any]:
+        return lambda value: value
+
+
+def read_format_2(path: Path, program: ir.Program | None) -> OldStore:
+    """Check and read a store, without changing it.  Raise StoreError if it is damaged or in use."""
+    if program is None:
+        log.warning(
+            "%s has format 2, which does not say whether a column holds strings or other values\n"
+            "  help: add `--cluster FILE`, so that this is not guessed",
+            path,
+        )
+    try:
+        uri = f"{path.absolute().as_uri()}?mode=ro"
+        with closing(sqlite3.connect(uri, timeout=1.0, uri=True)) as db:
+            number, stored = _read(db, path)
+        return _converted(number, stored, program)
+    except (sqlite3.Error, OSError, MarkerDamaged, KeyError, ValueError) as fault:
+        raise store_error(path, fault) from fault
+
+
+@dataclass(frozen=True)
+class _Table:
+    name: str
+    columns: Sequence[tuple[str, str]]
+    """Their names and SQL types."""
+    rows: list[SqlRow]
+    digest: int
+
+
+def _read(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]:
+    """Return the number of the last commit, and the tables.  Their digests are not checked yet."""
+    meta = dict(db.execute(f"SELECT name, value FROM {quoted(META)}"))
+    if meta["node"] != path.stem:
+        raise StoreError(f"{path}: its node is {meta['node']}\n  help: give the file its old name")
+    number, checksum, *texts = meta["state"].split(" ")
+    digests = [int(text, 16) for text in texts]
+    sealed = f"{meta['node']}\0{number}\0{sum(digests) % DIGESTS:x}".encode()
+    last = CommitId(int(number), blake2b(sealed, digest_size=CHECKSUM_BYTES).digest())
+    if last.checksum.hex() != checksum:
+        raise ValueError("its state does not match its checksum")
+    marked = read_marker(path.with_suffix(".mark"))
+    if marked is not None and marked.number >= last.number and marked != last:
+        raise ValueError(f"it lacks commit {marked.number:,}, which was acknowledged")
+    names = {schema: name for name, schema in json.loads(meta["schema"]).items()}
+    created = db.execute("SELECT name, sql FROM sqlite_master WHERE name != ?", (META,)).fetchall()
+    tables = []
+    for (table, schema), digest in zip(created, digests, strict=True):
+        described = db.execute(f"PRAGMA table_info({quoted(table)})")
+        columns = [(name.strip("~"), sql_type) for _, name, sql_type, *_ in described]
+        rows = db.execute(f"SELECT * FROM {quoted(table)}").fetchall()
+        tables.append(_Table(names[schema], columns, rows, digest))
+    return last.number, tables
+
+
+def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None) -> OldStore:
+    declared = _declared_types(program)
+    names = {table.name for table in stored}
+    # A file that `coordinate -o` printed then has its own copy of the old log, whose rows stay.
+    paxos = _logs(names, PAXOS)
+    paxos = [p for p in paxos if declared.get((f"{p}promised", "ballot")) != OLD_BALLOT]
+    sequencers = [p for p in _logs(names, SEQUENCER) if (f"{p}log", "command") not in declared]
+    of_sequencers = [f"{path}{name}" for path in sequencers for name in ("log", "unstored")]
+    declared |= {(name, "command"): ANY for name in of_sequencers}
+    tables: dict[str, ir.Collection] = {}
+    rows: dict[str, Sequence[Row]] = {}
+    for table in stored:
+        tables[table.name], rows[table.name] = _typed(table, declared)
+    for name in of_sequencers:
+        *others, command = tables[name].columns
+        tables[name] = replace(tables[name], columns=(*others, replace(command, name="entries")))
+        # Only the sequencer looks at the sender and the number of an entry, when it makes one.
+        rows[name] = [(*row[:-1], (("", 0, row[-1]),)) for row in rows[name]]
+    for path in paxos:
+        rows |= _paxos_rows(path, rows)
+        for name, *columns in ((f"{path}disk", "disk"), (f"{path}running", "one", "version")):
+            typed = (ir.Column(one, declared.get((name, one), ANY)) for one in columns)
+            tables[name] = ir.Collection(name, "table", tuple(typed), durable=True)
+    return OldStore(number, ir.Program("", tuple(tables.values()), ()), rows)
+
+
+def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type]:
+    """Return the type of each durable column, under its present and its former names."""
+    found = {}
+    for table in program.collections if program is not None else ():
+        path, dot, _ = table.name.rpartition(".")
+        for column in table.columns if table.durable else ():
+            for name in {table.name, f"{path}{dot}{table.was}"}:
+                found[name, column.name] = found[name, column.was] = column.type
+    return found
+
+
+def _logs(names: set[str], tables: Sequence[str]) -> list[str]:
+    """Return the paths under which there are all these tables."""
+    paths = {name[: name.rfind(".") + 1] for name in names}
+    return sorted(path for path in paths if names.issuperset(path + one for one in tables))
+
+
+def _paxos_rows(path: str, rows: Mapping[str, Sequence[Any]]) -> dict[str, Sequence[Row]]:
+    def ballot(old: tuple[int, str]) -> Row:
+        return (0 if old == (0, "") else 1, *old)
+
+    def batch(old: tuple[int, Row]) -> Row:
+        commands = sorted(old[1], key=order_key)
+        return (old[0], tuple((turn, (command,)) for turn, command in enumerate(commands)))
+
+    return {
+        f"{path}promised": [(ballot(old),) for (old,) in rows[f"{path}promised"]],
+        f"{path}vote": [(slot, (ballot(a), batch(b))) for slot, (a, b) in rows[f"{path}vote"]],
+        f"{path}log": [(slot, batch(old)) for slot, old in rows[f"{path}log"]],
+        f"{path}disk": [("",)],
+        f"{path}running": [(0, "")],
+    }
+
+
+def _typed(
+    table: _Table, declared: Mapping[tuple[str, str], ir.Type]
+) -> tuple[ir.Collection, list[Row]]:
+    """Return a table with the types under which its rows match their digest, and the rows."""
+    types, maybe_bools = [], []
+    for place, (name, sql_type) in enumerate(table.columns):
+        values = [row[place] for row in table.rows]
+        type_ = declared.get((table.name, name))
+        if type_ is None or _sql_type(type_) != sql_type:
+            type_ = ANY if sql_type == "TEXT" and _holds_json(values) else PLAIN[sql_type]
+        types.append(type_)
+        if type_ == INT and {0, 1, None}.issuperset(values):
+            maybe_bools.append(place)
+    for bools in islice(_subsets(maybe_bools), MOST_GUESSES):
+        columns = tuple(
+            ir.Column(name, BOOL if place in bools else types[place])
+            for place, (name, _) in enumerate(table.columns)
+        )
+        collection = ir.Collection(table.name, "table", columns, durable=True)
+        sql = stored_table(collection, table.name, _Unchecked())
+        if sql.digest_read(table.rows) % DIGESTS == table.digest:
+            return collection, sql.from_sql(table.rows)
+    raise ValueError(f"the rows of {table.name} do not match the digest that was committed")
+
+
+def _subsets(items: Sequence[int]) -> Iterator[tuple[int, ...]]:
+    return chain.from_iterable(combinations(items, size) for size in range(len(items) + 1))
+
+
+def _sql_type(type_: ir.Type) -> str:
+    table = ir.Collection("", "table", (ir.Column("", type_),))
+    return stored_table(table, "", _Unchecked()).columns[0].sql_type
+
+
+def _holds_json(texts: Sequence[Any]) -> bool:
+    """Guess whether a column of SQL text holds JSON.  Numbers alone are more likely strings."""
+    try:
+        return not {type(json.loads(text)) for text in texts} <= {int, float}
+    except (ValueError, TypeError):
+        return False
