@@ -193,7 +193,8 @@ def _picks_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
     for atom in row.body:
         if isinstance(atom, ir.Atom) and variables_of(atom.args[-1]) & deciding:
             if (size := builder.partitions.get(atom.collection)) is not None:
-                if not all(map(determined(atom.args[:size], row.body, builder.keys), key)):
+                others = (one for one in row.body if one is not atom)
+                if not all(map(determined(atom.args[:size], others, builder.keys), key)):
                     return True
     return False
 

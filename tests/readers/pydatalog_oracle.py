@@ -32,7 +32,7 @@ for text, query in json.load(sys.stdin):
         answers.append({"error": f"{type(error).__name__}: {error}"})
     finally:
         signal.alarm(0)
-sys.__stdout__.write(json.dumps(answers))
+sys.__stdout__.write(json.dumps(answers, default=repr))
 """
 
 

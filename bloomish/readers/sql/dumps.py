@@ -44,8 +44,12 @@ _ROUTINE = re.compile(
 )
 _BLOCK = re.compile(r"DECLARE\b|BEGIN\s+(?!TRAN|WORK|STATEMENT)\w", re.I)
 _CONTROL = re.compile(r"IF\b|ELSE\b|END\b|BEGIN\b(?!\s+TRAN)", re.I)
-_NEXT = r"(?:CREATE|ALTER\s+(?:TABLE|VIEW)|DROP\s+(?:TABLE|VIEW)|EXEC|EXECUTE|PRINT)\b"
+_NEXT = (
+    r"(?:CREATE|(?:ALTER|DROP)\s+(?:TABLE|VIEW)|EXEC|EXECUTE|PRINT"
+    r"|SET\s+(?:IDENTITY_INSERT|NOCOUNT|ANSI_\w+|QUOTED_IDENTIFIER))\b"
+)
 """Words with which SQL Server begins a statement, although the last one has no semicolon."""
+_WITH_INSERT = re.compile(r"(?:WITH|MERGE|GRANT|DENY|REVOKE)\b", re.I)
 _ANY_NEXT = rf"\b(?:{_NEXT}|(?:INSERT|UPDATE|DELETE|MERGE|TRUNCATE|SELECT|DROP|SET|WITH)\b)"
 _EXECUTED = re.compile(
     r"EXEC(?:UTE)?\s*(?:\(|[\w.\[\]]*sp_executesql\]?\s+(?:@\w+\s*=\s*)?)\s*N?'"
@@ -120,7 +124,8 @@ class _Splitter:
             end = self._end(control.end(), False, _ANY_NEXT)[0]  # each branch counts as taken
             self._put(blank(text[start:end]), end)
             return
-        end, following = self._end(start, bool(routine or block), rf"^[ \t]*{_NEXT}")
+        inserts = "" if _WITH_INSERT.match(text, start) else r"|INSERT\b"
+        end, following = self._end(start, bool(routine or block), rf"^[ \t]*(?:{_NEXT}{inserts})")
         body = text[start:end]
         if routine or block or self._is_data(body):  # a remark before it still needs a statement
             hides = _DEFINES.search(body if block else re.sub(not_code(self.dialect), "", body))

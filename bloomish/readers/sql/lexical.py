@@ -15,9 +15,7 @@ _BACKSLASHES = (*_MYSQL, "bigquery", "snowflake", "spark", "databricks", "hive",
 _TAG = re.compile(r"\{[{%#]")
 _OPEN_CALL = re.compile(r"\{\{\s*+[\w.]++\([^{}]*+$")
 _VARIABLE = re.compile(
-    r"(\b(?:FROM|JOIN|INTO|TABLE|VIEW|EXISTS)\s++|[\w.])?"
-    r"(?:\$\{(\w+)\}|\{\{ (\w+) \}\})(?=([\w.]?))",
-    re.I,
+    r"(\b(?:FROM|JOIN|INTO|TABLE|VIEW|EXISTS)\s++|[\w.])?\$\{(\w+)\}(?=([\w.]?))", re.I
 )
 
 
@@ -65,13 +63,13 @@ def is_template(text: str, dialect: str) -> bool:
 
 def without_variables(text: str, dialect: str) -> str:
     """Return SQL in which each `${name}` of the code is a parameter or a part of a table's name."""
-    if "${" not in text and "{{" not in text:
+    if "${" not in text:
         return text
     return in_code(text, dialect, lambda code: _VARIABLE.sub(_variable, code))
 
 
 def _variable(found: re.Match[str]) -> str:
-    before, name, after = found[1], found[2] or found[3], found[4]
+    before, name, after = found.groups()
     if not before and not after:
         return f"${name}  "
     if not after and before[-1:].isspace():

@@ -16,7 +16,7 @@ BRACKETS = 100
 """Brackets inside each other."""
 DEPTH = 500
 """Levels of a statement's syntax tree. A chain of AND, OR or UNION counts as a few levels."""
-EXPRESSION = 20_000
+EXPRESSION = 5_000
 """Parts of an expression, after the names of its own SELECT list are replaced."""
 
 

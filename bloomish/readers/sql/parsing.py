@@ -54,7 +54,7 @@ def parsed(
             if tree is not None:
                 errors.insert(0, RecursionError())
                 break
-    if errors and isinstance(errors[0], RecursionError):
+    if errors and (isinstance(errors[0], RecursionError) or "recursion depth" in str(errors[0])):
         what = f"this statement exceeds the limit of {DEPTH} levels of expressions and queries"
         return command, refusal(span, what, _SPLIT)
     details = errors[0].errors if errors and isinstance(errors[0], ParseError) else ()
@@ -133,7 +133,7 @@ def _definition(found: Words, query: exp.Expr) -> exp.Expr | None:
     """Return the statement that some words begin, with a query and without their options."""
     kind = kind_at(found) or 0
     head = {one.key for one in found[:kind]}
-    if not isinstance(query, exp.Query) or "RECURSIVE" in head:
+    if not isinstance(query, exp.Query) or "RECURSIVE" in head or position(found[1:], "CREATE"):
         return None
     name, rest = named(without(found[kind + 1 :], "IF NOT EXISTS"))
     columns = [exp.to_identifier(one[0].name) for one in items(rest[0].inside)]
@@ -157,7 +157,9 @@ def _prepare(tree: exp.Expr, offset: int, dialect: str) -> int:
         if isinstance(node, exp.And | exp.Or | exp.DPipe | exp.Union):
             _balance(node)
         elif dialect == "oracle" and isinstance(node, exp.Column) and node.name.lower() == "rownum":
-            node.replace(exp.Anonymous(this="ROWNUM")).meta.update(node.this.meta)
+            called = node.replace(exp.Anonymous(this="ROWNUM"))
+            called.meta.update(node.this.meta)
+            pending.append((called, depth))
         pending += [(one, depth + 1) for one in node.iter_expressions()]
     return deepest
 

@@ -222,6 +222,11 @@ def _set_operation(node: exp.SetOperation, outer: Frame | None, builder: Builder
         what = f"{len(left.names)} columns cannot be combined with {len(right.names)}"
         builder.gap(node.right, what)
     if isinstance(node, exp.Union):
+        if builder.exact and every:  # equal rows of one side must have become one before
+            left, right = (
+                builder.stored(one, builder.part("distinct"), outer) if one.distinct else one
+                for one in (left, right)
+            )
         sides = ((number, row) for number, side in enumerate((left, right)) for row in side.rows)
         size = min(len(left.names), len(right.names))
         rows = [

@@ -213,7 +213,8 @@ def declares(statement: Statement) -> bool:
             kind = kind_at(found)
             copies = position(found, "FROM", "LIKE", "OF", "CLONE", "LOG", "USING")
             return kind is None or (copies is not None and position(found, "AS") is None)
-        case exp.Command():  # a statement without its semicolon may have taken in the next one
+        case _ if tree.key in ("command", "execute"):
+            # A statement without its semicolon may have taken in the next one.
             text = statement.span.text
             harmless = tree.name == "ALTER" or _WITHOUT_ROWS.match(text) is not None
             return harmless and not re.search(r"\bVIEW \S+ AS \(?(SELECT|WITH)\b", text, re.I)

@@ -23,7 +23,7 @@ MOST_PARTS = 100
 _KNOWN: dict[type[exp.Expr], str] = {
     exp.Select: "with_ expressions distinct from_ laterals joins where group having windows qualify"
     " order limit offset hint locks operation_modifiers kind",
-    exp.Table: "this alias db catalog joins sample version hints",
+    exp.Table: "this alias db catalog joins sample version hints only",
     exp.Subquery: "this alias with_ joins sample order limit offset",
     exp.Join: "this on using side kind method",
 }

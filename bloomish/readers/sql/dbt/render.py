@@ -171,7 +171,8 @@ class _Rendering:
                     raise Unreadable("a name depends on the time of the run")
                 return f"{quote}{MOMENT}{quote}"
             name = re.sub(r"^\w*var\(|\W+", "_", unknown.name).strip("_")
-            return f"{{{{ {name} }}}}" if unknown.kind is Kind.NAME else f"${{{name}}}"
+            as_written = unknown.kind is Kind.NAME and not quote
+            return f"{{{{ {unknown.name} }}}}" if as_written else f"${{{name}}}"
 
         def quoted(found: re.Match[str]) -> str:
             return MARK.sub("?" if found["comment"] else shown, found[0])

@@ -8,10 +8,11 @@ that decides a branch, and each one that reaches the SQL.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import IntEnum
-from functools import wraps
+from functools import partial, wraps
 from typing import Any, NoReturn
 
 from jinja2 import Template, Undefined, nodes
@@ -85,7 +86,7 @@ class Sandbox(SandboxedEnvironment):
         same = dict.fromkeys(("as_text", "as_native", "as_bool"), lambda value: value)
         filters = {**self.filters, **same, "as_number": float, "_slice": _slice}
         self.filters = {name: self._passing_marks(one) for name, one in filters.items()}
-        self.filters |= {"_known": self.known, "_true": self._true}
+        self.filters |= {"_known": self.known, "_compared": self._compared, "_true": self._true}
         self.filters |= {"_postpone": self._postpone, "_setting": self._setting}
         self.tests = {name: self._refusing_marks(one) for name, one in self.tests.items()}
 
@@ -116,6 +117,12 @@ class Sandbox(SandboxedEnvironment):
             self.postponed.append(mark)
         return value
 
+    def _compared(self, value: Any) -> Any:
+        """Return a value that is compared as a whole, with all its items."""
+        for one in value if isinstance(value, list | tuple | set | dict) else [value]:
+            self.known(one)
+        return value
+
     def _true(self, value: Any) -> Any:
         """Return a value of which only the truth counts. A text with a known part is true."""
         return (
@@ -130,15 +137,18 @@ class Sandbox(SandboxedEnvironment):
         marks, self.postponed = self.postponed or [], None
         return self.worst(marks) or value
 
-    def _computed(self, compute: Callable[[], Any], given: Iterable[Any]) -> Any:
+    def _computed(self, compute: Callable[[], Any], given: Sequence[Any]) -> Any:
         """Return the result of an operation, or a mark if the operation has consumed one."""
         if not (mark := self.worst(given)):
             return compute()
-        try:
-            result = compute()
-        except (TypeError, ValueError, LookupError, AttributeError):
-            return mark
-        return result if self.worst([result]) == mark else mark
+        with suppress(TypeError, ValueError, LookupError, AttributeError):
+            if self.worst([result := compute()]) == mark:
+                return result
+        whole = mark in (one for one in given if isinstance(one, str))  # else SQL around it is lost
+        one = self._unknowns[mark]
+        return (
+            mark if whole or one.kind > Kind.VARIABLE else self.mark(Kind.CODE, one.name, one.fix)
+        )
 
     def _passing_marks(self, function: Callable[..., Any]) -> Callable[..., Any]:
         @wraps(function)
@@ -162,12 +172,13 @@ class Sandbox(SandboxedEnvironment):
     def getattr(self, obj: Any, attribute: str) -> Any:
         if isinstance(obj, Undefined) and attribute[:1] != "_":  # a package that is not installed
             return self.macro_mark(f"{obj._undefined_name}.{attribute}")
-        if isinstance(obj, str) and obj in self._unknowns:
-            return obj
+        if isinstance(obj, str) and (one := self.unknown(obj)):
+            return self.mark(one.kind, f"{one.name}.{attribute}") if one.kind is Kind.NAME else obj
         return super().getattr(obj, attribute)
 
     def getitem(self, obj: Any, argument: Any) -> Any:
-        return self.worst([obj, argument]) or super().getitem(obj, argument)
+        self.known(argument, "which item is taken")
+        return self._computed(partial(super().getitem, obj, argument), [obj])
 
     def macro_mark(self, name: str) -> str:
         """Return the mark for what an unknown macro gives."""
@@ -196,6 +207,8 @@ class Sandbox(SandboxedEnvironment):
         own = str(getattr(obj, "__module__", "")).startswith(__package__)
         if own or name in (*_STORING, "Namespace", "dict"):
             return run()
+        if isinstance(owner, dict | list) and args:
+            self.known(args[0], "which item is taken")
         return self._computed(run, (owner, *given))
 
     def call_binop(self, context: Context, operator: str, left: Any, right: Any) -> Any:
@@ -215,7 +228,7 @@ class Sandbox(SandboxedEnvironment):
             compares = isinstance(node, nodes.Compare | nodes.Operand)
             for name in _DECIDING.get(type(node), ()):
                 if (part := getattr(node, name)) is not None:
-                    asks = "_known" if compares or name == "iter" else "_true"
+                    asks = "_compared" if compares else "_known" if name == "iter" else "_true"
                     setattr(node, name, _filtered(part, asks))
             if isinstance(node, nodes.Call) and getattr(node.node, "name", "") == "config":
                 for one in node.kwargs:

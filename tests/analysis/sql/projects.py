@@ -1,0 +1,27 @@
+"""Small dbt projects for tests."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from bloomish.analysis.sql.files import texts
+from bloomish.analysis.sql.verdicts import SqlVerdict, check_sql_texts
+
+
+def write(folder: Path, files: dict[str, str]) -> Path:
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    return folder
+
+
+def judged(*targets: Path, dialect: str = "") -> dict[str, SqlVerdict]:
+    report = check_sql_texts(texts([*map(str, targets)]), dialect)
+    return {one.name: one for one in report.verdicts}
+
+
+def worst(verdict: SqlVerdict) -> str:
+    """Return the kind of the worst reason, "" if there is none, or why there is no verdict."""
+    if verdict.gaps:
+        return f"not analysed: {verdict.gaps[0].what}"
+    return verdict.reasons[0].kind if verdict.reasons else ""
