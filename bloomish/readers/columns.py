@@ -10,6 +10,7 @@ import keyword
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from heapq import heappop, heappush
 
 from bloomish import ir
 from bloomish.checks.expression_types import Clash, ExpressionChecker
@@ -97,17 +98,29 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
                 found[fact.collection, column].add(constant(value))
     checker = ExpressionChecker(program)
     values = [pair for number, rule in enumerate(program.rules) for pair in _values(number, rule)]
-    size = -1
-    while size != (size := sum(map(len, found.values()))):
-        for place, number, value in values:
-            if isinstance(value, ir.Var):
-                found[place] |= found[number, value.name]
-                found[number, value.name] |= found[place]
-                continue
-            variables = {name: found[number, name] for name in variables_of(value)}
-            if all(variables.values()):
-                known = {name: _common(types) for name, types in variables.items()}
-                found[place] |= _type_of(value, known, checker)
+    readers: defaultdict[Place, list[int]] = defaultdict(list)
+    for index, (place, number, value) in enumerate(values):
+        for read in (place, *((number, name) for name in variables_of(value))):
+            readers[read].append(index)
+    # Sweep over the values again and again, but look only at those whose evidence has grown.
+    due, waiting = [(0, index) for index in range(len(values))], set(range(len(values)))
+    while due:
+        sweep, index = heappop(due)
+        waiting.remove(index)
+        place, number, value = values[index]
+        variables = {name: found[number, name] for name in variables_of(value)}
+        news: dict[Place, set[ir.Type]] = {}
+        if isinstance(value, ir.Var):
+            news = {place: variables[value.name], (number, value.name): found[place]}
+        elif all(variables.values()):
+            known = {name: _common(types) for name, types in variables.items()}
+            news = {place: _type_of(value, known, checker)}
+        for grown, types in news.items():
+            if not types <= found[grown]:
+                found[grown] |= types
+                for reader in set(readers[grown]) - waiting:
+                    waiting.add(reader)
+                    heappush(due, (sweep + (reader <= index), reader))
     return found
 
 
