@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gc
-import io
 import os
 import sys
 import traceback
@@ -126,9 +125,10 @@ def bloomish() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit."""
-    for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):  # rows may hold text that a terminal cannot show
-            stream.reconfigure(errors="backslashreplace")
+    from bloomish.cli.terminal import filter_streams
+
+    filter_streams()
+    sys.setrecursionlimit(3_000)  # several calls for each level of the deepest expression
     gc.set_threshold(50_000)  # imports make many objects that stay, so collecting is in vain
     sys.exit(run(arguments))
 

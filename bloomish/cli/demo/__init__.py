@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import sys
 
 import click
 from rich.console import Console
@@ -31,6 +32,7 @@ from bloomish.cli.demo.carts import (
 )
 from bloomish.cli.demo.story import Story
 from bloomish.cli.options import EVALUATOR, FORMAT, Number
+from bloomish.cli.terminal import unfiltered
 from bloomish.runtime.evaluators import chosen
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.explore.witness import Witness, find_witness
@@ -62,12 +64,14 @@ def demo(actions: int | None, evaluator: str, form: str) -> int:
     Three shopping carts run on real processes: one whose replicas disagree, the same one with
     coordination inserted, and one that needs none.
     """
-    progress = Console(stderr=True)
+    progress = Console(file=unfiltered(sys.stderr))
     name = chosen(evaluator)
     if name == "reference":
         progress.print("[yellow]The slow reference evaluator runs this demo.[/yellow]")
         actions = actions or ACTIONS_OF_REFERENCE
-    terminal = Console(highlight=False, soft_wrap=True, quiet=form != "text")
+    terminal = Console(
+        file=unfiltered(sys.stdout), highlight=False, soft_wrap=True, quiet=form != "text"
+    )
     story = asyncio.run(_play(recorded(actions), evaluator, name, progress, terminal))
     if form == "json":
         click.echo(json.dumps(report.as_data(story), indent=1))
