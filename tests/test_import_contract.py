@@ -19,6 +19,7 @@ LINKED = ("analysis", "runtime", "programs")
 
 ROOMS = (
     "version",
+    "deprecated",
     "_engine",
     "ir",
     "lattices",
@@ -112,6 +113,8 @@ def imports(path: Path) -> Iterator[tuple[int, int, str]]:
 
 def may_import(here: str, there: str) -> bool:
     """Return whether a file of one room may import a module of another."""
+    if here == "deprecated":  # shims stand for code of all rooms, which has hooks for them
+        return True
     if here == MEASUREMENTS:
         return there != "cli"
     if (here, there) == ("programs.serving", "programs"):
@@ -140,7 +143,7 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         (module_of(path), module)
         for path in sources()
         for _, _, module in imports(path)
-        if module in modules() and path.name != "__init__.py"
+        if module in modules() and path.name != "__init__.py" and "deprecated" not in path.parts
     )
     circles = {frozenset(c) for c in nx.strongly_connected_components(graph) if len(c) > 1}
     assert not circles

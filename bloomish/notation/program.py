@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
 from bloomish.checks.passes import check
+from bloomish.deprecated.programs import moved_collection, repaired
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.lattices.values import Values
 from bloomish.notation.collections import Collection
@@ -200,7 +201,7 @@ class ProgramMeta(type):
             )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
-        result, new = elaborate(cls)
+        result, new = repaired(*elaborate(cls))
         if options == DEDALUS:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
@@ -217,7 +218,9 @@ class ProgramMeta(type):
 
     if not TYPE_CHECKING:  # so that editors still mark attributes that do not exist
 
-        def __getattr__(cls, name: str) -> NoReturn:
+        def __getattr__(cls, name: str) -> Any:
+            if (moved := moved_collection(cls, name)) is not None:
+                return moved
             if not name.startswith("_") and current() is not None:
                 known = ", ".join(f"`{c}`" for c in names_of(cls)) or "none"
                 fail("USE04", f"`{cls.__name__}` has no collection `{name}`", f"it has {known}")
