@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
+from bloomish.deprecated.programs import sealed_as_third
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.recorded import Boundary
@@ -32,6 +33,7 @@ def protocol(
     promise to the collections under a `use` name.
     """
     inside = scope.required("`protocol`")
+    regained, sealed = sealed_as_third(regained, sealed)
     guards = (by,) if isinstance(by, str) else tuple(by)
     if not guards or not all(isinstance(guard, str) and guard.strip() for guard in guards):
         fail(
