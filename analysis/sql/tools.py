@@ -10,6 +10,7 @@ from bloomish.analysis.report.sarif_log import log, uri
 from bloomish.analysis.sql.reasons import DEPENDS, TAKES_BACK
 from bloomish.analysis.sql.text import said
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
+from bloomish.deprecated import json_keys
 from bloomish.readers.sql.clauses import Clause
 
 VERSION = 2
@@ -32,7 +33,7 @@ def sql_json(report: SqlReport) -> str:
         "left_out": [{"name": name, "why": why} for name, why in report.left_out],
         "assumed": [{"name": name, "span": asdict(span)} for name, span in report.assumed],
     }
-    return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(json_keys.of_sql(data, report), indent=2, ensure_ascii=False) + "\n"
 
 
 def sql_sarif(report: SqlReport) -> str:

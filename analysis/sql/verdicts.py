@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
 from typing import Literal as OneOf
 
 from sqlglot import exp
@@ -15,6 +15,7 @@ from bloomish.ir.errors import ProgramError
 from bloomish.readers.places import sql_refusal as refusal
 from bloomish.readers.sql.clauses import Clause
 from bloomish.readers.sql.dbt.process import rendered
+from bloomish.readers.sql.declarations import Table
 from bloomish.readers.sql.limits import deep_recursion
 from bloomish.readers.sql.script import Script, known_dialect, read_script
 
@@ -53,6 +54,10 @@ class SqlReport:
     assumed: tuple[tuple[str, Span], ...] = ()
     functions: tuple[str, ...] = ()
     left_out: tuple[tuple[str, str], ...] = ()
+    dialects: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """By file."""
+    tables: tuple[Table, ...] = field(default=(), compare=False)
+    """Those that the texts declare."""
 
     @property
     def status(self) -> int:
@@ -94,7 +99,12 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
     left_out += [(name, "dropped") for name in project.dropped]
     ignored = (one for script in scripts for one in script.statements if one.said == "ignore")
     left_out += [(f"{one.span.file}:{one.span.line}", "ignored") for one in ignored]
-    return SqlReport((*verdicts, *unread), assumed, functions, tuple(left_out))
+    judged = (*verdicts, *unread)
+    dialects = {script.places.filename: script.dialect for script in scripts}
+    tables = tuple(
+        one for one in project.tables.values() if one.span.line and one.name not in project.assumed
+    )
+    return SqlReport(judged, assumed, functions, tuple(left_out), dialects, tables)
 
 
 def _one_query(script: Script) -> Script:
