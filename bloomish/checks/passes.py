@@ -204,7 +204,7 @@ def _row(row: tuple[object, ...]) -> str:
 
 
 def outputs(schema: Schema, values: Values) -> None:
-    """Check that no output mixes events with a view."""
+    """Warn if an output mixes events with a view."""
     one_kind(schema)
 
 

@@ -14,6 +14,7 @@ from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.versions import adopt
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
+from bloomish.runtime.store.upgrade import is_format_2
 
 
 @click.command()
@@ -23,7 +24,8 @@ from bloomish.runtime.store.transfer import export_rows, import_rows
     "--cluster",
     "cluster_file",
     metavar="FILE",
-    help="The cluster file. `import` needs it, to know the program of the node.",
+    help="The cluster file, to know the program of the node. `import` needs it. `export` takes "
+    "the types of a store of format 2 from it.",
 )
 @click.option("--allow-empty", is_flag=True, help="Let `import` of no rows empty the store.")
 def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) -> int:
@@ -45,7 +47,10 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
     """
     try:
         if action == "export":
-            for line in export_rows(store, TABLES):
+            running = None
+            if cluster_file is not None and is_format_2(store):
+                running = node_program(ClusterFile.read(cluster_file), store.stem)[1].program
+            for line in export_rows(store, TABLES, running):
                 print(line)
             return 0
         if cluster_file is None:

@@ -18,6 +18,7 @@ from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds, coordinated
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
+from bloomish.deprecated.running import directory_option
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.cluster.cluster import Restart, RunningCluster, launch
 from bloomish.runtime.cluster.launcher import Launcher, LocalProcesses, StartFailed
@@ -85,6 +86,7 @@ WATCHABLE = ("output", "invariant")
 )
 @click.option("--insecure", is_flag=True, help="With --on: allow connections without TLS.")
 @coordinated
+@directory_option
 def run(
     target: TargetSpec,
     feeds: Sequence[str],

@@ -27,6 +27,7 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
+from bloomish.deprecated.running import directory_as_cluster_file
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import BadText, read_text
 from bloomish.runtime.network.context import Limits
@@ -85,7 +86,8 @@ class ClusterFile:
         """Read a cluster file, or raise BadClusterFile."""
         file = Path(path)
         try:
-            data = tomllib.loads(read_text(path))
+            text = read_text(path)
+            data = directory_as_cluster_file(text) or tomllib.loads(text)
             return _parse(data, file.absolute())
         except BadText as fault:
             raise BadClusterFile(str(fault)) from None

@@ -21,9 +21,10 @@ from bloomish.ir.json import decode_value, encode_value
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.records import json_records
+from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import row_key
-from bloomish.runtime.store.upgrade import OFFERED, replace_store, saved_program
+from bloomish.runtime.store.upgrade import OFFERED, is_format_2, replace_store, saved_program
 from bloomish.targets.externals import find_externals
 
 
@@ -31,14 +32,20 @@ class BadRows(BloomishError):
     """The text does not hold the rows of this program."""
 
 
-def export_rows(path: Path, own: Sequence[ir.Collection]) -> Iterator[str]:
-    """Yield a line for each row of a store."""
+def export_rows(
+    path: Path, own: Sequence[ir.Collection], running: ir.Program | None = None
+) -> Iterator[str]:
+    """Yield a line for each row of a store.  `running` tells the types of format 2."""
     program = saved_program(path)
-    if program is None:
+    if is_format_2(path):
+        old = read_format_2(path, running)
+        program, tables = old.program, old.rows
+    elif program is None:
         raise BloomishError(f"{path}: this is no store of a node, or it was never written")
-    store = Store(path, path.stem, program, _values(program), own)
-    tables = store.tables() or {}
-    store.close()
+    else:
+        store = Store(path, path.stem, program, _values(program), own)
+        tables = store.tables() or {}
+        store.close()
     for table in _tables(program, own):
         for row in tables.get(table.name, ()):
             cells = {
