@@ -31,6 +31,10 @@ _NOTATIONS = {".": _numbers_with(".", ","), ",": _numbers_with(",", ".")}
 _MARKS = {".": "point", ",": "comma"}
 
 
+class Ambiguous(ValueError):
+    """A cell can be two numbers."""
+
+
 class Numbers:
     """Reads the numbers of one table, which all have the same decimal mark.
 
@@ -81,7 +85,7 @@ class Numbers:
         if not self._mark and self._has_point(cell, kind):
             self._mark, self._example = ".", cell
         if not self._mark:
-            raise ValueError(
+            raise Ambiguous(
                 f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}\n"
                 "  help: save the numbers without separators of thousands, as CSV with commas "
                 "between the cells and a decimal point"

@@ -38,6 +38,8 @@ class Names:
     def __init__(self, names: Sequence[str]) -> None:
         self.names = names
         self.folded = {folded(name) for name in names}
+        self.telling = any(len(name) > 2 for name in names)
+        """Whether a cell with such a name is a sign of a header.  `a` and `x` are common values."""
 
     def places(self, cells: Sequence[str]) -> dict[str, list[int]]:
         """Return the cells that name each column.  A cell with the exact name goes first."""
@@ -106,7 +108,7 @@ def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> La
     if hits == len(names.names):
         if not rows:
             return Layout(dialect, header.line, True, above[0].line if above else 0)
-        if hits > 1 or not dict(head).get(header.line - 1, "").strip():
+        if names.telling and (hits > 1 or not dict(head).get(header.line - 1, "").strip()):
             raise Unclear(
                 rows[0].line,
                 f"this line can be a row or a title, because line {header.line} names the columns",
@@ -126,7 +128,7 @@ def _is_data(
     if not fits(cells, dialect):
         return False
     numbers = any(not any(map(str.isalpha, cell)) for cell in cells if cell)
-    return numbers or 2 * names.hits(cells) < len(names.names)
+    return numbers or not names.telling or 2 * names.hits(cells) < len(names.names)
 
 
 def _without_header(

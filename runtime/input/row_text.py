@@ -12,7 +12,7 @@ import logging
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import partial
+from functools import cache, partial
 from itertools import chain, dropwhile
 from typing import Any, Literal
 
@@ -21,7 +21,7 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, shortened
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.input.cells import Numbers, cell_parser, holds_numbers, typed_json
+from bloomish.runtime.input.cells import Ambiguous, Numbers, cell_parser, holds_numbers, typed_json
 from bloomish.runtime.input.layout import Layout, Names, Unclear, find_layout, folded, listed
 from bloomish.runtime.input.records import Dialect, Line, Record, json_records
 from bloomish.runtime.trace.trace import plain_value
@@ -111,7 +111,8 @@ class RowReader:
             for value, parse, conform in zip(given, parsers, self._conform, strict=True):
                 row.append(conform(parse(value)))
         except ValueError as fault:
-            raise ValueError(f"column {self.columns[len(row)].name}: {fault}") from None
+            kind = Ambiguous if isinstance(fault, Ambiguous) else ValueError
+            raise kind(f"column {self.columns[len(row)].name}: {fault}") from None
         return tuple(row)
 
     # ---------------------------------------------------------------- tables
@@ -119,12 +120,10 @@ class RowReader:
     def _table(
         self, head: Sequence[Line], lines: Iterable[Line], form: Format
     ) -> Iterator[Row | BadRow]:
+        tables = cache(partial(_Table, self))
+
         def fits(cells: Sequence[str], dialect: Dialect) -> bool:
-            try:
-                _Table(self, dialect).row(cells)
-            except ValueError as fault:
-                return "is ambiguous" in str(fault)
-            return True
+            return tables(dialect).fits(cells)
 
         try:
             layout = find_layout(head, form, self.names, fits)
@@ -219,11 +218,11 @@ class _Table:
                     raise ValueError(record.fault)
                 if not self._is_header(record.value):
                     yield self._checked(record, layout.header)
-                elif layout.header:
+                elif layout.header and not self.fits(record.value):
                     reader.note(record.line, "skipped: this line repeats the header")
                     self._header(record)
                 else:
-                    fix = "move it to the top, and delete the titles"
+                    fix = "keep one header, at the top; if this line is a row, feed JSON"
                     raise Unclear(record.line, "this header comes after rows", fix)
             except ValueError as fault:
                 first = record.line == layout.start and "\n" not in str(fault)
@@ -243,7 +242,7 @@ class _Table:
 
     def _is_header(self, cells: Sequence[str]) -> bool:
         names = self._reader.names
-        if len(names.names) == 1 or len(cells) < self._least:
+        if len(names.names) == 1 or not names.telling or len(cells) < self._least:
             return False
         return folded(cells[self._order[0]]) in names.folded and names.hits(cells) == len(
             self._order
@@ -254,6 +253,14 @@ class _Table:
         if len(cells) < self._least or any(cells[self._least :]):
             raise ValueError(f"{counted(len(cells), 'cell')} for {counted(self._least, 'column')}")
         return self._reader.row([cells[place] for place in self._order], self._parsers)
+
+    def fits(self, cells: Sequence[str]) -> bool:
+        """Return whether cells can be a row."""
+        try:
+            self.row(cells)
+        except ValueError as fault:
+            return isinstance(fault, Ambiguous)
+        return True
 
     def _checked(self, record: Record, headed: bool) -> Row:
         """Return a row, unless it is the total of those above it."""

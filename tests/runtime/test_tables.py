@@ -46,7 +46,6 @@ PEOPLE = [("Ida", "Oslo"), ("Tom", "Rome")]
         "sep=~\nIda~Oslo\nTom~Rome\n",
         '\n\nStaff, in May;\n;\nfirst_name;city\nIda;Oslo\n\n  \nTom;Rome\n;\n"";""\n',
         ",first_name,age,city,\n0,Ida,3,Oslo,\n1,Tom,4,Rome\n",
-        "first_name,city\nIda,Oslo\ncity,first_name\nRome,Tom\n",
     ],
 )
 def test_ordinary_tables_give_the_same_rows(text, form):
@@ -64,6 +63,7 @@ def test_ordinary_tables_give_the_same_rows(text, form):
         ("first_name,City,CITY\nIda,Oslo,Rome\n", "file:1: in the header, named twice: city"),
         ("Saved,today\nfirst_name,city\nIda,Oslo\n", "file:1: this line can be a row or a title"),
         ("a,b\n" * 300 + "city,first_name\n", "file:301: this header comes after rows"),
+        ("first_name,city\nIda,Oslo\ncity,first_name\n", "file:3: this header comes after"),
         ("a;b,c\nd;e,f\n", "file:1: .* between commas, and also between semicolons"),
         ("first_name,city\nIda,Oslo,Norway\n", "file:2: 3 cells for 2 columns"),
         ("first_name,age,city\nIda,Oslo\n", "file:2: 2 cells for 3 columns"),
@@ -91,7 +91,13 @@ def test_what_is_left_out_is_named(caplog):
 def test_rows_may_hold_the_names_of_columns():
     assert read("1,key,value\n", "n:int key:str value:str") == [(1, "key", "value")]
     assert read("a\nword\nb;c\n", "word:str") == [("a",), ("word",), ("b;c",)]
+    assert read("a,c\nb,a\n", "a:str b:str") == [("a", "c"), ("b", "a")]
+    assert read("a,b\nb,a\na,b\n", "a:str b:str") == [("b", "a"), ("a", "b")]
     assert read("A,a\n1,2\n", "a:int A:int") == [(2, 1)]
+
+
+def test_tables_may_follow_each_other():
+    assert read("item,n\ntea,1\nn,item\n2,milk\n", "item:str n:int") == [("tea", 1), ("milk", 2)]
 
 
 def test_punctuation_is_no_separator():
