@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import runpy
 import shutil
 import subprocess
@@ -13,6 +14,9 @@ import zipfile
 from pathlib import Path
 
 import pytest
+
+from bloomish import __version__
+from tests.test_references import files
 
 ROOT = Path(__file__).parent.parent
 HOMES = {"bloomish": "bloomish", "analysis": "bloomish.analysis",
@@ -37,6 +41,42 @@ def test_every_folder_with_modules_is_packaged(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr("setuptools.setup", given.update)
     runpy.run_path("setup.py")
     assert sorted(given["packages"]) == sorted(folders_with_modules())
+
+
+BY_NAME = re.compile(
+    r"""(?:\b(?:pip3?|pipx|uv|uv pip|uv tool|poetry|pdm|conda|mamba) +(?:install|add|download|run)
+    |\buvx)(?:(?:[ ]|\\\n)+[^\s`&;|#]+)*?(?:[ ]|\\\n)+["']?bloomish(?:\[[\w,]*\])?
+    (?![\w/\[-]|\.\w|[ ]*@)""".replace("\n    ", "")
+)
+"""A command that installs whatever a package index has under our name."""
+
+
+@pytest.mark.parametrize(
+    ("arguments", "by_name"),
+    [
+        ("bloomish", True),
+        ("--upgrade fastapi 'bloomish[ray]'", True),
+        ("--find-links /tmp \\\n  bloomish==0.1.0", True),
+        ("./bloomish", False),
+        ("bloomish-0.2.0-py3-none-any.whl", False),
+        ("'bloomish[ray] @ git+https://example.org/bloomish'", False),
+        (". && bloomish demo", False),
+    ],
+)
+def test_which_commands_install_by_name(arguments: str, by_name: bool) -> None:
+    assert bool(BY_NAME.search(f"pip install {arguments}")) == by_name
+
+
+def test_nothing_installs_bloomish_from_a_package_index() -> None:
+    """It is in none, so the package would be a stranger's."""
+    texts = (".py", ".md", ".sh", ".toml", ".yml", ".yaml", ".mjs", ".html", "Dockerfile")
+    paths = [*files(*texts), ROOT / "Makefile", ROOT / ".ci" / "run"]
+    found = [f"{path}: {one[0]}" for path in paths for one in BY_NAME.finditer(path.read_text())]
+    assert not found
+
+
+def test_the_changelog_begins_with_this_release() -> None:
+    assert re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.M)[0] == __version__
 
 
 def run(*command: str | Path, cwd: Path, **env: str) -> str:

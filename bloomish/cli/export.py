@@ -42,8 +42,8 @@ def export(engine: str, folder: Path, cluster: Path, image: str, insecure: bool)
     For systemd, DIR gets a unit for each node. The units use the Python and the cluster file of
     this machine; a machine with the same files at the same places can use them, too.
 
-    For Kubernetes, DIR gets all that `kubectl apply -k DIR` needs, and a Dockerfile. The nodes keep
-    their names, and get other addresses.
+    For Kubernetes, DIR gets all that `kubectl apply -k DIR` needs, and a Dockerfile with a wheel
+    of this bloomish. The nodes keep their names, and get other addresses.
 
     Files of an earlier export are replaced.
     """
@@ -55,10 +55,10 @@ def export(engine: str, folder: Path, cluster: Path, image: str, insecure: bool)
             '  `folder = "certificates"` below `[tls]` in the cluster file. Or add `--insecure`'
         )
     written = systemd_units(cluster, file) if engine == "systemd" else kubernetes_files(file, image)
-    for name, text in written.items():
+    for name, content in written.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.unlink(missing_ok=True)
         path.touch(0o600 if path.suffix == ".key" else 0o644)
-        path.write_text(text, "utf-8")
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
         click.echo(path)

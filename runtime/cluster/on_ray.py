@@ -25,7 +25,7 @@ try:
     import ray
     from ray.exceptions import RayActorError
 except ImportError as fault:
-    raise BloomishError("Ray is not installed\n  help: pip install 'bloomish[ray]'") from fault
+    raise BloomishError("Ray is not installed\n  help: pip install ray") from fault
 
 PATIENCE = 60.0
 """Seconds that Ray may take to find a machine."""

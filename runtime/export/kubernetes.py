@@ -5,23 +5,39 @@ Each role is a StatefulSet, because its pods keep their names and their volumes.
 
 from __future__ import annotations
 
+import json
 import re
 import sys
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from hashlib import blake2b
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.export.files import certificate_files, program_files
 from bloomish.runtime.export.template import fill
+from bloomish.runtime.export.wheel import own_wheel
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.targets.roles import Role, roles
-from bloomish.version import __version__
 
 PORT = 7000
+ROLE = re.compile(r"(?!kustomization$)[a-z]([a-z0-9-]{,50}[a-z0-9])?")
+"""The name of a Service.  A StatefulSet adds 11 characters to it in a label, which may have 63."""
+FILE = re.compile(r"(?!\.\.)[-._a-zA-Z0-9]{1,253}")
+"""A key of a ConfigMap."""
+IMAGE = re.compile(
+    r"([\w.-]+(:\d+)?/)?[a-z0-9][a-z0-9._/-]*(:\w[\w.-]{,127})?(@sha256:[0-9a-f]{64})?", re.ASCII
+)
+LARGEST = 1 << 20
+"""How many bytes a ConfigMap may hold."""
 
 
-def kubernetes_files(file: ClusterFile, image: str) -> dict[str, str]:
+def kubernetes_files(file: ClusterFile, image: str) -> dict[str, str | bytes]:
     """Return the files by their paths.  `image` is the name of the container image."""
+    if not IMAGE.fullmatch(image):
+        raise BloomishError(
+            f"{image!r} is not the name of an image\n  help: write `--image registry/name:tag`"
+        )
     declared = roles(load_target(file.spec), tuple(file.nodes))
     program, modules = program_files(file.spec.text)
     running = [role for role in declared.roles if role.nodes]
@@ -33,16 +49,20 @@ def kubernetes_files(file: ClusterFile, image: str) -> dict[str, str]:
         tls="/etc/bloomish/certificates" if file.tls else None,
     )
     written = {"cluster.toml": inside.text()} | modules
+    _check_config_map(written)
     certificates = certificate_files(file.tls, *services, "client") if file.tls else {}
-    manifests = {f"{_service(role)}.yaml": _manifest(role, file, image) for role in running}
+    all_but_nodes = json.dumps([replace(inside, nodes={}).text(), modules]).encode()
+    digest = blake2b(all_but_nodes, digest_size=8).hexdigest()
+    manifests = {f"{_service(r)}.yaml": _manifest(r, file, image, digest) for r in running}
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    values = {"image": image, "version": __version__, "python": python}
+    wheel, packed = own_wheel()
     return {
         "kustomization.yaml": _kustomization(list(manifests), list(written), list(certificates)),
-        "Dockerfile": fill("Dockerfile", values),
+        "Dockerfile": fill("Dockerfile", {"image": image, "wheel": wheel, "python": python}),
         **manifests,
         **written,
         **certificates,
+        wheel: packed,
     }
 
 
@@ -50,15 +70,30 @@ def _service(role: Role) -> str:
     """Return the name that the pods of a role begin with; they are numbered from 0."""
     name = role.nodes[0].rpartition("-")[0]
     wanted = {f"{name}-{number}" for number in range(len(role.nodes))}
-    if set(role.nodes) != wanted or not re.fullmatch(r"[a-z]([a-z0-9-]*[a-z0-9])?", name):
+    if set(role.nodes) != wanted or not ROLE.fullmatch(name):
         raise BloomishError(
             f"Kubernetes cannot name the nodes {', '.join(role.nodes)}\n"
-            "  help: number the nodes of a role from 0, and use small letters: replica-0, replica-1"
+            "  help: number the nodes of a role from 0, after at most 52 small letters: "
+            "replica-0, replica-1"
         )
     return name
 
 
-def _manifest(role: Role, file: ClusterFile, image: str) -> str:
+def _check_config_map(files: Mapping[str, str]) -> None:
+    for name in files:
+        if not FILE.fullmatch(name):
+            raise BloomishError(
+                f"Kubernetes cannot hold a file called {name!r}\n"
+                "  help: rename it; use only ASCII letters, digits, `-`, `_` and `.`"
+            )
+    if (size := sum(len(text.encode()) for text in files.values())) > LARGEST:
+        raise BloomishError(
+            f"the files of the program have {size:,} bytes, and a ConfigMap holds {LARGEST:,}\n"
+            "  help: install your package in the image, and name the program as a module of it"
+        )
+
+
+def _manifest(role: Role, file: ClusterFile, image: str, program: str) -> str:
     count = len(role.nodes)
     conditions = {"tls" if file.tls else "insecure"}
     if role.durable:
@@ -66,21 +101,39 @@ def _manifest(role: Role, file: ClusterFile, image: str) -> str:
     if count > 2:
         conditions.add("majority")
     spare = max(1, (count - 1) // 2)
-    values = {"role": _service(role), "count": count, "spare": spare, "image": image}
-    return fill("role.yaml", values, conditions)
+    values = {
+        "role": _service(role),
+        "count": count,
+        "spare": spare,
+        "image": image,
+        "program": program,
+    }
+    items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _key_folders(role))
+    return fill("role.yaml", values, conditions, items=items)
+
+
+def _key_folders(role: Role) -> Iterator[dict[str, str]]:
+    """Yield the files of a folder for each node.  Commands in its pod use its key as a client's."""
+    for node in role.nodes:
+        yield {"key": "ca.pem", "path": f"{node}/ca.pem"}
+        for name in (node, "client"):
+            for suffix in ("pem", "key"):
+                yield {"key": f"{node}.{suffix}", "path": f"{node}/{name}.{suffix}"}
 
 
 def _kustomization(manifests: list[str], cluster: list[str], certificates: list[str]) -> str:
     """Return the file that lists the others.
 
-    `kubectl` gives the ConfigMap and the Secret names that depend on their content. So a change of
-    the program restarts the nodes, one after the other.
+    The name of the Secret depends on its content, so new certificates restart the nodes.  The
+    ConfigMap keeps its name, so running pods get the new cluster file.  They must: a new replica is
+    not ready before they have added it, and until then Kubernetes restarts no other pod.
     """
     lines = ["# Made by `bloomish export kubernetes`: kubectl apply -k .", "resources:"]
-    lines += [f"  - {name}" for name in manifests]
-    lines += ["configMapGenerator:", "  - name: cluster", "    files:"]
-    lines += [f"      - {name}" for name in cluster]
+    lines += [f"  - {json.dumps(name)}" for name in manifests]
+    lines += ["configMapGenerator:", "  - name: cluster", "    options:"]
+    lines += ["      disableNameSuffixHash: true", "    files:"]
+    lines += [f"      - {json.dumps(name)}" for name in cluster]
     if certificates:
         lines += ["secretGenerator:", "  - name: certificates", "    files:"]
-        lines += [f"      - {name}" for name in certificates]
+        lines += [f"      - {json.dumps(name)}" for name in certificates]
     return "\n".join(lines) + "\n"

@@ -3,14 +3,14 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: $role
+  name: "$role"
 spec:
   # No address of its own: each node has a name, such as $role-0.$role.
   clusterIP: None
   # Nodes must find each other before they are ready.
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: $role
+    app.kubernetes.io/name: "$role"
   ports:
     - name: node
       port: 7000
@@ -20,33 +20,35 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: $role
+  name: "$role"
 spec:
   # A majority stays while machines are emptied.  # if majority
   maxUnavailable: $spare
   selector:
     matchLabels:
-      app.kubernetes.io/name: $role
+      app.kubernetes.io/name: "$role"
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: $role
+  name: "$role"
 spec:
   replicas: $count
-  serviceName: $role
+  serviceName: "$role"
   # No node is ready before a majority runs, so all start at once.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
-      app.kubernetes.io/name: $role
+      app.kubernetes.io/name: "$role"
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: $role
+        app.kubernetes.io/name: "$role"
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7080"
+        # A new program restarts the pods. A new list of nodes reaches them while they run.
+        bloomish/program: "$program"
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -64,10 +66,10 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
-              app.kubernetes.io/name: $role
+              app.kubernetes.io/name: "$role"
       containers:
         - name: node
-          image: $image
+          image: "$image"
           args:
             - node
             - $$(NODE)
@@ -120,6 +122,8 @@ spec:
               mountPath: /etc/bloomish/cluster
             - name: certificates  # if tls
               mountPath: /etc/bloomish/certificates  # if tls
+              # The node sees only the folder with its own key.  # if tls
+              subPathExpr: $$(NODE)  # if tls
             - name: data  # if durable
               mountPath: /var/lib/bloomish  # if durable
       volumes:
@@ -130,6 +134,7 @@ spec:
           secret:  # if tls
             secretName: certificates  # if tls
             defaultMode: 0440  # if tls
+            items:$items  # if tls
   volumeClaimTemplates:  # if durable
     - metadata:  # if durable
         name: data  # if durable

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections import Counter
 from pathlib import Path
 
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.export.template import fill
 from bloomish.runtime.network.cluster_file import ClusterFile
 
@@ -17,6 +19,11 @@ def systemd_units(cluster: Path, file: ClusterFile) -> dict[str, str]:
     units = {}
     nodes_on: Counter[str] = Counter()
     for node, (host, _) in file.nodes.items():
+        if not re.fullmatch(r"\w[\w.-]{,200}", node, re.ASCII):
+            raise BloomishError(
+                f"systemd cannot name a unit after the node {node!r}\n"
+                "  help: use letters, digits, `-`, `_` and `.` in the names of nodes"
+            )
         values = {
             "node": node,
             "python": sys.executable,

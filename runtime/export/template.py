@@ -13,10 +13,13 @@ CONDITION = re.compile(r"  # if (\w+)$")
 PLAIN = re.compile(r"[\w./:@+-]+")
 
 
-def fill(template: str, values: Mapping[str, object], conditions: Container[str] = ()) -> str:
+def fill(
+    template: str, values: Mapping[str, object], conditions: Container[str] = (), **quoted: str
+) -> str:
     """Return the text of a template, in which `$name` stands for a value.
 
     A line that ends in `# if durable` is kept only if `durable` is among the conditions.
+    `quoted` are values that the caller has already written in the format of the template.
     """
     for value in values.values():
         if not PLAIN.fullmatch(str(value)):  # each format would quote it in another way
@@ -29,4 +32,4 @@ def fill(template: str, values: Mapping[str, object], conditions: Container[str]
         condition = CONDITION.search(line)
         if condition is None or condition[1] in conditions:
             lines.append(CONDITION.sub("", line))
-    return Template("\n".join(lines) + "\n").substitute(values)
+    return Template("\n".join(lines) + "\n").substitute(values, **quoted)

@@ -36,7 +36,9 @@ def code_digest(external: Any) -> str:
 def package_of(external: object) -> str:
     """Return the package of a function or class; "" for other objects."""
     known = inspect.isfunction(external) or inspect.isclass(external)
-    return str(external.__module__).partition(".")[0] if known else ""
+    top, *inner = str(external.__module__).split(".") if known else [""]
+    # Our own programs are a package apart from the language that they import.
+    return ".".join([top, *inner[:1]]) if top == "bloomish" else top
 
 
 def syntax_of(external: Any) -> ast.AST:

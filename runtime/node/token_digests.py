@@ -26,14 +26,14 @@ log = logging.getLogger("bloomish.store")
 MOST = 50_000
 """How many orders of sets are tried."""
 OUR_FUNCTIONS: dict[str, str] = {
-    "bloomish.programs.membership:majority": "ast:c8ad1baceb6b",
-    "bloomish.programs.membership:step": "ast:964066237521",
-    "bloomish.programs.multipaxos:above": "ast:bb54383b190c",
-    "bloomish.programs.multipaxos:after": "ast:0a2798d765d6",
-    "bloomish.programs.multipaxos:gaps": "ast:604e9daa3703",
-    "bloomish.programs.sharding:shard_of": "ast:d262814b2131",
-    "bloomish.programs.state.leaderboard:first": "ast:48c000fc733b",
-    "bloomish.programs.turns:batched": "ast:f9cd664c98ca",
+    "bloomish.programs.membership:majority": "ast:f38ea1cdb128",
+    "bloomish.programs.membership:step": "ast:d4fc201619f8",
+    "bloomish.programs.multipaxos:above": "ast:ff9cfbbf0fc7",
+    "bloomish.programs.multipaxos:after": "ast:824bb88318d2",
+    "bloomish.programs.multipaxos:gaps": "ast:a2e44f2cd2d4",
+    "bloomish.programs.sharding:shard_of": "ast:0cfb5895b768",
+    "bloomish.programs.state.leaderboard:first": "ast:d5d308d638e7",
+    "bloomish.programs.turns:batched": "ast:1364ea347e80",
 }
 """The digests of bloomish's own functions in 0.1.0, whose stores have only their paths."""
 

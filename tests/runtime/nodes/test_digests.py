@@ -6,8 +6,9 @@ import sys
 
 import pytest
 
+from bloomish.programs.turns import batched
 from bloomish.runtime.node.digests import code_digest
-from bloomish.runtime.node.token_digests import had_digest
+from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.targets.modules import run_file
 
 SOURCE = """
@@ -71,3 +72,8 @@ def test_a_set_with_too_many_orders_does_not_lock_a_store(tmp_path, caplog):
     large = SOURCE.replace('"append"}', '"append", *"abcdefgh"}')
     assert had_digest(loaded(tmp_path, large), TOKEN_DIGESTS[0])
     assert "kind is taken as unchanged" in caplog.text
+
+
+def test_the_digest_of_one_of_our_functions_does_not_depend_on_the_rest_of_bloomish():
+    path = "bloomish.programs.turns:batched"
+    assert code_digest(batched.__wrapped__) == OUR_FUNCTIONS[path]

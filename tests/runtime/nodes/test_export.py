@@ -10,6 +10,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+import yaml
 
 from bloomish.cli.main import run
 from tests.pages import ROOT
@@ -87,7 +88,6 @@ def test_systemd_runs_the_nodes_and_restarts_them(cluster: Path, tmp_path: Path)
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 def test_the_manifests_fit_the_schema_of_kubernetes(cluster: Path, tmp_path: Path) -> None:
-    yaml = pytest.importorskip("yaml")
     validate = pytest.importorskip("kubernetes_validate").validate
     folder = tmp_path / "manifests"
     assert run(["export", "kubernetes", str(folder), "--cluster", str(cluster)]) == 0
@@ -104,3 +104,86 @@ def test_the_manifests_fit_the_schema_of_kubernetes(cluster: Path, tmp_path: Pat
     (config,) = (one for (kind, _), one in manifests.items() if kind == "ConfigMap")
     assert config["data"].keys() == {"cluster.toml", "shop.py", "prices.py"}
     assert not list(folder.rglob("ca.key"))
+
+
+def exported(cluster: Path, role: str = "server") -> dict:
+    """Export a cluster, and return the template of the pods of a role."""
+    assert run(["export", "kubernetes", str(cluster.parent / "k"), "--cluster", str(cluster)]) == 0
+    *_, stateful_set = yaml.safe_load_all((cluster.parent / "k" / f"{role}.yaml").read_text())
+    assert stateful_set["metadata"]["name"] == role
+    return stateful_set["spec"]["template"]
+
+
+@pytest.mark.slow
+def test_the_dockerfile_installs_the_wheel_beside_it(cluster: Path, tmp_path: Path) -> None:
+    exported(cluster)
+    (wheel,) = (tmp_path / "k").glob("*.whl")
+    steps = f"COPY {wheel.name} /tmp/\nRUN pip install --no-cache-dir /tmp/{wheel.name}\n"
+    assert steps in (tmp_path / "k" / "Dockerfile").read_text()
+    image = tmp_path / "image"
+    options = ["--quiet", "--no-deps", "--no-index", "--no-compile", "--target", image]
+    subprocess.run([sys.executable, "-m", "pip", "install", *options, wheel], check=True)
+    assert "Requires-Dist: click" in next(image.glob("*/METADATA")).read_text()
+    # Without `site`, Python finds no other bloomish than the installed one.
+    paths = os.pathsep.join([str(image), str(Path(yaml.__file__).parent.parent)])
+    command = [sys.executable, "-S", image / "bin" / "bloomish", "show", "bloomish.programs.kvs"]
+    subprocess.run(command, check=True, cwd=image, env={**os.environ, "PYTHONPATH": paths})
+
+
+def test_a_pod_sees_only_its_own_key(cluster: Path) -> None:
+    pod = exported(cluster, "client")["spec"]
+    (mount,) = (one for one in pod["containers"][0]["volumeMounts"] if one["name"] != "cluster")
+    (volume,) = (one for one in pod["volumes"] if one["name"] == mount["name"])
+    assert mount["subPathExpr"] == "$(NODE)"
+    for node in ("client-0", "client-1"):
+        seen = {
+            one["key"] for one in volume["secret"]["items"] if one["path"].startswith(f"{node}/")
+        }
+        assert seen == {"ca.pem", f"{node}.pem", f"{node}.key"}
+
+
+def test_a_new_node_reaches_running_pods_and_a_new_program_restarts_them(cluster: Path) -> None:
+    before = exported(cluster)
+    cluster.write_text(cluster.read_text().replace("[tls]", 'client-2 = "127.0.0.1:7003"\n[tls]'))
+    assert run(["certificates", str(cluster.with_name("certificates")), "client-2"]) == 0
+    assert exported(cluster) == before
+    kustomization = yaml.safe_load((cluster.parent / "k" / "kustomization.yaml").read_text())
+    assert kustomization["configMapGenerator"][0]["options"] == {"disableNameSuffixHash": True}
+    with cluster.with_name("shop.py").open("a") as program:
+        program.write("PRICE = 2\n")
+    assert exported(cluster) != before
+
+
+def one_node(folder: Path, role: str, file: str = "one.py") -> Path:
+    (folder / file).write_text(
+        "from bloomish import Cluster, Program\nclass One(Program): pass\n"
+        f"cluster = Cluster(**{{{role!r}: One}})\n"
+    )
+    (folder / "cluster.toml").write_text(f'program = "{file}"\n[nodes]\n"{role}-0" = "a:1"\n')
+    return folder / "cluster.toml"
+
+
+@pytest.mark.parametrize("word", ["no", "null"])
+def test_names_stay_text_in_yaml(tmp_path: Path, word: str) -> None:
+    words = ["--cluster", str(one_node(tmp_path, word)), "--insecure", "--image", "1.10"]
+    assert run(["export", "kubernetes", str(tmp_path / "k"), *words]) == 0
+    service, _, pods = yaml.safe_load_all((tmp_path / "k" / f"{word}.yaml").read_text())
+    assert service["metadata"]["name"] == pods["spec"]["serviceName"] == word
+    assert pods["spec"]["template"]["spec"]["containers"][0]["image"] == "1.10"
+
+
+@pytest.mark.parametrize(
+    ("engine", "role", "file", "image", "why"),
+    [
+        ("kubernetes", "a" * 53, "one.py", "x", "cannot name the nodes"),
+        ("kubernetes", "Big_one", "one.py", "x", "cannot name the nodes"),
+        ("kubernetes", "kustomization", "one.py", "x", "cannot name the nodes"),
+        ("kubernetes", "one", "a=b.py", "x", "cannot hold a file called 'a=b.py'"),
+        ("kubernetes", "one", "one.py", "Shop:", "not the name of an image"),
+        ("systemd", "a/../../b", "one.py", "x", "a/../../b"),
+    ],
+)
+def test_a_name_that_cannot_work_is_refused(tmp_path, capsys, engine, role, file, image, why):
+    words = ["--cluster", str(one_node(tmp_path, role, file)), "--insecure", "--image", image]
+    assert run(["export", engine, str(tmp_path / "k"), *words]) == 2
+    assert why in capsys.readouterr().err and not (tmp_path / "k").exists()

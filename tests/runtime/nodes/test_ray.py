@@ -14,7 +14,7 @@ from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.cluster.cluster import RunningCluster
 from tests.runtime.nodes.support import async_test
 
-ray = pytest.importorskip("ray", reason="Ray is not installed: pip install 'bloomish[ray]'")
+ray = pytest.importorskip("ray", reason="Ray is not installed: pip install ray")
 
 
 @pytest.fixture

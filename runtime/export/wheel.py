@@ -1,0 +1,73 @@
+"""Packs the bloomish that runs here into a wheel, for the image of a container.
+
+bloomish is in no package index, so a package of that name there would be somebody else's.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import platform
+import sys
+import tomllib
+import zipfile
+from base64 import urlsafe_b64encode
+from hashlib import sha256
+from importlib import metadata
+from pathlib import Path
+
+from bloomish import version
+
+PACKAGE = Path(version.__file__).parent
+LEFT_OUT = ("__pycache__", "engine")
+"""Folders of a clone that an installation lacks."""
+
+
+def own_wheel() -> tuple[str, bytes]:
+    """Return the name and the content of the wheel.  The same code gives the same bytes."""
+    files = _package_files()
+    has_engine = any(name.endswith(".so") for name in files)
+    tag = f"cp311-abi3-linux_{platform.machine()}" if has_engine else "py3-none-any"
+    name = f"bloomish-{version.__version__}"
+    about = ["Metadata-Version: 2.1", "Name: bloomish", f"Version: {version.__version__}"]
+    about += [f"Requires-Dist: {one}" for one in _requirements()]
+    texts = {
+        "METADATA": about,
+        "WHEEL": ["Wheel-Version: 1.0", "Root-Is-Purelib: false", f"Tag: {tag}"],
+        "entry_points.txt": ["[console_scripts]", "bloomish = bloomish.cli.main:main"],
+    }
+    files |= {f"{name}.dist-info/{file}": _text(lines) for file, lines in texts.items()}
+    record = f"{name}.dist-info/RECORD"
+    listed = [f"{path},sha256={_digest(content)},{len(content)}" for path, content in files.items()]
+    files[record] = _text([*listed, f"{record},,"])
+    packed = io.BytesIO()
+    with zipfile.ZipFile(packed, "w") as wheel:
+        for path, content in files.items():
+            wheel.writestr(zipfile.ZipInfo(path), content, zipfile.ZIP_DEFLATED)
+    return f"{name}-{tag}.whl", packed.getvalue()
+
+
+def _package_files() -> dict[str, bytes]:
+    files = {}
+    for folder, inner, names in os.walk(PACKAGE, followlinks=True):
+        inner[:] = sorted(set(inner).difference(LEFT_OUT))
+        for path in (Path(folder, name) for name in sorted(names)):
+            if path.is_file() and (path.suffix != ".so" or sys.platform == "linux"):
+                files[path.relative_to(PACKAGE.parent).as_posix()] = path.read_bytes()
+    return files
+
+
+def _requirements() -> list[str]:
+    """Return the dependencies.  In a clone, those of the installation may be out of date."""
+    if (PACKAGE / "runtime").is_symlink():
+        project = tomllib.loads((PACKAGE.parent / "pyproject.toml").read_text("utf-8"))["project"]
+        return list(project["dependencies"])
+    return [one for one in metadata.requires("bloomish") or () if "extra ==" not in one]
+
+
+def _text(lines: list[str]) -> bytes:
+    return "".join(f"{line}\n" for line in lines).encode()
+
+
+def _digest(content: bytes) -> str:
+    return urlsafe_b64encode(sha256(content).digest()).rstrip(b"=").decode()
