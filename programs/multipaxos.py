@@ -346,7 +346,8 @@ class Log(MultiPaxos, Images):
     step(True) <+ Images.imaged(_)
     step(True) <+ installed(_, _)
     step(True) <+ busy(_)
-    step(True) <= Epochs.detector.beat(_)
+    # After a start. Not `<=`: if the turn failed, the beat would be rejected, and nothing skipped.
+    step(True) <+ Epochs.detector.beat(_) & due(_, _, _)
 
     # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
 

@@ -10,3 +10,7 @@ The way of a row from one node to another:
 4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients.py` answers
    clients and sends them new outputs.
 """
+
+from bloomish.deprecated import runtime as _moved
+
+__path__ += _moved.__path__

@@ -8,7 +8,12 @@ from pathlib import Path
 import click
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.certificates import AUTHORITY, YEARS, add_certificates
+from bloomish.runtime.network.certificates import (
+    AUTHORITY,
+    YEARS,
+    add_certificates,
+    renew_certificates,
+)
 from bloomish.runtime.network.cluster_file import ClusterFile
 
 
@@ -16,7 +21,8 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 @click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
 @click.argument("names", metavar="[NODE]...", nargs=-1)
 @click.option("--cluster", metavar="FILE", help="Make certificates for the nodes in this file.")
-def certificates(folder: Path, names: Sequence[str], cluster: str | None) -> None:
+@click.option("--renew", is_flag=True, help="Sign the certificates anew, with the same keys.")
+def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew: bool) -> None:
     """Make certificates for the nodes of a cluster.
 
     \b
@@ -25,13 +31,18 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None) -> Non
         bloomish certificates certificates server-0 client-0
 
     The folder gets an authority (ca.pem, ca.key), and NAME.pem and NAME.key for each node and for
-    `client`. No file is overwritten: run it again after adding a node.
+    `client`. Without `--renew`, no file is overwritten: run it again after adding a node. Nodes
+    read renewed files without a restart.
     """
     nodes = [*names, *(ClusterFile.read(cluster).nodes if cluster else ())]
     if not nodes:
         raise BloomishError("for which nodes?\n  help: name them, or add `--cluster cluster.toml`")
     if AUTHORITY in nodes:
         raise BloomishError(f"a node with TLS cannot be called {AUTHORITY}: the authority is")
+    if renew:
+        renewed = renew_certificates(folder, [*nodes, "client"])
+        click.echo(f"{folder}: renewed {', '.join(renewed)}, valid for {YEARS} years")
+        return
     created = add_certificates(folder, [*nodes, "client"])
     if not created:
         click.echo(f"{folder} is complete already")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping
-from contextlib import AsyncExitStack
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from typing import Any, cast
 
@@ -13,7 +13,14 @@ import click
 
 from bloomish.cli.options import Seconds
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed, connect
+from bloomish.runtime.client.client import (
+    LEAVE,
+    NodeUnavailable,
+    RemoteNode,
+    RequestFailed,
+    connect,
+)
+from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.membership import ADD, NEW_DISK, REMOVE, ROLL
 
@@ -22,6 +29,9 @@ POLL = 0.1
 
 START = 5.0
 """Seconds that a node may take to start, before a person is asked whether it runs."""
+
+NEWS = 3.0
+"""Seconds between two reports of what a change waits for."""
 
 Disks = Mapping[str, str]
 """The members of a log, with the names of their disks."""
@@ -40,7 +50,10 @@ Disks = Mapping[str, str]
     show_default=True,
     help="Give up after this many seconds. The change may still happen later.",
 )
-def members(action: str, name: str, cluster_file: str, patience: float) -> int:
+@click.option(
+    "--force", is_flag=True, help="Remove a replica even if that loses calls or the majority."
+)
+def members(action: str, name: str, cluster_file: str, patience: float, force: bool) -> int:
     """Show or change which nodes are the replicas of a log.
 
     \b
@@ -54,6 +67,10 @@ def members(action: str, name: str, cluster_file: str, patience: float) -> int:
     machine whose disk is lost, start the node of the same name with an empty disk. Neither has a
     vote before this command. The log itself decides each change, so a majority must be alive.
 
+    It refuses to add a node that the members cannot reach, and to remove one without which no
+    majority would be alive. `add` and `replace` return when the new replica has its vote.
+    A replica of a service first brings its free calls into the log, so it must be running.
+
     Exit status: 0 if the members are as you want them, 1 if this was not reached in time.
     """
     if (action == "list") == bool(name):
@@ -65,12 +82,12 @@ def members(action: str, name: str, cluster_file: str, patience: float) -> int:
             f'  help: write `{name} = "HOST:PORT"` into it, on all machines'
         )
     try:
-        return asyncio.run(_run(file, action, name, patience))
+        return asyncio.run(_run(file, action, name, patience, force))
     except RequestFailed as fault:
         raise BloomishError(str(fault)) from fault
 
 
-async def _run(file: ClusterFile, action: str, name: str, patience: float) -> int:
+async def _run(file: ClusterFile, action: str, name: str, patience: float, force: bool) -> int:
     async with AsyncExitStack() as stack:
         logs = await _find_logs(file, stack, name)
         if not logs:
@@ -79,7 +96,10 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float) -> in
             if action != "list":
                 try:
                     async with asyncio.timeout(patience):
-                        await _change(file, log, action, name)
+                        if action == "remove":
+                            await _remove(file, log, name, force)
+                        else:
+                            await _add(file, log, name, replaces=action == "replace")
                 except TimeoutError:
                     click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
                     return 1
@@ -101,10 +121,32 @@ class _Log:
         )
         return dict(replica for ((_, replicas, _),) in rolls for replica in replicas)
 
-    async def until(self, done: Callable[[Disks], bool]) -> None:
-        """Wait until the members are as they should be."""
-        while not done(await self.members()):
-            await asyncio.sleep(POLL)
+    async def state(self) -> Mapping[str, Any]:
+        """Return the `LogState`."""
+        logs = (await self.node.status())["logs"]
+        return next(log for log in logs if log["path"] == self.path.rstrip("."))
+
+    async def change(self, input: str, row: Row, done: Callable[[Disks], bool]) -> None:
+        """Ask for a change until the members are as they should be."""
+
+        async def waits_for() -> str:
+            if done(await self.members()):
+                return ""
+            await self.node.insert(self.path + input, [row])  # again, because a crash forgets it
+            why = await self.node.why_not_ready()
+            return "the log to decide the change" + (f": {why}" if why else "")
+
+        await _wait(waits_for)
+
+
+async def _wait(waits_for: Callable[[], Awaitable[str]]) -> None:
+    """Wait until there is nothing to wait for, and say from time to time what it is."""
+    told = time.monotonic()
+    while what := await waits_for():
+        if time.monotonic() - told > NEWS:
+            click.echo(f"waiting for {what}", err=True)
+            told = time.monotonic()
+        await asyncio.sleep(POLL)
 
 
 async def _find_logs(file: ClusterFile, stack: AsyncExitStack, leave_out: str) -> list[_Log]:
@@ -127,15 +169,12 @@ async def _find_logs(file: ClusterFile, stack: AsyncExitStack, leave_out: str) -
     return list(found.values())
 
 
-async def _disk(file: ClusterFile, log: _Log, name: str) -> str:
-    """Return the name of a node's disk, as soon as the node answers."""
-    started = time.monotonic()
-    told = False
+async def _connected(file: ClusterFile, name: str) -> RemoteNode:
+    """Connect to a node as soon as it answers."""
+    started, told = time.monotonic(), False
     while True:
         try:
-            async with connect(name, cluster=file.path, wait=False) as node:
-                ((disk,),) = await node.contents(f"{log.path}disk")
-                return str(disk)
+            return await connect(name, cluster=file.path, wait=False)
         except NodeUnavailable:
             if not told and time.monotonic() - started > START:
                 click.echo(f"waiting for {name}, which does not answer: is it running?", err=True)
@@ -143,22 +182,77 @@ async def _disk(file: ClusterFile, log: _Log, name: str) -> str:
             await asyncio.sleep(POLL)
 
 
-async def _change(file: ClusterFile, log: _Log, action: str, name: str) -> None:
-    """Ask for a change, and wait until it has been decided."""
+async def _remove(file: ClusterFile, log: _Log, name: str, force: bool) -> None:
     before = await log.members()
-    if action == "remove":
-        if name not in before:
-            raise BloomishError(f"{name} is no member; the members are: {', '.join(before)}")
-        await log.node.insert(f"{log.path}{REMOVE}", [(name,)])
-        await log.until(lambda now: name not in now)
-        return
-    disk = await _disk(file, log, name)
-    if before.get(name) == disk:
-        return
-    if action == "add" and name in before:
+    if name not in before:
+        raise BloomishError(f"{name} is no member; the members are: {', '.join(before)}")
+    state, rest = await log.state(), before.keys() - {name}
+    silent = sorted(rest.intersection(state["silent"]))
+    if state["quorum"] and 2 * len(silent) >= len(rest) and not force:
         raise BloomishError(
-            f"{name} is a member, but with another disk\n"
-            f"  help: if that disk is lost, `bloomish members replace {name}`"
+            f"without {name}, no majority would be alive, because of {', '.join(silent)}\n"
+            "  help: first start, replace or remove what is down"
         )
-    await log.node.insert(f"{log.path}{ADD}", [(name, disk)])
-    await log.until(lambda now: now.get(name) == disk)
+    if LEAVE in log.node.collections and not force:
+        await _drain(file, name)
+    await log.change(REMOVE, (name,), lambda now: name not in now)
+
+
+async def _drain(file: ClusterFile, name: str) -> None:
+    """Wait until the log has all calls that a replica of a service has answered by itself."""
+    try:
+        async with connect(name, cluster=file.path, timeout=START, wait=False) as node:
+            draining = asyncio.ensure_future(node.drain())
+
+            async def waits_for() -> str:
+                return "" if draining.done() else f"{name} to bring its free calls into the log"
+
+            await _wait(waits_for)
+            draining.result()
+    except NodeUnavailable as fault:
+        raise BloomishError(
+            f"{name} may have answered calls that are only on its own disk: {fault}\n"
+            "  help: start it. If it is lost for good, add `--force`, and these calls are lost"
+        ) from fault
+
+
+async def _add(file: ClusterFile, log: _Log, name: str, replaces: bool) -> None:
+    async with AsyncExitStack() as stack:
+        node = await _connected(file, name)
+        stack.push_async_callback(node.close)
+        ((disk,),) = await node.contents(f"{log.path}disk")
+        before = await log.members()
+        if before.get(name, disk) != disk and not replaces:
+            raise BloomishError(
+                f"{name} is a member, but with another disk\n"
+                f"  help: if that disk is lost, `bloomish members replace {name}`"
+            )
+        if before.get(name) != disk:
+            await _check_newcomer(file, log, name, before.keys() - {name})
+            await log.change(ADD, (name, disk), lambda now: now.get(name) == disk)
+
+        async def waits_for() -> str:
+            has_state = (await _Log(node, log.path).members()).get(name) == disk
+            return "" if has_state else f"{name} to take the state from the others"
+
+        await _wait(waits_for)
+
+
+async def _check_newcomer(file: ClusterFile, log: _Log, name: str, members: set[str]) -> None:
+    """Refuse a node that would be a member without ever voting."""
+    async with connect(name, cluster=file.path) as node:  # anew: by now it knows its identity
+        if (node.identity or "") != (log.node.identity or ""):
+            raise BloomishError(
+                f"{name} has a disk of another cluster, from before or after a restore\n"
+                "  help: stop the old cluster, and start this node with an empty disk"
+            )
+    for member in sorted(members):
+        why = ""
+        with suppress(RequestFailed):  # it is down, or too old to know the request
+            async with connect(member, cluster=file.path, timeout=START, wait=False) as node:
+                why = await node.why_unreachable(name)
+        if why:
+            raise BloomishError(
+                f"{member} cannot reach {name}: {why}\n"
+                f"  help: write the address of {name} into the cluster file of {member}'s machine"
+            )

@@ -18,7 +18,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, overload
 
-from bloomish.ir.service import REPLY
+from bloomish.deprecated import former_keywords, former_name
+from bloomish.ir.service import REPLY, SERVING
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import (
@@ -63,6 +64,8 @@ RETRY = 0.2
 """Seconds between two attempts to reach a node."""
 MISTAKES = (ValueError, UnknownNode, CredentialsMissing)
 """What does not get better by waiting."""
+LEAVE = f"{SERVING}.leave"
+"""The question that drains a replica of a service."""
 WATCH_LIMIT = 1_000_000
 """Rows that may wait in a watch, besides those that were there when it began."""
 
@@ -100,6 +103,8 @@ class RemoteNode(SharedState):
     def _welcomed(self, welcome: Mapping[str, Any]) -> None:
         """Learn what the node is.  After a restart, it may have another program."""
         self.address: str = welcome["node"]
+        self.identity: str | None = welcome.get("identity")
+        """At a replica: "" in a cluster that was founded, and a new name after each restore."""
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
         self.collections = {
@@ -271,7 +276,7 @@ class RemoteNode(SharedState):
 
     async def contents(self, collection: str) -> list[Row]:
         """Return all rows of any collection after the last tick, in value order."""
-        rows = await self._session.contents(collection)
+        rows = await self._session.rows("contents", collection)
         return self._known(collection).received(rows)
 
     async def status(self) -> dict[str, Any]:
@@ -293,6 +298,8 @@ class RemoteNode(SharedState):
                 rows.append(RejectedRow(number, collection, decoded, tick, reason))
         return rows
 
+    set_aside = former_name("set_aside", "rejected_rows")
+
     async def replay(self, numbers: Sequence[int] | None = None) -> int:
         """Try rejected rows again: those with these numbers, or all.  Return how many."""
         return int(await self._session.request("replay", numbers))
@@ -301,6 +308,24 @@ class RemoteNode(SharedState):
         """Tell the node the disk of another replica.  `runtime/node/founding.py` explains it."""
         answer = await self._session.request("introduce", replica, disk)
         return str(answer[0]), bool(answer[1]), str(answer[2])
+
+    async def why_unreachable(self, other: str) -> str:
+        """Return why the node cannot connect to another node of its cluster, or ""."""
+        return str(await self._session.request("reach", other))
+
+    async def flush(self) -> None:
+        """Return when the log has what the node has taken so far, from any client."""
+        for _ in range(2):  # a service makes its next bundle only when the last one is decided
+            await self._session.request("decided")
+
+    async def drain(self) -> None:
+        """Let a replica of a service stop answering early, until its calls are in the log."""
+        await self._session.ask(LEAVE, [""], None, True, False)
+
+    async def copy_of_store(self) -> bytes:
+        """Return the node's store as one file.  `bloomish backup` uses this."""
+        pieces: list[Any] = await self._session.rows("copy_of_store")
+        return b"".join(piece for (piece,) in pieces)
 
     async def close(self) -> None:
         """Close the connection."""
@@ -325,6 +350,7 @@ class connect(Opening[RemoteNode]):
     is only one attempt.  A lost connection comes back by itself, and requests wait that long, too.
     """
 
+    @former_keywords(directory="cluster")
     def __init__(
         self,
         address: str,

@@ -51,6 +51,7 @@ class NodeConnection(FramedConnection):
             if wrong:
                 self.protocol_error(wrong)
                 return
+        self.allow_large_frames()  # WELCOME names all columns of the program
         self.send(hello(self._cluster, "", self._node, 0))
 
     async def writable(self) -> None:
@@ -71,7 +72,6 @@ class NodeConnection(FramedConnection):
             message = unpack(body)
             kind = message[0]
             if kind == Kind.WELCOME and not self.welcome.done():
-                self.allow_large_frames()
                 self.welcome.set_result(message[1])
             elif kind == Kind.UPDATE:
                 self._receiver.updated(*message[1:])

@@ -247,12 +247,12 @@ class Session:
         except RequestFailed:  # the connection has just been lost
             return ""
 
-    async def contents(self, collection: str) -> list[Row]:
-        """Return all rows of a collection, as the node sends them."""
+    async def rows(self, verb: str, *arguments: object) -> list[Row]:
+        """Return the rows that a request asks for, as the node sends them."""
         number = self._next_number()
         rows = self._contents[number] = []
         try:
-            await self._request(number, "contents", (collection,)).answer
+            await self._request(number, verb, arguments).answer
         finally:
             del self._contents[number]
         return rows

@@ -37,6 +37,26 @@ def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
     return _add(folder, _Authority.read(folder), missing)
 
 
+def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
+    """Sign the certificates of the authority and of these names anew; return the renewed ones.
+
+    The keys stay.  So old and new certificates accept each other, and one file changes at a time.
+    """
+    authority = _Authority.create(_Authority.read(folder))
+    renewed = {AUTHORITY: authority.certificate}
+    for name in names:
+        if _is_there(folder, name):
+            key = serialization.load_pem_private_key(_path(folder, name, "key").read_bytes(), None)
+            if not isinstance(key, ec.EllipticCurvePrivateKey):
+                raise BloomishError(f"another tool has made the key of {name}, and must renew it")
+            renewed[name] = authority.sign(key, name)
+    for name, certificate in renewed.items():
+        draft = _path(folder, name, "pem.new")
+        draft.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
+        draft.replace(_path(folder, name, "pem"))
+    return list(renewed)
+
+
 @dataclass(frozen=True)
 class _Authority:
     """Signs certificates."""
@@ -45,9 +65,9 @@ class _Authority:
     certificate: x509.Certificate
 
     @staticmethod
-    def create() -> _Authority:
-        key = ec.generate_private_key(ec.SECP256R1())
-        name = _name("bloomish development authority")
+    def create(old: _Authority | None = None) -> _Authority:
+        key = old.key if old else ec.generate_private_key(ec.SECP256R1())
+        name = old.certificate.subject if old else _name("bloomish development authority")
         may_sign = x509.BasicConstraints(ca=True, path_length=0)
         only_certificates = x509.KeyUsage(
             digital_signature=False,

@@ -85,7 +85,9 @@ def framed(body: bytes) -> bytes:
     return LENGTH.pack(len(body)) + body
 
 
-def hello(cluster: str, sender: str, receiver: str, incarnation: int) -> bytes:
+def hello(
+    cluster: str, sender: str, receiver: str, incarnation: int, identity: str | None = None
+) -> bytes:
     """Return a HELLO message.  A client has no address, so its `sender` is empty."""
     return pack(
         [
@@ -96,6 +98,7 @@ def hello(cluster: str, sender: str, receiver: str, incarnation: int) -> bytes:
                 "from": sender,
                 "to": receiver,
                 "incarnation": incarnation,
+                "identity": identity,
             },
         ]
     )

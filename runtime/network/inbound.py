@@ -86,6 +86,8 @@ class InboundConnection(FramedConnection):
         self.context = inbound.context
         self.peer = ""
         """Address of the connected peer; "" for a client, and before HELLO."""
+        self.identity: str | None = None
+        """That of the peer's cluster: see `Context.identity`."""
         self.is_client = False
         self.name = "an unknown address"
         """Name of the other side, for the log."""
@@ -227,6 +229,7 @@ class InboundConnection(FramedConnection):
         hello = message[1]
         context, directory = self.context, self.context.directory
         claimed = str(hello["from"])
+        self.identity = hello.get("identity", "") if claimed else None  # older releases send none
         if hello["protocol"] != PROTOCOL:
             self._refuse(
                 f"it uses protocol version {hello['protocol']}, this node version {PROTOCOL}"
@@ -239,10 +242,22 @@ class InboundConnection(FramedConnection):
             self._refuse(f"this cluster has no node {claimed!r}")
         elif claimed and (wrong := self._wrong_certificate(claimed)):
             self._refuse(f"it claims to be {claimed}, but {wrong}")
+        elif self.is_foreign:
+            self._refuse(
+                f"{claimed} and {context.address} have disks of different clusters, because one of "
+                "them was restored\n  help: stop the old cluster. To use one of its machines, "
+                "start it with an empty disk"
+            )
         elif claimed:
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
             self._welcome_client()
+
+    @property
+    def is_foreign(self) -> bool:
+        """Whether the peer is a replica of the cluster before a restore, or of the one after it."""
+        ours = self.context.identity
+        return ours is not None and self.identity not in (None, ours)
 
     def _wrong_certificate(self, claimed: str) -> str:
         if self.context.credentials is None:
@@ -259,6 +274,7 @@ class InboundConnection(FramedConnection):
             "cluster": self.context.directory.cluster,
             "node": self.context.address,
             "incarnation": self.context.incarnation,
+            "identity": self.context.identity,
         }
         self.send(pack([Kind.WELCOME, message | more]))
 

@@ -73,7 +73,8 @@ class OutboundConnection(FramedConnection):
             if wrong:
                 self._fail(wrong)
                 return
-        self.send(hello(context.directory.cluster, context.address, peer, context.incarnation))
+        cluster = context.directory.cluster
+        self.send(hello(cluster, context.address, peer, context.incarnation, context.identity))
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the peer: WELCOME, ACK or REFUSED."""

@@ -6,10 +6,18 @@ node's address (`replica-0`) as a DNS name.  A client's certificate may carry an
 
 from __future__ import annotations
 
+import os
 import ssl
+import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+from bloomish.deprecated.running import certificate_name
+
+EXPIRES_SOON = 30
+"""Operators are warned so many days before a certificate expires."""
 
 
 class CredentialsMissing(FileNotFoundError):
@@ -28,6 +36,7 @@ class Credentials:
     def of(folder: str | Path, name: str) -> Credentials:
         """Find `ca.pem`, `NAME.pem` and `NAME.key` in a folder, or raise CredentialsMissing."""
         root = Path(folder)
+        name = certificate_name(root, name)
         files = (root / "ca.pem", root / f"{name}.pem", root / f"{name}.key")
         for file in files:
             if not file.is_file():
@@ -46,6 +55,19 @@ class Credentials:
         """Return the TLS settings of the side that connects."""
         return self._context(ssl.PROTOCOL_TLS_CLIENT)
 
+    def days_left(self) -> float | None:
+        """Return the days until the certificate or its authority expires; None if unreadable."""
+        from cryptography import x509  # takes long to import, and a node starts without it
+
+        try:
+            own, authorities = (
+                [one.not_valid_after_utc for one in x509.load_pem_x509_certificates(content)]
+                for content in map(Path.read_bytes, map(Path, (self.certificate, self.authority)))
+            )
+        except (OSError, ValueError):
+            return None
+        return (min(*own, max(authorities)).timestamp() - time.time()) / 86_400
+
     def _context(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
         # Certificates carry node addresses, not host names; `wrong_name` compares them.
@@ -55,6 +77,37 @@ class Credentials:
         context.load_verify_locations(self.authority)
         context.load_cert_chain(self.certificate, self.key)
         return context
+
+
+class Renewed:
+    """Returns the TLS settings of the side that listens, and follows changes of the files."""
+
+    def __init__(self, credentials: Credentials, warn: Callable[[str, str], None]) -> None:
+        self._credentials = credentials
+        self._warn = warn
+        self._changed = self._times()
+        self._context = credentials.server()
+
+    def __call__(self) -> ssl.SSLContext:
+        """Return the settings.  If the new files cannot be used, keep the old ones."""
+        try:
+            if (changed := self._times()) != self._changed:
+                self._context, self._changed = self._credentials.server(), changed
+        except OSError as fault:
+            self._warn("certificate", f"keeps its old certificate; the new one fails: {fault}")
+        return self._context
+
+    def _times(self) -> list[int]:
+        files = self._credentials
+        return [os.stat(one).st_mtime_ns for one in (files.authority, files.certificate, files.key)]
+
+
+def expiry_warning(days: float | None) -> str:
+    """Return a warning if a certificate has only so many days left, or ""."""
+    if days is None or days > EXPIRES_SOON:
+        return ""
+    when = f"expires in {days:.0f} days" if days > 0 else "has expired"
+    return f"a certificate {when}\n  help: `bloomish certificates DIR --cluster FILE --renew`"
 
 
 def wrong_name(certificate: dict[str, Any] | None, address: str) -> str:

@@ -11,6 +11,7 @@ from functools import partial
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.inbound import UNIDENTIFIED, Inbound, InboundConnection
 from bloomish.runtime.network.outbound import Outbound
+from bloomish.runtime.network.tls import Renewed
 
 BACKLOG = 256
 """Connections that the kernel may hold until the node accepts them."""
@@ -50,11 +51,11 @@ class Transport:
         """Accept the connections of a socket that listens.  A node can have several."""
         listener.setblocking(False)
         credentials = self.context.credentials
-        tls = credentials.server() if credentials is not None else None
+        tls = Renewed(credentials, self.context.warn) if credentials is not None else None
         loop = asyncio.get_running_loop()
         self._accepting.append(loop.create_task(self._accept(listener, tls)))
 
-    async def _accept(self, listener: socket.socket, tls: ssl.SSLContext | None) -> None:
+    async def _accept(self, listener: socket.socket, tls: Renewed | None) -> None:
         """Accept connections, and go on after any failure.
 
         asyncio's own server drops a connection silently if its TLS handshake fails.
@@ -77,7 +78,7 @@ class Transport:
                     continue
                 if len(self._handshakes) >= UNIDENTIFIED:
                     next(iter(self._handshakes)).cancel()
-                task = loop.create_task(self._handshake(connection, str(name), tls))
+                task = loop.create_task(self._handshake(connection, str(name), tls and tls()))
                 self._handshakes[task] = None
                 task.add_done_callback(partial(self._handshake_ends, connection))
                 await asyncio.sleep(0)  # existing connections have their turn, too
@@ -110,6 +111,12 @@ class Transport:
         )
         if self._closed:
             transport.close()
+
+    def refuse_foreign(self) -> None:
+        """Close the connections of other clusters, now that this node knows its own identity."""
+        for connection in tuple(self.inbound.connections):
+            if connection.is_foreign:
+                connection.abort()
 
     def outbound_to(self, peer: str) -> Outbound:
         """Return the queue and connection to a peer.  Create them on first use."""

@@ -20,20 +20,23 @@ from typing import Any, Protocol
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.deprecated import VERBS, json_keys
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import (
     FRAME_MAXIMUM,
+    MIB,
     Evaluator,
     Row,
     RowRefused,
     Series,
     Tick,
 )
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.context import ClientConnection, NodeTransport
 from bloomish.runtime.network.framing import EFFECTS, Kind, Malformed, pack
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.core import Core
-from bloomish.runtime.node.founding import Founding
+from bloomish.runtime.node.founding import Founding, why_unreachable
+from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.questions import REQUEST, Questions
 from bloomish.runtime.node.rejected_rows import RejectedRow
 
@@ -60,6 +63,8 @@ class NodeState(Protocol):
     core: Core
     evaluator: Evaluator
     founding: Founding | None
+    latencies: Latencies
+    transport: NodeTransport
     values: Values
     tick_number: int
 
@@ -68,6 +73,9 @@ class NodeState(Protocol):
 
     def client_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Answer a request."""
+
+    def copy_of_store(self) -> bytes:
+        """Return the node's store as one file, or raise RequestError."""
 
     def wake(self) -> None:
         """Take a tick soon."""
@@ -127,7 +135,10 @@ class ClientRequests:
             "replay": self._replay,
             "introduce": self._introduce,
             "decided": self._decided,
+            "copy_of_store": self._copy_of_store,
+            "reach": self._reach,
         }
+        self._reaching: set[asyncio.Task[None]] = set()
         self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
         """Requests that wait until the commands below these numbers are in a log."""
         ephemeral = ephemeral_collections(program)
@@ -135,7 +146,7 @@ class ClientRequests:
             rule.head for rule in program.rules if not is_ephemeral(program, rule, ephemeral)
         }
         """Collections that have current rows, not only events."""
-        self._questions = Questions(program, self._views)
+        self._questions = Questions(program, self._views, node.latencies.answer)
         self._watchable = frozenset(outputs).difference(self._questions.outputs)
 
     def hide_unread_outputs(self) -> None:
@@ -220,7 +231,7 @@ class ClientRequests:
             client.hold("postponed")
             self._postponed.append((client, message))
             return
-        answer = self._verbs.get(verb)
+        answer = self._verbs.get(VERBS.get(verb, verb))
         to: ClientConnection | ClientSession = client
         if verb in EFFECTS:
             to = self._clients[client]
@@ -239,7 +250,7 @@ class ClientRequests:
 
     def _must_wait(self, verb: str) -> bool:
         """Return whether the rows of such a request would take too much memory now."""
-        if verb in ("watch", "contents"):
+        if verb in ("watch", "contents", "copy_of_store"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
         return verb == "insert" and self._node.congested
 
@@ -343,8 +354,25 @@ class ClientRequests:
         self._send_contents(client, request, self._node.evaluator.contents(collection))
         self._reply(client, request, None)
 
+    def _copy_of_store(self, client: ClientConnection, request: int) -> None:
+        """Send the store, in rows with one piece each."""
+        content = memoryview(self._node.copy_of_store())
+        for start in range(0, len(content), MIB):
+            self._send_contents(client, request, [(content[start : start + MIB],)])
+        self._reply(client, request, None)
+
+    def _reach(self, client: ClientConnection, request: int, other: str) -> None:
+        """Reply why this node cannot connect to another one, or ""."""
+
+        async def reach() -> None:
+            self._reply(client, request, await why_unreachable(self._node.transport.context, other))
+
+        task = asyncio.get_running_loop().create_task(reach())
+        self._reaching.add(task)
+        task.add_done_callback(self._reaching.discard)
+
     def _status(self, client: ClientConnection, request: int) -> None:
-        self._reply(client, request, self._node.status())
+        self._reply(client, request, json_keys.of_status(self._node.status()))
 
     def _why_not_ready(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, self._node.why_not_ready())

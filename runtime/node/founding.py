@@ -12,6 +12,8 @@ must find out whether it has ever been part of the log:
 - Founders that run different versions of the program would apply commands differently.  So they do
   not begin, either.
 
+A replica that is no founder also learns the identity of its cluster, which a restore changes.
+
 So a new log begins when all its replicas have been started.  After that, a majority is enough.
 """
 
@@ -26,8 +28,12 @@ from bloomish.runtime.store.store import Store
 
 DISKS = "disks"
 """The name under which a store keeps the names of the founders' disks."""
+IDENTITY = "identity"
+"""The name under which it keeps the identity of a cluster that was restored."""
 RETRY = 0.2
 """Seconds until a replica that did not answer is asked again."""
+REACH = 2.0
+"""Seconds that a node which is to be added may take to answer a member."""
 EXPLAIN = 5.0
 """Seconds after which the log says which replicas are missing, again and again."""
 
@@ -45,10 +51,12 @@ class Founding:
         """The version of the program that this replica runs."""
         self._missing = dict.fromkeys(self._others, "")
         """The replicas that have not joined this one yet, with their version if it is another."""
-        notes = store.notes().get(DISKS) if store is not None else None
-        self.disks: dict[str, str] = json.loads(notes) if notes else {}
+        notes = store.notes() if store is not None else {}
+        self.disks: dict[str, str] = json.loads(notes.get(DISKS, "{}"))
         """The names of the disks by replica, this one's included."""
         self.begun = store is not None and store.number > 0
+        if self.begun:
+            context.identity = notes.get(IDENTITY, "")
         if not self.begun and context.address not in self.disks:
             self._remember(context.address, token_hex(8))
 
@@ -80,12 +88,20 @@ class Founding:
         asking = [asyncio.ensure_future(self._introduce_to(other)) for other in self._others]
         try:
             for answer in asyncio.as_completed(asking):
-                if not await answer:
-                    return False  # one is enough, because the others may not have begun yet
+                fits, identity = await answer
+                if not fits:  # one is enough, because the others may not have begun yet
+                    self._adopt(identity)
+                    return False
+            self._adopt("")
             return True
         finally:
             for task in (explaining, *asking):
                 task.cancel()
+
+    def _adopt(self, identity: str) -> None:
+        self._context.identity = identity
+        if self._store is not None:
+            self._store.set_note(IDENTITY, identity)
 
     async def _explain(self) -> None:
         while True:
@@ -102,8 +118,11 @@ class Founding:
         )
         return f"a new log begins when all its replicas have been started; missing: {missing}"
 
-    async def _introduce_to(self, other: str) -> bool:
-        """Exchange the names of disks with another replica, however often it takes."""
+    async def _introduce_to(self, other: str) -> tuple[bool, str]:
+        """Exchange the names of disks with another replica, however often it takes.
+
+        Return whether this one may be a founder, and the identity of the other's cluster.
+        """
         # Only the first start of a replica needs to be a client.
         from bloomish.runtime.client.client import RequestFailed, connect
 
@@ -120,6 +139,19 @@ class Founding:
             self._remember(other, disk)
             if not fits or version == self._version:
                 del self._missing[other]
-                return fits
+                return fits, node.identity or ""
             self._missing[other] = version
             await asyncio.sleep(RETRY)
+
+
+async def why_unreachable(context: Context, other: str) -> str:
+    """Return why a node cannot connect to another one, or ""."""
+    from bloomish.runtime.client.client import RequestFailed, connect  # as above
+
+    try:
+        async with connect(
+            other, cluster=context.directory, tls=context.credentials, timeout=REACH, wait=False
+        ):
+            return ""
+    except RequestFailed as fault:
+        return str(fault)

@@ -8,19 +8,31 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from copy import deepcopy
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import accumulate
 from threading import Thread
-from typing import Any
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import (
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    Metric,
+)
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 
+from bloomish.runtime.network.tls import expiry_warning
+from bloomish.runtime.node.latencies import BOUNDS
 from bloomish.runtime.node.node import Node
 
 PATIENCE = 5.0
 """Seconds that the event loop may take to answer."""
+
+Result = TypeVar("Result")
 
 
 class HttpServer:
@@ -45,11 +57,13 @@ class HttpServer:
 
     def status(self) -> dict[str, Any]:
         """Return the node's status.  Raise TimeoutError if its event loop does not answer."""
+        return self._in_loop(self._node.status)
 
-        async def status() -> dict[str, Any]:
-            return self._node.status()
+    def _in_loop(self, look: Callable[[], Result]) -> Result:
+        async def looked() -> Result:
+            return look()
 
-        return asyncio.run_coroutine_threadsafe(status(), self._loop).result(PATIENCE)
+        return asyncio.run_coroutine_threadsafe(looked(), self._loop).result(PATIENCE)
 
     def metrics(self) -> bytes:
         """Return all metrics in the text format of Prometheus."""
@@ -69,6 +83,10 @@ class HttpServer:
             "store_bytes": status["store_bytes"],
             "disk_free_bytes": status["disk_free_bytes"],
             "clients": status["clients"],
+            "ready": not status["why_not_ready"],
+            "undecided_seconds": status["undecided_seconds"],
+            "suspended_views": len(status["suspended"]),
+            "certificate_days": status["certificate_days"],
         }
         for name, value in gauges.items():
             if value is not None:
@@ -83,11 +101,27 @@ class HttpServer:
             "slot": "The slot of the log that is applied next",
             "behind": "How many slots other replicas are ahead",
             "leads": "1: this replica leads the log",
+            "votes": "1: this replica has a vote",
         }.items():
             family = GaugeMetricFamily(f"bloomish_log_{name}", text, labels=["log"])
             for log in status["logs"]:
                 family.add_metric([log["path"]], log[name])
             yield family
+        sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
+        for name, count in self._in_loop(self._node.table_sizes).items():
+            sizes.add_metric([name], count)
+        yield sizes
+        latencies = self._in_loop(lambda: deepcopy(self._node.latencies))
+        for name, text, histogram in (
+            ("tick", "Duration of a series of ticks", latencies.tick),
+            ("commit", "Duration of a commit", latencies.commit),
+            ("answer", "From a question to its answer", latencies.answer),
+        ):
+            bounds = (*map(str, BOUNDS), "+Inf")
+            buckets = list(zip(bounds, accumulate(histogram.counts), strict=True))
+            yield HistogramMetricFamily(
+                f"bloomish_{name}_seconds", text, buckets, histogram.seconds
+            )
 
 
 def _handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:
@@ -96,26 +130,36 @@ def _handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:
 
         def do_GET(self) -> None:
             """Answer with 200 if all is well, 503 if not, 404 for other paths."""
+            path = urlsplit(self.path).path
             try:
-                if self.path == "/metrics":
+                if path == "/metrics":
                     self._answer(200, server.metrics(), CONTENT_TYPE_PLAIN_0_0_4)
-                elif self.path == "/health":
+                elif path == "/health":
                     server.status()
                     self._answer(200, b"healthy\n")
-                elif self.path == "/ready":
-                    why = server.status()["why_not_ready"]
-                    self._answer(503 if why else 200, f"{why or 'ready'}\n".encode())
+                elif path == "/ready":
+                    status = server.status()
+                    why = status["why_not_ready"]
+                    text = f"{why or 'ready'}\n"
+                    if warning := expiry_warning(status["certificate_days"]):
+                        text += f"warning: {warning}\n"
+                    self._answer(503 if why else 200, text.encode())
                 else:
                     self._answer(404, b"there are /health, /ready and /metrics\n")
             except TimeoutError:
                 self._answer(503, f"the node has not answered for {PATIENCE:g} s\n".encode())
+
+        def do_HEAD(self) -> None:
+            """Answer like `do_GET`, without a body."""
+            self.do_GET()
 
         def _answer(self, code: int, body: bytes, kind: str = "text/plain; charset=utf-8") -> None:
             self.send_response(code)
             self.send_header("Content-Type", kind)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
-            self.wfile.write(body)
+            if self.command != "HEAD":
+                self.wfile.write(body)
 
         def log_message(self, *arguments: object) -> None:
             """Leave requests out of the log."""

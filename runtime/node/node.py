@@ -15,6 +15,7 @@ the tick.  `_take_tick` lets the core run the rules, and then writes, syncs and 
 from __future__ import annotations
 
 import asyncio
+import sqlite3
 import time
 import traceback
 from collections.abc import Callable, Sequence
@@ -44,9 +45,10 @@ from bloomish.runtime.network.framing import (
     count_rows,
     rows_in_frame,
 )
-from bloomish.runtime.node.clients import ClientRequests
+from bloomish.runtime.node.clients import ClientRequests, RequestError
 from bloomish.runtime.node.core import Core, Ready, Sync, Writes
 from bloomish.runtime.node.founding import Founding
+from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.membership import SWITCH, demanded_version, membership_inputs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
 from bloomish.runtime.node.suspended import RETRY, SuspendedViews
@@ -65,6 +67,8 @@ FEW_NODES = 5
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
 
+TIDY_DELAY, TIDY_PAUSE = 5.0, 0.02
+"""Seconds from a commit to the first step towards a smaller store, and between two steps."""
 LOOK_AGAIN = 0.1
 """How many seconds after the last progress a node looks whether what it sends is news."""
 
@@ -100,6 +104,7 @@ class Node:
         self.transport = transport
         self.values = values
         self.counters = context.counters
+        self.latencies = Latencies()
         self.founding = founding
         self.core = Core(
             program,
@@ -139,6 +144,7 @@ class Node:
         self._last_progress = time.monotonic()
         self._commit_scheduled = False
         self._commits_when_scheduled = 0
+        self._tidy_scheduled = False
         self._suspended: set[str] = set()
         """The views that the log has called suspended."""
         self._retry: asyncio.TimerHandle | None = None
@@ -309,8 +315,9 @@ class Node:
 
     def _take_tick(self) -> None:
         self._tick_wanted = self._has_new_rows = False
-        core, now = self.core, time.time()
+        core, now, began = self.core, time.time(), time.monotonic()
         ready = core.tick(now, self.clients.concerned_by)
+        self.latencies.tick.add(time.monotonic() - began)
         done = ready.done
         rejected = self._report(ready)
         if ready.sync is Sync.NOW or (ready.sync is Sync.SOON and self._trace is not None):
@@ -446,8 +453,13 @@ class Node:
         """Commit the pending changes, because results that depend on them are about to be sent."""
         self._write(self.core.writes(syncing=True))
         if self._store is not None and self._store.uncommitted:
+            began = time.monotonic()
             self._store.commit()
+            self.latencies.commit.add(time.monotonic() - began)
             self.counters.commits += 1
+            if not self._tidy_scheduled:
+                self._tidy_scheduled = True
+                asyncio.get_running_loop().call_later(TIDY_DELAY, self._tidy)
         acknowledgements = self.core.synced()
         if self.stopped is None:
             self._send(acknowledgements)
@@ -481,6 +493,31 @@ class Node:
             self._commit()
         except StoreError as fault:
             self.stop(f"cannot commit: {fault}")
+
+    def _tidy(self) -> None:
+        """Give disk space back, in steps between which the node goes on."""
+        try:
+            self._tidy_scheduled = self.stopped is None and bool(self._store and self._store.tidy())
+        except StoreError as fault:
+            self.stop(f"cannot commit: {fault}")
+            return
+        if self._tidy_scheduled:
+            asyncio.get_running_loop().call_later(TIDY_PAUSE, self._tidy)
+
+    def copy_of_store(self) -> bytes:
+        """Return the node's store as one file, with all that is committed."""
+        if self._store is None:
+            raise RequestError(f"{self.address} keeps nothing on disk")
+        try:
+            return self._store.copy()
+        except StoreError as fault:
+            self.stop(f"cannot commit: {fault}")
+            raise RequestError(str(fault)) from fault
+        except (MemoryError, sqlite3.Error) as fault:
+            raise RequestError(
+                f"the store of {self.address} is too large for a copy in memory\n"
+                "  help: stop this replica, and copy its data folder"
+            ) from fault
 
     # -- sending to peers
 
@@ -644,11 +681,18 @@ class Node:
             return self.founding.waits_for()
         return self.core.logs.why_not_ready(time.time())
 
+    def table_sizes(self) -> dict[str, int]:
+        """Return the number of rows in each table."""
+        count = getattr(self.evaluator, "count", lambda name: len(self.evaluator.contents(name)))
+        return {c.name: count(c.name) for c in self.program.collections if c.kind == "table"}
+
     def status(self) -> dict[str, Any]:
         """Return counters and queues, and whether the node has work to do."""
         import psutil  # takes long to import, and a node starts without it
 
-        peers = self.transport.outbound.items()
+        context = self.transport.context
+        credentials = context.credentials
+        peers = [one for one in self.transport.outbound.items() if one[0] not in context.departed]
         if self._trace is not None:
             self.counters.trace_records_lost = self._trace.lost
         return {
@@ -671,7 +715,8 @@ class Node:
             "logs": [asdict(log) for log in self.core.logs.states()],
             "undecided_seconds": self.core.logs.waited(time.time()),
             "suspended": sorted(self.core.suspended.views),
-            "identity": self.transport.context.identity,
+            "certificate_days": credentials.days_left() if credentials else None,
+            "identity": context.identity,
             "memory_bytes": psutil.Process().memory_info().rss,
             "store_bytes": self._store.size if self._store is not None else 0,
             "disk_free_bytes": self._store.disk_free if self._store is not None else None,

@@ -6,12 +6,14 @@ output that has the same value in its own column `request`.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Container, Sequence
 
 from bloomish import ir
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row, Tick
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node.client_session import ClientSession
+from bloomish.runtime.node.latencies import Histogram
 
 REQUEST = "request"
 """The column that connects a question with its answer."""
@@ -20,7 +22,7 @@ REQUEST = "request"
 class Questions:
     """The questions that have no answer yet."""
 
-    def __init__(self, program: ir.Program, views: Container[str]) -> None:
+    def __init__(self, program: ir.Program, views: Container[str], latency: Histogram) -> None:
         answering = [
             one.name
             for one in program.collections
@@ -30,7 +32,8 @@ class Questions:
         """The outputs that may have answers."""
         self._program = program
         self._views = [name for name in answering if name in views]
-        self._asked: dict[str, tuple[ClientSession, int]] = {}
+        self._asked: dict[str, tuple[ClientSession, int, float]] = {}
+        self._latency = latency
 
     def __bool__(self) -> bool:
         return bool(self._asked)
@@ -57,17 +60,17 @@ class Questions:
 
     def ask(self, name: str, session: ClientSession, number: int) -> None:
         """Wait for the answer to a request."""
-        self._asked[name] = (session, number)
+        self._asked[name] = (session, number, time.monotonic())
 
     def give_up(self, session: ClientSession, number: int | None = None) -> None:
         """Forget a question of a session, or all of them."""
-        for name, (one, other) in tuple(self._asked.items()):
+        for name, (one, other, _) in tuple(self._asked.items()):
             if one is session and number in (None, other):
                 self.fail(name, "the client has given up")
 
     def fail(self, name: str, reason: str) -> None:
         """Tell the client that there will be no answer."""
-        session, number = self._asked.pop(name)
+        session, number, _ = self._asked.pop(name)
         session.send(pack([Kind.REPLY, number, reason, None]))
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:
@@ -86,7 +89,8 @@ class Questions:
         for row in rows:
             asked = self._asked.pop(str(row[0]), None)
             if asked is not None:
-                session, number = asked
+                session, number, since = asked
+                self._latency.add(time.monotonic() - since)
                 body = pack([Kind.REPLY, number, None, [output, row]])
                 if len(body) > FRAME_MAXIMUM:
                     reason = (

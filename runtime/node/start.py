@@ -160,6 +160,8 @@ async def begin(node: Node) -> None:
             "  help: bloomish members add %s --cluster FILE",
             node.address,
         )
+    if isinstance(node.transport, Transport):
+        node.transport.refuse_foreign()
     try:
         node.begin()
     except StoreError as fault:

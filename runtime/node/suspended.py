@@ -109,12 +109,11 @@ def _may_fail_later(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> boo
 
 def _may_fail(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> bool:
     columns = declared[rule.head].columns
-    can_conflict = (
-        columns
-        and columns[0].key
-        and not all(column.key or isinstance(column.type, ir.Lattice) for column in columns)
+    can_conflict = any(column.key for column in columns) and not all(
+        column.key or isinstance(column.type, ir.Lattice) or isinstance(arg, ir.Aggregate)
+        for column, arg in zip(columns, rule.args, strict=True)
     )
-    return bool(can_conflict) or any(map(_computes, walk(rule)))
+    return can_conflict or any(map(_computes, walk(rule)))
 
 
 def _computes(part: ir.HeadArg) -> bool:

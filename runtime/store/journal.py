@@ -82,6 +82,9 @@ class Journal:
         """Start again at the first byte, because SQLite has all changes."""
         self._end = 0
         self.contents.clear()
+        if self._size > 2 * ROOM:  # after a very long commit
+            os.ftruncate(self._file, ROOM)
+            self._size = ROOM
 
     def close(self) -> None:
         """Close the file.  Remove it if SQLite has all changes."""

@@ -5,6 +5,7 @@ All at once, they would take 0.1 seconds or more, and the node would do nothing 
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 
 from bloomish.runtime.store.changes import NetChanges
@@ -35,6 +36,14 @@ class Moving:
         for _ in range(1 + self._left * written // max(room, written, 1)):
             self._left -= 1
             next(self._steps, None)
+
+    def hurry(self, seconds: float) -> None:
+        """Take steps for about so long."""
+        end = time.monotonic() + seconds
+        for _ in self._steps:
+            self._left -= 1
+            if time.monotonic() > end:
+                return
 
     def finish(self) -> None:
         """Take all steps that are left."""

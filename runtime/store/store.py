@@ -30,6 +30,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store import shrinking
 from bloomish.runtime.store.changes import NetChanges, join_changes
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
@@ -45,6 +46,8 @@ from bloomish.runtime.store.journal import Journal, next_commit, read_journal
 from bloomish.runtime.store.moving import Moving
 
 log = logging.getLogger("bloomish.store")
+TIDY_STEP = 0.01
+"""Seconds that one call of `tidy` may spend on moving a journal."""
 
 
 class Store:
@@ -75,11 +78,12 @@ class Store:
         """Moves what is in the other journal to SQLite."""
         first = blake2b(address.encode(), digest_size=CHECKSUM_BYTES).digest()
         self._last = CommitId(number, first)
-        content = self._database.read()
-        if content is not None:
-            self._last = content.last
-        before = self._last
-        journals = self._read_journals(before)
+        try:
+            content = self._database.read()
+            before = self._last = self._last if content is None else content.last
+            journals = self._read_journals(before)
+        except OSError as fault:
+            raise store_error(self.path, fault) from fault
         if journals:
             self._last = journals[-1][0]
         self._check_marker(content)
@@ -109,6 +113,8 @@ class Store:
         make_private(self.path)
         self._database.connect()
         self._files.callback(self._database.close)
+        if content is None:
+            shrinking.prepare(self._database.connection)
         self._database.take(content, before)
         if self._read_journals(before) != journals:
             raise StoreError(f"{self.path}: another process has just written to its journal")
@@ -118,6 +124,7 @@ class Store:
                 net.add(changes)
             for _ in self._database.write(net, self._last):
                 pass
+        shrinking.shrink_at_once(self._database.connection, self.path)
         self.is_new = not self._last.number or (content is None and not journals)
         self._journal, self._other = map(Journal, self._journal_paths)
         for journal in (self._journal, self._other):
@@ -129,7 +136,9 @@ class Store:
         """Raise StoreError if the files lack the commit that the marker names."""
         try:
             marked = read_marker(self.marker_path)
-        except (MarkerDamaged, OSError) as fault:
+        except OSError as fault:
+            raise store_error(self.path, fault) from fault
+        except MarkerDamaged as fault:
             raise store_error(self.path, str(fault)) from fault
         number, last = (0 if content is None else self._last.number), self._last
         if marked is None:
@@ -207,6 +216,25 @@ class Store:
             self._moving.finish()
         if self._other.contents:
             raise StoreError(f"{self.path}: earlier commits could not be written to it")
+
+    def tidy(self) -> bool:
+        """Take a short step towards smaller files.  Return whether another one is due.
+
+        Commits move a full journal along, but after a large deletion there may be no more commits.
+        """
+        try:
+            if self._moving is not None and self._other.contents:
+                self._moving.hurry(TIDY_STEP)
+                return True
+            return shrinking.shrink(self._database.connection, self.path)
+        except (sqlite3.Error, OSError) as fault:
+            raise store_error(self.path, fault) from fault
+
+    def copy(self) -> bytes:
+        """Return an SQLite file that has all commits."""
+        self._finish_moving()
+        Moving(self._journal, self._database, self._last).finish()
+        return self._database.connection.serialize()
 
     def notes(self) -> dict[str, str]:
         """Return all texts that `set_note` has saved, by name."""

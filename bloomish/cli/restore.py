@@ -1,0 +1,53 @@
+"""`bloomish restore`: the disks of a new cluster, from a backup."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.backup import Replicas, restore_backup
+from bloomish.runtime.store.errors import StoreError
+
+
+@click.command()
+@click.argument(
+    "backup", metavar="BACKUP", type=click.Path(exists=True, dir_okay=False, path_type=Path)
+)
+@click.option(
+    "--cluster", "cluster_file", required=True, metavar="FILE", help="The new cluster's file."
+)
+@click.option(
+    "--data",
+    required=True,
+    metavar="DIR",
+    help="Where to write each replica's store. `{node}` stands for its name.",
+)
+def restore(backup: Path, cluster_file: str, data: str) -> int:
+    """Make the data folders of a new cluster from a backup.
+
+    \b
+    Examples:
+        bloomish restore monday.backup --cluster cluster.toml --data 'state/{node}'
+
+    Run it once, on any machine. It writes a store for each replica in the cluster file, which may
+    list more or fewer than the lost cluster had. Move each store to the machine of its replica,
+    and start the nodes.
+
+    The new cluster has a new identity, so it refuses the old replicas and their clients. Fencing
+    tokens continue above all that the lost cluster can have given.
+
+    BACKUP may also be the store of a stopped replica, or the output of `bloomish data export`.
+    """
+    replicas = Replicas.of(ClusterFile.read(cluster_file))
+    stores = {one: Path(data.replace("{node}", one)) / f"{one}.sqlite" for one in replicas.names}
+    try:
+        identity = restore_backup(backup, replicas, stores)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+    for name, path in stores.items():
+        click.echo(f"{name}: {path.parent}")
+    click.echo(f"restored as the new cluster {identity}")
+    return 0

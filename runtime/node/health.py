@@ -1,0 +1,134 @@
+"""Judges a cluster by the statuses of its nodes.
+
+A cluster is *healthy* if it works, and would survive as many failures as its size allows.  So each
+member must be up, have its vote, and be heard by the others.  A *warning* needs no haste.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from rich.filesize import decimal
+
+from bloomish.ir.errors import counted
+from bloomish.runtime.network.tls import expiry_warning
+from bloomish.runtime.node.logs import STUCK
+
+BEHIND = 100
+"""A replica that is this many slots behind is a problem."""
+DISK_FREE = 1 << 30
+"""A disk with fewer bytes left is a problem."""
+SURVIVES = 3
+"""A log with fewer members stops when one of them fails."""
+
+Status = Mapping[str, Any]
+"""The status of a node, or the state of one of its logs.  Older releases lack some keys."""
+Statuses = Mapping[str, Status | str]
+"""By node: its status, or why it does not answer."""
+
+
+@dataclass
+class Health:
+    """What somebody should look at."""
+
+    problems: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+
+def health(statuses: Statuses) -> Health:
+    """Return what is wrong with a cluster."""
+    found, spare = Health(), set[str]()
+    up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
+    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
+    for name, one in up.items():
+        for log in one["logs"]:
+            logs[_role(name), log["path"]][name] = log
+    of_logs = []
+    for (role, path), states in logs.items():
+        members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
+        others = [name for name in statuses if _role(name) == role and name not in members]
+        of_logs += _of_log(f"the log {path}".strip(), states, members, statuses)
+        if 0 < len(members) < SURVIVES:
+            found.warnings.append(f"with {counted(len(members), 'member')}, no replica may fail")
+        for name in others if members else ():
+            is_needed = len(members) < SURVIVES and name in up
+            spare |= set() if is_needed else {name}
+            (of_logs if is_needed else found.warnings).append(
+                f"{name}: no member of the log\n"
+                f"  help: `bloomish members add {name}`, or delete it from the cluster file"
+            )
+    for name, status in statuses.items():
+        if name not in spare:
+            found.problems += [f"{name}: {problem}" for problem in _of_node(status)]
+        if name in up and (warning := expiry_warning(up[name].get("certificate_days"))):
+            found.warnings.append(f"{name}: {warning}")
+    found.problems += of_logs
+    return found
+
+
+def _role(node: str) -> str:
+    return node.rpartition("-")[0]
+
+
+def _of_node(status: Status | str) -> Iterator[str]:
+    if isinstance(status, str):
+        yield status
+        return
+    if status["rejected_rows"]:
+        yield f"{status['rejected_rows']:,} rejected rows; they made a tick fail"
+    if status["counters"]["violations"]:
+        yield f"{status['counters']['violations']:,} rows of invariants"
+    if status["disk_free_bytes"] is not None and status["disk_free_bytes"] < DISK_FREE:
+        yield f"the disk has only {decimal(status['disk_free_bytes'])} left"
+    for view in status.get("suspended", ()):
+        yield f"{view} is suspended, because a rule fails on the stored rows; see the node's log"
+    if (waited := status.get("undecided_seconds", 0)) > STUCK:
+        yield f"none of its commands has got through the log for {waited:.0f} s"
+    for log in status["logs"]:
+        if log["demanded"]:
+            yield (
+                "applies no commands, because the others run another version of the program "
+                f"({log['demanded']})"
+            )
+        if log["behind"] > BEHIND:
+            yield f"{log['behind']:,} slots behind"
+
+
+def _of_log(
+    log: str, states: Mapping[str, Status], members: tuple[str, ...], statuses: Statuses
+) -> Iterator[str]:
+    """Yield what is wrong with a log.  `states` has it as each replica that answers sees it."""
+    voters = [name for name in members if name in states and states[name].get("votes", True)]
+    identities = {}
+    for name in members:
+        status = statuses.get(name)
+        if status is None:
+            yield (
+                f"{name}: a member, but not in the cluster file\n"
+                f"  help: write it into the file, or `bloomish members remove {name}`"
+            )
+        elif isinstance(status, str):
+            continue
+        elif name not in voters:
+            yield (
+                f"{name}: has no vote, because it runs with another disk or lacks the state yet\n"
+                f"  help: if its disk was lost, `bloomish members replace {name}`"
+            )
+        else:
+            identities[name] = status.get("identity") or "founded"
+            cut = set(voters).intersection(states[name]["silent"], status["unreachable"])
+            if cut:
+                yield f"{name}: cannot reach {', '.join(sorted(cut))}"
+    if len(set(identities.values())) > 1:
+        named = ", ".join(f"{name} ({identity})" for name, identity in identities.items())
+        yield (
+            f"{log} has replicas of different clusters: {named}\n"
+            "  help: start each with its store from one run of `bloomish restore`"
+        )
+    if 2 * len(voters) <= len(members) or not any(one["quorum"] for one in states.values()):
+        yield f"{log} has no majority: no command can be decided"
+    elif not any(one["leads"] for one in states.values()):
+        yield f"{log} has no leader at the moment"

@@ -1,0 +1,53 @@
+"""Gives the free pages of an SQLite file back to the disk, a few at a time.
+
+SQLite keeps the pages of deleted rows for later ones.  It can return them in small steps only if
+the file was created for that.  A file of an older release is copied once, when its node starts.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from pathlib import Path
+
+SPARE = 4 << 20
+"""So many free bytes may stay, besides a quarter of the file."""
+STEP = 512
+"""How many pages one step gives back."""
+LONGEST_LOG = 16 << 20
+"""SQLite's write-ahead log is cut when it has more bytes."""
+_INCREMENTAL = 2
+
+
+def prepare(db: sqlite3.Connection) -> None:
+    """Let a new file, or the next copy of an old one, shrink in steps."""
+    db.execute(f"PRAGMA auto_vacuum = {_INCREMENTAL}")
+
+
+def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
+    """Give back all that the file does not need."""
+    if _is_wasteful(db) and _number(db, "auto_vacuum") != _INCREMENTAL:
+        prepare(db)
+        db.execute("VACUUM")
+    while shrink(db, path):
+        pass
+
+
+def shrink(db: sqlite3.Connection, path: Path) -> bool:
+    """Take one step.  Return whether another one is due."""
+    if _is_wasteful(db) and _number(db, "auto_vacuum") == _INCREMENTAL:
+        db.executescript(f"PRAGMA incremental_vacuum({STEP})")  # `execute` would free one page
+        return True
+    log = path.with_name(f"{path.name}-wal")
+    unused = path.stat().st_size - _number(db, "page_count") * _number(db, "page_size")
+    if unused > SPARE or (log.exists() and log.stat().st_size > LONGEST_LOG):
+        db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+    return False
+
+
+def _is_wasteful(db: sqlite3.Connection) -> bool:
+    spare = _number(db, "page_count") // 4 + SPARE // _number(db, "page_size")
+    return _number(db, "freelist_count") > spare
+
+
+def _number(db: sqlite3.Connection, pragma: str) -> int:
+    return int(db.execute(f"PRAGMA {pragma}").fetchone()[0])

@@ -1,0 +1,271 @@
+"""A cluster in virtual time whose machines an operator can wipe, add, restore and upgrade.
+
+Each machine drives the core of the real node, with the rules that the real node adds.  It syncs as
+late as the core allows, and may crash between the early frames of a tick and its sync.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import asdict
+from heapq import heappop, heappush
+from itertools import count
+from typing import Any
+
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
+from bloomish.runtime.node import membership, start
+from bloomish.runtime.node.core import Core, Sync
+from bloomish.runtime.node.durable_delivery import Frames
+from bloomish.runtime.node.node import COMMIT_DELAY
+from bloomish.runtime.node.sessions import NEW_SESSION, session_of
+from bloomish.runtime.node.versions import Version
+from bloomish.runtime.plan.shared import SharedPlans
+from bloomish.runtime.simulation.random.fault_rates import FaultRates
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
+from bloomish.runtime.simulation.world.simulated_node import EPOCH
+from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
+
+NAMES = tuple(f"replica-{number}" for number in range(6))
+FOUNDERS = NAMES[:3]
+RATES = FaultRates(loss=0.03, duplicate=0.02, delay=0.01, reorder=0.1)
+RESEND = 0.2
+VOTES = ("prepare", "promise", "accept", "voted")
+"""Channels on which only a member may send.  A leader counts its own vote."""
+
+
+class Software:
+    """A program as nodes run it.  Its evaluators serve one run after the other."""
+
+    def __init__(self, version: Version) -> None:
+        self.program, self._externals = version.program, version.externals
+        self.rules, _ = start.rules_of_node(self.program)
+        (self.log,) = membership.log_prefixes(self.program)
+        self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
+        self._plans = SharedPlans({"replica": FOUNDERS})
+        self._evaluators: dict[str, tuple[Any, object]] = {}
+
+    def evaluator(self, node: str) -> Any:
+        """Return an evaluator that has never ticked."""
+        if node not in self._evaluators:
+            made = make_evaluator(
+                self.rules,
+                self._externals,
+                node=node,
+                rosters={"replica": FOUNDERS},
+                plans=self._plans,
+            )
+            self._evaluators[node] = made, made.snapshot()
+        made, fresh = self._evaluators[node]
+        made.restore(fresh)
+        return made
+
+
+class Machines:
+    """All machines, the network between them, and the queue of events."""
+
+    def __init__(self, software: Software, seed: int) -> None:
+        self.software = software
+        self.now = 0.0
+        self.chance = random.Random(seed)
+        self.network = VirtualNetwork(seed, RATES)
+        self.cut: set[tuple[str, str]] = set()
+        """Links that lose everything."""
+        self.all: dict[str, Machine] = {}
+        self.epochs: dict[int, Any] = {}
+        """The members of each epoch that some machine has known."""
+        self.happened: Counter[str] = Counter()
+        self.on_output: Callable[[Machine, str, Row], None] = lambda machine, output, row: None
+        self.names = count(1)
+        self._queue: list[Any] = []
+        self._order = count()
+
+    def after(self, seconds: float, event: Callable[..., None], *arguments: Any) -> None:
+        heappush(self._queue, (self.now + seconds, next(self._order), event, arguments))
+
+    def run(self, seconds: float) -> None:
+        end, queue = self.now + seconds, self._queue
+        while queue and queue[0][0] <= end:
+            self.now, _, event, arguments = heappop(queue)
+            event(*arguments)
+        self.now = end
+
+    def send(self, sender: Machine, frames: Frames) -> None:
+        for name, body in frames:
+            if any(f"MultiPaxos.{channel}".encode() in body for channel in VOTES):
+                self._check_vote(sender, body)
+            if name in self.all and (sender.name, name) not in self.cut:
+                now = round(self.now * SECOND)
+                for time, _ in self.network.send(now, sender.name, name, body)[1]:
+                    self.after((time - now) / SECOND, self._arrive, sender, name, body)
+
+    def _arrive(self, sender: Machine, name: str, body: bytes) -> None:
+        receiver = self.all.get(name)
+        if receiver and receiver.up and receiver.identity == sender.identity:
+            if name != sender.name or receiver is sender:
+                receiver.receive(sender.name, body)
+
+    def _check_vote(self, sender: Machine, body: bytes) -> None:
+        for ((epoch, members, _),) in sender.rows("roll"):
+            self.epochs[epoch] = members
+        for wire, rows in rows_in_frame(body).items():
+            if "MultiPaxos." in wire and wire.rpartition(".")[2] in VOTES:
+                for _, (epoch, _, _), *_ in rows:
+                    is_member = (sender.name, sender.disk_name) in self.epochs.get(epoch, ())
+                    assert is_member or epoch not in self.epochs, f"{sender.name} votes unasked"
+
+
+class Machine:
+    """A node with one disk.  `installed` is the newest version that it has."""
+
+    def __init__(
+        self, world: Machines, name: str, disk_name: str, identity: str, installed: str
+    ) -> None:
+        self.world, self.name, self.disk_name, self.identity = world, name, disk_name, identity
+        self.runs = self.installed = installed
+        self.disk = SimulatedDisk()
+        self.up = self.dies_at_sync = False
+        self.life = 0
+        """A number that changes with each start and each crash."""
+        self.snapshot_at = -1.0
+        """When it was last taking a snapshot."""
+        world.all[name] = self
+
+    def start(self) -> None:
+        software = self.world.software
+        self.up, self.life = True, next(self.world.names)
+        self.evaluator = software.evaluator(self.name)
+        self.core = Core(
+            software.program,
+            self.evaluator,
+            NAMES,
+            str(self.life),
+            has_disk=True,
+            send_early=lambda frames: self.world.send(self, frames),
+        )
+        if self.disk.is_new:
+            self.evaluator.insert(NEW_SESSION, [(session_of(self.name, str(self.life)),)])
+            if self.disk_name:
+                self.evaluator.insert(software.log + membership.NEW_DISK, [(self.disk_name,)])
+        else:
+            self.core.load(self.disk.stored(software.program))
+        self.evaluator.insert(software.log + membership.RUNS, [(self.runs,)])
+        self.evaluator.insert(software.log + membership.OFFERS, [(self.installed,)])
+        self._tick_wanted = self._sync_wanted = False
+        for periodic in software.periodics:
+            self._later(periodic.period, self._fire, periodic, 1)
+        self._later(RESEND, self._repeat)
+        self._tick()
+        if self.up:
+            self.world.send(self, self.core.delivery.due())
+
+    def crash(self) -> None:
+        self.up, self.dies_at_sync, self.life = False, False, next(self.world.names)
+        self.disk.crash()
+
+    def _later(self, seconds: float, event: Callable[..., None], *arguments: Any) -> None:
+        life = self.life
+        self.world.after(seconds, lambda: event(*arguments) if self.life == life else None)
+
+    # -- events
+
+    def insert(self, collection: str, row: Any) -> None:
+        self.evaluator.insert(collection, [row])
+        self._wake()
+
+    def receive(self, sender: str, body: bytes) -> None:
+        if body.startswith(START_OF_DURABLE):
+            self.world.send(self, self.core.durable_arrived(sender, body))
+            self._sync_soon()
+        else:
+            assert not self.evaluator.receive(body).refused
+        self._wake()
+
+    def _fire(self, periodic: Any, number: int) -> None:
+        self.insert(periodic.name, (number,))
+        self._later(periodic.period, self._fire, periodic, number + 1)
+
+    def _repeat(self) -> None:
+        delivery = self.core.delivery
+        delivery.repeat(delivery.unacknowledged())
+        standing = self.evaluator.frames() if self.evaluator.resend_stood()[0] else []
+        self.world.send(self, standing + delivery.due())
+        self._later(RESEND, self._repeat)
+
+    def _wake(self) -> None:
+        if not self._tick_wanted:
+            self._tick_wanted = True
+            self._later(self.world.chance.random() * 0.003, self._tick)
+
+    def _tick(self) -> None:
+        self._tick_wanted = False
+        world, core = self.world, self.core
+        ready = core.tick(EPOCH + world.now, lambda done: bool(done.shown))
+        assert ready.recovery is None, ready.recovery
+        self.disk.write(core.writes())
+        if ready.sync is Sync.NOW:
+            self.sync()
+        elif ready.sync is Sync.SOON:
+            self._sync_soon()
+        if not self.up:
+            return
+        world.send(self, core.frames(ready))
+        if self.rows("taking"):
+            self.snapshot_at = world.now
+        for tick in ready.done.shown:
+            for output, rows in (*tick.events.items(), *tick.added.items()):
+                for row in rows:
+                    world.on_output(self, output, row)
+        switch = [world.software.log + membership.SWITCH]
+        version, possible = membership.demanded_version(switch, ready.done.shown, self.evaluator)
+        if possible:
+            world.happened["switch"] += 1
+            self.sync()
+            if self.up:
+                self.runs = version
+                self.crash()
+                self.start()
+        elif ready.again:
+            self._wake()
+
+    def _sync_soon(self) -> None:
+        if not self._sync_wanted:
+            self._sync_wanted = True
+            self._later(COMMIT_DELAY, self.sync)
+
+    def sync(self) -> None:
+        self._sync_wanted = False
+        self.disk.write(self.core.writes(syncing=True))
+        if self.dies_at_sync:
+            self.world.happened["crash before a sync"] += 1
+            self.crash()
+            return
+        self.disk.sync()
+        self.world.send(self, self.core.synced())
+
+    # -- looking
+
+    def rows(self, name: str) -> list[Any]:
+        """Return the rows of a collection of the log."""
+        return self.evaluator.contents(self.world.software.log + name)
+
+    def members(self) -> dict[str, str]:
+        return dict(member for ((_, members, _),) in self.rows("roll") for member in members)
+
+    def status(self) -> dict[str, Any] | str:
+        """Return what `bloomish status` would get."""
+        if not self.up:
+            return "down"
+        return {
+            "rejected_rows": 0,
+            "counters": {"violations": 0},
+            "disk_free_bytes": None,
+            "identity": self.identity,
+            "unreachable": [to for sender, to in self.world.cut if sender == self.name],
+            "undecided_seconds": self.core.logs.waited(EPOCH + self.world.now),
+            "logs": [asdict(log) for log in self.core.logs.states()],
+        }

@@ -1,0 +1,313 @@
+"""One seeded run: an operator works on a cluster, among faults, while clients write.
+
+The operator follows docs/how-to/operate.md, and trusts `bloomish status`.  A run fails unless
+
+- every acknowledged write is there in the end, once, except those after a backup that was restored,
+- every request is answered, unless its replica was restarted or took a snapshot meanwhile,
+- all replicas end equal, and each answers a new request,
+- only members vote, and a cluster that is called healthy has all its votes,
+- fencing tokens only rise.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from bloomish.runtime.node import restoring
+from bloomish.runtime.node.health import health
+from bloomish.runtime.node.membership import ADD, REMOVE
+from bloomish.runtime.simulation.world.simulated_node import EPOCH
+from bloomish.runtime.store.changes import pack_changes
+from tests.operations.machines import FOUNDERS, NAMES, Machine, Machines, Software
+from tests.operations.workloads import Workload, Write
+
+STEPS = 4
+"""How many things the operator does."""
+FAULTY, PATIENCE = 4.0, 30.0
+"""Faults end when the operator has waited for the first time; the run fails after the second."""
+LOOK = 0.15
+
+
+@dataclass
+class Request:
+    write: Write
+    machine: Machine
+    life: int
+    since: float
+
+
+class Run:
+    def __init__(self, workload: Workload, software: Software, seed: int) -> None:
+        self.workload, self.world = workload, Machines(software, seed)
+        self.chance = self.world.chance
+        self.world.on_output = self._output
+        self.version = "1"
+        self.waiting: dict[str, Request] = {}
+        self.acknowledged: dict[str, Write] = {}
+        self.backup: tuple[str, Any, dict[str, Write]] | None = None
+        self.token = 0
+        self.locking: dict[str, int] = {}
+        """Requests for a lock, with the greatest token that was given before."""
+        self.spared: set[str] = set()
+        """Machines that get no new requests."""
+        self.faulty = self.writing = True
+
+    def run(self) -> Counter[str]:
+        """Return how often each thing has happened."""
+        for name in FOUNDERS:
+            Machine(self.world, name, "", "", self.version)
+        for machine in self._machines():
+            machine.start()
+        self._fault()
+        self._client()
+        actions = [self.replace, self.add, self.remove, self.back_up, self.restore, self.upgrade]
+        for _ in range(STEPS):
+            self._wait("health", self._is_healthy)
+            self.world.run(self.chance.random())
+            self.chance.choice(actions)()
+        self._judge()
+        return self.world.happened
+
+    def _machines(self) -> list[Machine]:
+        return list(self.world.all.values())
+
+    # -- faults
+
+    def _fault(self) -> None:
+        world, chance = self.world, self.chance
+        world.after(chance.uniform(0.3, 1.5), self._fault)
+        machine, lasts = chance.choice(self._machines()), chance.uniform(0.05, 1.5)
+        kind = chance.choice(["crash", "crash at sync", "partition", "one way"])
+        if not self.faulty or not machine.up:
+            return
+        if kind == "crash":
+            machine.crash()
+        elif kind == "crash at sync":
+            machine.dies_at_sync = True
+        else:
+            links = {(machine.name, other) for other in NAMES if other != machine.name}
+            links |= {(b, a) for a, b in links} if kind == "partition" else set()
+            world.cut |= links
+            world.after(lasts, world.cut.difference_update, links)
+        world.after(lasts, self._revive, machine)
+
+    def _revive(self, machine: Machine) -> None:
+        machine.dies_at_sync = False
+        if not machine.up and self.world.all.get(machine.name) is machine:
+            machine.start()
+
+    # -- clients
+
+    def _client(self) -> None:
+        self.world.after(self.chance.uniform(0, 0.2), self._client)
+        machine = self.chance.choice(self._machines())
+        if self.writing and machine.up and machine.name not in self.spared and self._ready(machine):
+            if self.workload.has_locks and self.chance.random() < 0.2:
+                word = f"lock {next(self.world.names)}"
+                self.locking[word] = self.token
+                machine.insert("lock.hold", (word, word, word, "", 1.0))
+            else:
+                self._write(machine, self.chance.choice(self.workload.writes))
+
+    def _ready(self, machine: Machine) -> bool:
+        return bool(machine.rows("voting"))
+
+    def _write(self, machine: Machine, write: Write) -> None:
+        word = f"word {next(self.world.names)}"
+        self.waiting[word] = Request(write, machine, machine.life, self.world.now)
+        machine.insert(write.input, write.row(word))
+
+    def _output(self, machine: Machine, output: str, row: Any) -> None:
+        if output == "lock.held" and row[0] in self.locking:
+            assert row[1] > self.locking.pop(row[0]), "a fencing token has not risen"
+            self.token = max(self.token, row[1])
+            return
+        request = self.waiting.get(row[0])
+        is_view = output in ("counter.total",)
+        if request and request.life == machine.life and not is_view:
+            del self.waiting[row[0]]
+            if request.write.succeeds(row):
+                self.world.happened["write"] += 1
+                self.acknowledged[row[0]] = request.write
+
+    def _has_spread(self, machine: Machine) -> bool:
+        """Return whether the others have all that a machine has acknowledged alone."""
+        pending = self.workload.pending
+        return (
+            machine.up
+            and self.world.all.keys().isdisjoint(machine.core.delivery.unacknowledged())
+            and not (pending and machine.evaluator.contents(pending))
+            and not any(
+                one.life == machine.life
+                and one.write.is_local
+                and one.since > self.world.now - LOOK
+                for one in self.waiting.values()
+            )
+        )
+
+    # -- the operator
+
+    def _wait(self, what: str, done: Callable[[], object]) -> None:
+        began, faulty = self.world.now, self.faulty
+        while not done():
+            assert self.world.now < began + PATIENCE, f"no {what}: {self._problems()}"
+            self.faulty = faulty and self.world.now < began + FAULTY
+            self.world.run(LOOK)
+        self.faulty = faulty
+
+    def _problems(self) -> list[str]:
+        return health({one.name: one.status() for one in self._machines()}).problems
+
+    def _is_healthy(self) -> bool:
+        if self._problems():
+            return False
+        up = [one for one in self._machines() if one.up]
+        members = max(up, key=lambda one: one.rows("roll")).members()
+        disks = {one.name: one.disk_name for one in up}
+        assert members.items() <= disks.items(), "healthy, although a member has no vote"
+        return True
+
+    def _change(self, input: str, row: tuple[str, ...], disk: str | None) -> None:
+        """Ask the others for a change until all of them have it."""
+        others = [one for one in self._machines() if one.name != row[0]] or self._machines()
+
+        def done() -> bool:
+            lacking = [one for one in others if not one.up or one.members().get(row[0]) != disk]
+            if len(lacking) == len(others) and (asked := self.chance.choice(others)).up:
+                asked.insert(self.world.software.log + input, row)
+            return not lacking
+
+        self._wait(f"{input} of {row[0]}", done)
+
+    def _retire(self, name: str) -> None:
+        """Send no more requests to a machine, and wait until its disk may be lost."""
+        self.spared.add(name)
+        self._wait("spreading", lambda: self._has_spread(self.world.all[name]))
+
+    def _join(self, name: str) -> None:
+        identity = self._machines()[0].identity
+        disk = f"disk {next(self.world.names)}"
+        Machine(self.world, name, disk, identity, self.version).start()
+        self.spared.discard(name)
+        self.world.run(self.chance.choice([0, 2]) * self.chance.random())
+        self._is_healthy()
+        self._change(ADD, (name, disk), disk)
+        joined = self.world.all[name]
+        self._wait("snapshot", lambda: joined.up and joined.members().get(name) == disk)
+
+    def replace(self) -> None:
+        if len(self.world.all) < 3:
+            return self.add()
+        self.world.happened["replace"] += 1
+        machine = self.chance.choice(self._machines())
+        self._retire(machine.name)
+        machine.crash()
+        return self._join(machine.name)
+
+    def add(self) -> None:
+        if len(self.world.all) >= 5:
+            return self.remove()
+        self.world.happened["add"] += 1
+        return self._join(self.chance.choice([one for one in NAMES if one not in self.world.all]))
+
+    def remove(self) -> None:
+        if len(self.world.all) <= 2:
+            return self.add()
+        self.world.happened["remove"] += 1
+        machine = self.chance.choice(self._machines())
+        self._retire(machine.name)
+        self._change(REMOVE, (machine.name,), None)
+        self.world.all.pop(machine.name).crash()
+        return self.spared.discard(machine.name)
+
+    def upgrade(self) -> None:
+        self.world.happened["upgrade"] += 1
+        self.version = str(int(self.version) + 1)
+        for machine in self._machines():
+            self._wait("health", self._is_healthy)
+            machine.crash()
+            machine.installed = self.version
+            machine.start()
+
+    def back_up(self) -> None:
+        self.world.happened["backup"] += 1
+        machine, owed = self.chance.choice(self._machines()), dict(self.acknowledged)
+        self._wait("backup", lambda: machine.up and not self._missing(machine, owed))
+        machine.sync()
+        if machine.up:
+            self.backup = machine.name, machine.disk.stored(self.world.software.program), owed
+
+    def restore(self) -> None:
+        while self.backup is None:
+            self.back_up()
+            self.world.run(1)
+        world = self.world
+        world.happened["restore"] += 1
+        source, tables, owed = self.backup
+        for machine in self._machines():
+            machine.crash()
+        world.all.clear()
+        world.epochs.clear()
+        self.acknowledged = dict(owed)
+        self.locking.clear()
+        names = sorted(self.chance.sample(NAMES, self.chance.choice([1, 3, 3, 4])))
+        disks = {name: f"disk {next(world.names)}" for name in names}
+        identity, now = f"cluster {next(world.names)}", EPOCH + world.now
+        program = world.software.program
+        for name, rows in restoring.restored(
+            program, self.version, source, tables, disks, identity, now
+        ):
+            disk = Machine(world, name, disks[name], identity, self.version).disk
+            disk.write([pack_changes({table: ([], added) for table, added in rows.items()})])
+            disk.sync()
+        for machine in self._machines():
+            machine.start()
+
+    # -- the end
+
+    def _words(self, machine: Machine, write: Write) -> list[str]:
+        return [row[write.column] for row in machine.evaluator.contents(write.table)]
+
+    def _missing(self, machine: Machine, owed: dict[str, Write]) -> list[str]:
+        there = {word for write in self.workload.writes for word in self._words(machine, write)}
+        return [word for word in owed if word not in there]
+
+    def _unanswered(self) -> list[str]:
+        return [
+            word
+            for word, one in self.waiting.items()
+            if one.life == one.machine.life and one.machine.snapshot_at < one.since
+        ]
+
+    def _judge(self) -> None:
+        self._wait("health", self._is_healthy)
+        self.world.run(1)
+        self.faulty = self.writing = False
+        self.world.network.healed = True
+        machines = self._machines()
+        self._wait("end of faults", lambda: not any(one.dies_at_sync for one in machines))
+        self._wait("health", lambda: not self.world.cut and self._is_healthy())
+        self._wait("switch", lambda: all(one.runs == self.version for one in machines))
+        for machine in machines:
+            for write in self.workload.writes:
+                self._write(machine, write)
+        self._wait("answer", lambda: not self._unanswered())
+        self._wait(
+            "acknowledged write",
+            lambda: not any(self._missing(one, self.acknowledged) for one in machines),
+        )
+        tables = [write.table for write in self.workload.writes]
+        self._wait(
+            "agreement",
+            lambda: all(
+                one.evaluator.contents(table) == machines[0].evaluator.contents(table)
+                for one in machines
+                for table in tables
+            ),
+        )
+        for write in self.workload.writes:
+            words = self._words(machines[0], write)
+            assert len(words) == len(set(words)), "a write has counted twice"

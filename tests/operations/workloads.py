@@ -1,0 +1,85 @@
+"""What clients write while the operator works: shared state, a coordinated program, a service."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from bloomish.analysis.load import load_target
+from bloomish.programs.serving import records
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.node.versions import Version, version_of
+from bloomish.runtime.service.tokens import NEW
+from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.targets.roles import roles
+from bloomish.targets.spec import TargetSpec
+
+HERE = Path(__file__).parent
+
+
+@dataclass(frozen=True)
+class Write:
+    """A kind of write.  Each one stores a word that no other write has."""
+
+    input: str
+    row: Callable[[str], Any]
+    """Returns the row of a word.  The word is also the name of the request."""
+    table: str
+    column: int
+    """Where the word is afterwards."""
+    is_local: bool = False
+    """Whether one replica acknowledges it alone, so that it is lost with that disk."""
+    succeeds: Callable[[Any], bool] = lambda answer: True
+
+
+@dataclass(frozen=True)
+class Workload:
+    version: Version
+    writes: tuple[Write, ...]
+    has_locks: bool = False
+    pending: str = ""
+    """The view of local writes that no other replica has yet, besides durable messages."""
+
+
+def _version(target: str, coordinate: bool) -> Version:
+    (role,) = roles(load_target(TargetSpec(target, coordinate))).roles
+    return version_of(role.program, role.externals)
+
+
+@cache
+def shared_state() -> Workload:
+    writes = (
+        Write("map.change", lambda word: (word, "m", (), ((word, 1),)), "map.items", 1),
+        Write("counter.add", lambda word: (word, word, 1), "counter.total", 0, is_local=True),
+        Write("set.add", lambda word: (word, "s", word), "set.member", 1, is_local=True),
+    )
+    return Workload(_version("bloomish.programs.state", True), writes, has_locks=True)
+
+
+@cache
+def coordinated() -> Workload:
+    write = Write("take", lambda word: (word, word), "numbers", 0)
+    return Workload(_version(f"{HERE}/numbered.py", True), (write,))
+
+
+@cache
+def service() -> Workload:
+    version = _version(f"{HERE}/notes.py", False)
+    declared = {c.name: CollectionInfo(c.kind, c.columns) for c in version.program.collections}
+
+    def write(name: str, table: str, is_local: bool) -> Write:
+        signature = Signature(name, declared)
+
+        def row(word: str) -> Any:
+            return Attempts(signature, (word,), NEW, signature.id_of(word, (word,))).row(word)
+
+        return Write(name, row, table, 0, is_local, lambda answer: answer[1][0] == records.OK)
+
+    writes = (write("note", "notes", True), write("claim", "claimed", False))
+    return Workload(version, writes, pending="serving.live")
+
+
+WORKLOADS = {one.__name__: one for one in (shared_state, coordinated, service)}
