@@ -21,10 +21,15 @@ from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.coordination.choose import FORCED
 from bloomish.analysis.coordination.plan import LogKind, Plan
 from bloomish.analysis.coordination.search import Request, analysed, best_attempt
+from bloomish.analysis.load import replicated
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.elaborate import Compiled
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,17 +56,30 @@ def coordinate(
     - `nodes` is the number of nodes of a program that belongs to no cluster.
     - `shards` is the number of logs that share the work, if every rule keeps to one key.
 
-    Raise BloomishError for an unknown mechanism, and for a .ded program.
+    A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
     if mechanism and mechanism not in FORCED:
         known = ", ".join(FORCED)
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
-    start = analysed(deployed_of(target, nodes))
+    deployed = deployed_of(target, nodes)
+    if any(is_source(role.program) for role in deployed.deployment.roles):
+        return _compiled(deployed)
+    start = analysed(deployed)
     best = best_attempt(start, Request(FORCED.get(mechanism), log, shards))
     plan = Plan(
         start.report.name, tuple(best.insertions), best.all_refusals(), tuple(best.proposals)
     )
     return Coordinated(plan, best.result.deployed, start.report, best.result.report)
+
+
+def _compiled(services: CompiledCluster) -> Coordinated:
+    """Return a cluster of services as it runs.  The compiler gives each its log."""
+    name, roles = services.deployment.name, services.deployment.roles
+    programs = tuple(Compiled(role.program, services.externals[role.name]) for role in roles)
+    deployed = replicated(Target(TargetSpec(name, coordinate=True), programs, services)).cluster
+    assert deployed is not None
+    report = Report(name, tuple(role.name for role in roles), (), (), {})
+    return Coordinated(Plan(name), deployed, report, report)
 
 
 def deployed_of(target: Checkable, nodes: int = 1) -> CompiledCluster:

@@ -1,4 +1,4 @@
-"""Remembers coordinated programs, because it takes seconds to find out what to insert.
+"""Remembers coordinated programs and the plans of services, because finding them takes seconds.
 
 They are files in the user's cache folder.  The name of a file depends on the program, on what was
 asked for, and on bloomish itself.  So a file is never out of date.  It can be deleted at any time.
@@ -7,14 +7,16 @@ asked for, and on bloomish itself.  So a file is never out of date.  It can be d
 from __future__ import annotations
 
 import fcntl
+import json
 import logging
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from hashlib import blake2b
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
@@ -27,6 +29,7 @@ from bloomish.targets.spec import TargetSpec
 if TYPE_CHECKING:
     from bloomish.analysis.coordination.plan import LogKind
 
+T = TypeVar("T")
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
 KEPT = 200
@@ -36,7 +39,11 @@ KEPT = 200
 def file_for(plain: Target, spec: TargetSpec, log: LogKind) -> Path:
     """Return where the coordinated form of a program is remembered."""
     data = plain.cluster.deployment if plain.cluster is not None else plain.programs[0].program
-    text = "\n".join([_our_version(), spec.mechanism, str(spec.shards), log, to_json(data)])
+    return _file_named(spec.mechanism, str(spec.shards), log, to_json(data))
+
+
+def _file_named(*question: str) -> Path:
+    text = "\n".join([_our_version(), *question])
     folder = Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser())
     return folder / "bloomish" / f"{blake2b(text.encode(), digest_size=16).hexdigest()}.json"
 
@@ -50,32 +57,47 @@ def _our_version() -> str:
 
 
 def remembered(file: Path, find_out: Callable[[], CompiledCluster]) -> CompiledCluster:
-    """Return the deployment in a file.  If there is none, find it out, and write it there.
+    """Return the deployment in a file.  If there is none, find it out, and write it there."""
+    return _once(file, find_out, _cluster, lambda cluster: to_json(cluster.deployment))
 
-    Nodes that start together wait for the first of them.
-    """
+
+def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
+    """Return the answer to a question, as JSON holds it.  Find it out only once."""
+    return _once(_file_named(question), find_out, _data, json.dumps)
+
+
+def _once(
+    file: Path, find_out: Callable[[], T], read: Callable[[str], T | None], text: Callable[[T], str]
+) -> T:
+    """Return what a file holds, or find it out.  Nodes that start together wait for the first."""
+
+    def known() -> T | None:
+        return read(file.read_text("utf-8")) if file.exists() else None
+
     try:
         # Readers need no lock, because the file appears as a whole.
-        if (cluster := _read(file)) is not None:
-            return cluster
+        if (found := known()) is not None:
+            return found
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with file.with_suffix(".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            cluster = _read(file)
-            if cluster is None:
-                cluster = find_out()
-                _write(file, cluster)
-            return cluster
+            if (found := known()) is None:
+                found = find_out()
+                _write(file, text(found))
+            return found
     except OSError as fault:
-        logger.info("coordinated programs are not remembered: %s", fault)
+        logger.info("plans are not remembered: %s", fault)
         return find_out()
 
 
-def _read(file: Path) -> CompiledCluster | None:
-    """Return the deployment in a file, or None if it is missing, or its functions are."""
-    if not file.exists():
-        return None
-    deployment = from_json(file.read_text("utf-8"))
+def _data(text: str) -> Any:
+    with suppress(ValueError):
+        return json.loads(text)
+
+
+def _cluster(text: str) -> CompiledCluster | None:
+    """Return the deployment in a text, or None if its functions are missing."""
+    deployment = from_json(text)
     assert isinstance(deployment, ir.Deployment)
     externals: dict[str, Externals] = {}
     for role in deployment.roles:
@@ -86,9 +108,9 @@ def _read(file: Path) -> CompiledCluster | None:
     return CompiledCluster(deployment, externals)
 
 
-def _write(file: Path, cluster: CompiledCluster) -> None:
+def _write(file: Path, text: str) -> None:
     with NamedTemporaryFile("w", dir=file.parent, delete=False, encoding="utf-8") as draft:
-        draft.write(to_json(cluster.deployment))
+        draft.write(text)
     Path(draft.name).replace(file)
     known = sorted(file.parent.glob("*.json"), key=lambda path: path.stat().st_mtime)
     for path in known[:-KEPT]:

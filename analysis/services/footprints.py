@@ -93,6 +93,29 @@ class Footprints:
         found = frozenset[str]().union(*map(self.below, collections))
         return frozenset(name for name in found if self.written.collections[name].kind == "table")
 
+    def constraining(self, *operations: str) -> tuple[str, ...]:
+        """Return the invariants that restrict the tables of these operations.
+
+        The other invariants hold if all other tables are empty, so they exclude no counterexample.
+        """
+        calls = [self.of(name) for name in operations]
+        tables = frozenset(table for one in calls for table in (*one.reads, *one.changes))
+        while True:
+            found = tuple(name for name in self.invariants if self._may_have_rows(name, tables))
+            if self.tables(found) <= tables:
+                return found
+            tables |= self.tables(found)
+
+    def _may_have_rows(self, collection: str, tables: frozenset[str]) -> bool:
+        """Return whether a collection can have rows while only these tables have some."""
+        kind = self.written.collections[collection].kind
+        if kind == "table":
+            return collection in tables
+        return (kind == "const" or collection in self.recursive) or any(
+            all(self._may_have_rows(a.collection, tables) for a in filter(is_positive, rule.body))
+            for rule in self.rules[collection]
+        )
+
     # ----------------------------------------------------------------- the fast paths
 
     def cannot_notice(self, reader: str, writer: str) -> bool:
@@ -103,7 +126,7 @@ class Footprints:
         """Return whether a call that succeeds has the same outcome after one of `writer`."""
         mine = self.of(reader)
         return all(
-            table not in mine.sensitive and all(map(_only_adds, changes))
+            table not in mine.sensitive and only_adds(changes)
             for table, changes in self.of(writer).changes.items()
             if table in mine.reads
         )
@@ -231,6 +254,6 @@ class Footprints:
         )
 
 
-def _only_adds(change: Change) -> bool:
-    """Return whether a write leaves all keys, and all plain values, as they are."""
-    return change.rule.op == "<+"
+def only_adds(changes: Iterable[Change]) -> bool:
+    """Return whether writes leave all keys, and all plain values, as they are."""
+    return all(change.rule.op == "<+" for change in changes)

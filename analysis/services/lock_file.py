@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.logic.solver import has_solver
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import collection_text, rule_text, value_text
 from bloomish.notation.elaborate import Compiled
@@ -33,6 +34,11 @@ def lock_file(program: ir.Program) -> Path | None:
     """Return where the plan of a service is kept; None if the service is written in no file."""
     source = Path(program.span.file)
     return source.with_suffix(".plan.json") if source.suffix == ".py" and source.is_file() else None
+
+
+def solver_version() -> str:
+    """Return the version of z3, or "" without it."""
+    return metadata.version("z3-solver") if has_solver() else ""
 
 
 def digest_of(service: Compiled) -> str:
@@ -88,19 +94,29 @@ def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, di
     except BloomishError:
         entries = {}
     before = _decisions(entries.get(name, {}))
-    entries[name] = {
-        "digest": digest_of(service),
-        "z3": metadata.version("z3-solver"),
-        "operations": {op: {"class": d.word, "reason": d.reason} for op, d in decisions.items()},
-    }
-    data = {"format": FORMAT, "services": dict(sorted(entries.items()))}
+    entries[name] = entry_of(service, decisions)
     draft = file.with_suffix(".draft")
     try:
-        draft.write_text(json.dumps(data, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+        draft.write_text(text_of(entries), encoding="utf-8")
         draft.replace(file)
     except OSError as error:
         raise BloomishError(f"{file}: {error.strerror}") from None
     return file, before
+
+
+def entry_of(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, Any]:
+    """Return what a lock file says about one service."""
+    return {
+        "digest": digest_of(service),
+        "z3": solver_version(),
+        "operations": {op: {"class": d.word, "reason": d.reason} for op, d in decisions.items()},
+    }
+
+
+def text_of(entries: Mapping[str, Any]) -> str:
+    """Return the lock file that has these entries, by the names of their services."""
+    data = {"format": FORMAT, "services": dict(sorted(entries.items()))}
+    return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 
 
 def _entries(file: Path) -> dict[str, dict[str, Any]]:

@@ -5,12 +5,23 @@ A plan comes from the service's lock file if there is one, and else from the pro
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from bloomish import ir
-from bloomish.analysis.services.lock_file import Decision, digest_of, locked
-from bloomish.ir.service import Written
+from bloomish.analysis.remembered import remembered_data
+from bloomish.analysis.services.lock_file import (
+    Decision,
+    digest_of,
+    entry_of,
+    lock_file,
+    locked,
+    solver_version,
+    text_of,
+)
+from bloomish.ir.service import Written, is_source
 from bloomish.notation.elaborate import Compiled
 
 if TYPE_CHECKING:
@@ -23,8 +34,6 @@ BREAKS = {
     "independent": "a late call of {other} can enable it",
 }
 """What it means that a condition does not hold."""
-_proved: dict[str, dict[str, Decision]] = {}
-"""The decisions that this process has made, by the digest of the service."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,14 +62,27 @@ def plan_of(service: Compiled, prover: Prover | None = None) -> Plan:
 
 def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
     """Return the plan that the prover makes, whatever a lock file says."""
-    from bloomish.analysis.services.prover import Prover  # a node with a lock file needs none
 
-    digest = digest_of(service)
-    if digest not in _proved:
-        prover = prover or Prover(Written(service.program))
-        operations = prover.written.operations
-        _proved[digest] = {name: _decision(prover, operations[name]) for name in prover.calls}
-    return Plan(_proved[digest])
+    def decisions() -> dict[str, Decision]:
+        from bloomish.analysis.services.prover import Prover  # most starts of a node need none
+
+        proving = prover or Prover(Written(service.program))
+        return {
+            name: _decision(proving, proving.written.operations[name]) for name in proving.calls
+        }
+
+    known = remembered_data(f"plan {digest_of(service)} {solver_version()}", decisions)
+    return Plan({name: Decision(*one) for name, one in known.items()})
+
+
+def shipped_plans(programs: Iterable[Compiled]) -> dict[Path, str]:
+    """Return the lock files of the services among some programs, also those that nobody saved."""
+    entries: dict[Path, dict[str, Any]] = {}
+    for service in programs:
+        if is_source(service.program) and (file := lock_file(service.program)):
+            entry = entry_of(service, plan_of(service).decisions)
+            entries.setdefault(file, {})[service.program.name] = entry
+    return {file: text_of(services) for file, services in entries.items()}
 
 
 def _decision(prover: Prover, operation: ir.Operation) -> Decision:

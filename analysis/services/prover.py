@@ -13,20 +13,22 @@ An operation that is marked `late` is not asked for 2 and 3.  Only "unsat" is a 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from typing import Any, NamedTuple
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import Term, and_, not_
+from bloomish.analysis.logic.formulas import Term, and_, compare, exists, not_
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.services.calls import Outcome
 from bloomish.analysis.services.examples import ROWS, Example, Small
-from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.footprints import Footprints, only_adds
 from bloomish.analysis.services.stamps import Stamps
 from bloomish.analysis.services.states import Machine, State
+from bloomish.analysis.services.totals import ZERO
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.service import Written
 
@@ -35,6 +37,8 @@ QUICK, SMALL, RLIMIT = 60_000, 200_000, 400_000
 
 A limit on time would make the classes depend on the machine.
 """
+MANY = 4
+"""From this number of writers on, a table's growth is first tried as a whole."""
 
 Condition = OneOf["stable", "harmless", "commuting", "independent"]
 
@@ -80,6 +84,8 @@ class Prover:
         self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
         self._checker = _Checker(self.footprints.program)
         self._results: dict[Question, str] = {}
+        self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
+        self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
 
     def is_free(self, name: str, late: bool | None = None) -> bool:
         """Return whether an operation meets all conditions, perhaps with another `late`."""
@@ -111,55 +117,79 @@ class Prover:
         easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
         if easy.get(condition, footprints.cannot_notice)(f, g):
             return "unsat"
-        # Most proofs need only the invariants over the tables of the two calls.
-        for invariants in dict.fromkeys((self.invariants(question, 1), self.invariants(question))):
-            try:
-                machine, goal = self.negation(question, invariants)
-            except Unsupported as why:
-                return f"a rule has no translation: {why}"
-            result = solve(machine.theory, goal, QUICK).result
-            if result == "unknown":
-                # A small counterexample is easier to find than one of any size.
-                small, refuted = self._small(question, invariants)
-                result = solve(small.machine.theory, refuted, SMALL).result
-                result = result if result == "sat" else solve(machine.theory, goal, RLIMIT).result
-            if result != "sat":
-                break
+        if condition == "stable" and self._tolerates_all_like(f, g):
+            return "unsat"
+        try:
+            machine, goal = self.negation(question)
+        except Unsupported as why:
+            return f"a rule has no translation: {why}"
+        result = solve(machine.theory, goal, QUICK).result
+        if result == "unknown":
+            # A small counterexample is easier to find than one of any size.
+            small, refuted = self._small(question)
+            if solve(small.machine.theory, refuted, SMALL).result == "sat":
+                return "sat"
+            return solve(machine.theory, goal, RLIMIT).result
         return result
+
+    def _tolerates_all_like(self, f: str, g: str) -> bool:
+        """Return whether g only makes tables grow, and f is stable however these grow.
+
+        If many operations write one table, this takes a question for each, not for each pair.
+        """
+        changes = self.footprints.of(g).changes
+        tables = tuple(sorted(self.footprints.of(f).reads.intersection(changes)))
+        return (
+            all(self._writers[table] >= MANY and only_adds(changes[table]) for table in tables)
+            and all(self._raises(g, table) for table in tables if table in self.written.counters)
+            and self._tolerates(f, tables)
+        )
+
+    def _never_lowers(self, operation: str, counter: str) -> bool:
+        def negation(machine: Machine, outcome: Outcome) -> Term:
+            key = machine.key(counter)
+            return exists(key, compare("<", outcome.writes[counter].amount(*key), ZERO))
+
+        return self._holds_of_a_success(operation, negation)
+
+    def _survives_growth(self, operation: str, tables: tuple[str, ...]) -> bool:
+        def negation(machine: Machine, outcome: Outcome) -> Term:
+            grown = State({table: machine.grown(table) for table in tables})
+            later = Outcome(machine, outcome.call, grown)
+            legal = machine.legal(outcome.footprint.invariants, grown)  # it reads all their tables
+            return and_(legal, not_(and_(later.succeeds(), outcome.same(later))))
+
+        return self._holds_of_a_success(operation, negation)
+
+    def _holds_of_a_success(self, name: str, negation: Callable[[Machine, Outcome], Term]) -> bool:
+        """Return whether something is proved of each call that succeeds in a legal state."""
+        machine, start = Machine(self.footprints, self._checker), State()
+        outcome = Outcome(machine, machine.call(name), start)
+        try:
+            legal = machine.legal(self.footprints.constraining(name), start)
+            goal = and_(legal, outcome.succeeds(), negation(machine, outcome))
+        except Unsupported:
+            return False
+        return solve(machine.theory, goal, QUICK).result == "unsat"
 
     def example(self, question: Question, other: Callable[[ir.Type], Any]) -> Example | None:
         """Return a small state and two calls that may break a condition.  `other`: see `Small`."""
         try:
-            small, goal = self._small(question.canonical(), self.invariants(question))
+            small, goal = self._small(question.canonical())
         except Unsupported:
             return None
         return small.example(goal, SMALL, other)
 
-    def _small(self, question: Question, invariants: tuple[str, ...]) -> tuple[Small, Term]:
-        machine, goal = self.negation(question, invariants, ROWS)
+    def _small(self, question: Question) -> tuple[Small, Term]:
+        machine, goal = self.negation(question, ROWS)
         return Small(machine), goal
 
-    def invariants(self, question: Question, steps: int = -1) -> tuple[str, ...]:
-        """Return the invariants that share tables with the calls, within so many steps, or any."""
-        footprints = self.footprints
-        calls = [footprints.of(name) for name in question[1:]]
-        tables = {table for one in calls for table in (*one.reads, *one.changes)}
-        found: tuple[str, ...] = ()
-        while steps:
-            near = tuple(name for name in footprints.invariants if tables & footprints.below(name))
-            if near == found:
-                break
-            found, steps = near, steps - 1
-            tables |= footprints.tables(found)
-        return found
-
-    def negation(
-        self, question: Question, invariants: tuple[str, ...], rows: int = 0
-    ) -> tuple[Machine, Term]:
+    def negation(self, question: Question, rows: int = 0) -> tuple[Machine, Term]:
         """Return that two calls break the condition of a canonical question; raise Unsupported."""
         machine, start = Machine(self.footprints, self._checker, rows), State()
         calls = [machine.call(name) for name in question[1:]]
         f, g = (Outcome(machine, call, start) for call in calls)
+        invariants = self.footprints.constraining(*question[1:])
         given = and_(machine.legal(invariants, start), g.succeeds())
         if question.condition == "commuting":
             return machine, and_(given, f.succeeds(), f.races(g))

@@ -28,9 +28,11 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
+    compare,
     equal,
     exists,
     forall,
+    if_,
     implies,
     let,
     not_,
@@ -122,13 +124,37 @@ class Machine:
             raise Unsupported("a key is a lattice")
         return self.theory.variables(self.encoder.sorts(collection)[:size])
 
-    def _any_table(self, name: str) -> Table:
+    def grown(self, name: str) -> Table:
+        """Return any table with all rows of the first state, where no cell or counter is lower."""
+        old, new, key = self.table(name, State()), self._any_table(name, "grown"), self.key(name)
+        if name in self.written.counters:
+            assert old.count is not None and new.count is not None
+            there = old.has(*key)
+            higher = compare(">=", new.count(*key), if_(there, old.count(*key), ZERO))
+            kept = and_(implies(there, new.has(*key)), implies(new.has(*key), higher))
+            self.theory.assume(forall(key, kept))
+            return new
+        collection = self.written.collections[name]
+        rows = self.encoder.rows(collection, old.relation)
+        holds = [new.relation.has(*rows.variables)]
+        for place, cell in new.relation.cells.items():
+            type_ = collection.columns[place].type
+            atom = self.theory.variables(self.values.atom_sorts(type_))
+            has = (
+                self.values.has_atom(v, type_, atom)
+                for v in (rows.row[place], cell(*rows.variables))
+            )
+            holds.append(forall(atom, implies(*has)))
+        self.theory.assume(forall(rows.variables, implies(rows.condition, and_(*holds))))
+        return new
+
+    def _any_table(self, name: str, version: str = "first") -> Table:
         theory, collection = self.theory, self.written.collections[name]
         sorts = [x.sort for x in self.key(name)]
         size, has = len(sorts), theory.function(sorts, "Bool")
 
         def cell(place: int, key: Sequence[Term]) -> Value:
-            return self._unknown_value((name, place), collection.columns[place].type, key)
+            return self._unknown_value((name, version, place), collection.columns[place].type, key)
 
         if self.rows:
             slots = self.slots[name] = []

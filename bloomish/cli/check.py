@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -121,8 +120,6 @@ def check(
     if parts is not None and form in FORMATS:
         from bloomish.cli.services import print_report
 
-        if target.coordinate and parts.others is not None:
-            parts = replace(parts, others=_coordinated(parts.others, target, replicas))
         return print_report(parts, form, replicas, explain, explore)
     if target.coordinate and parts is None:
         return _print_report(_coordinated(loaded, target, replicas), 1, explain, form, explore)

@@ -9,15 +9,16 @@ import click
 
 from bloomish import ir
 from bloomish.analysis.coordinate import coordinate as insert
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load import missing_coordination, replicated
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.load import Target, load
+
+ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
 
 
 @click.command()
@@ -71,13 +72,12 @@ def coordinate(
     """
     loaded = load(target)
     if (parts := parts_of(loaded)) is not None:
-        if parts.others is None and (mechanism or shards != 1):
+        if mechanism or shards != 1:
             raise BloomishError(
                 "--with and --shards are for a Program; a service always has one log\n"
                 "  help: to order one operation, declare it with `ordered=True`"
             )
-        spec = TargetSpec(target, parts.others is not None, mechanism or "", shards)
-        return _services(parts, spec, plan, save_plan, output, form)
+        return _services(parts, loaded, plan, save_plan, output, form)
     if save_plan:
         raise BloomishError(
             f"{target} has no service, and only a service has a plan to save\n"
@@ -103,7 +103,7 @@ def coordinate(
 
 
 def _services(
-    parts: Parts, spec: TargetSpec, plan: bool, save_plan: bool, output: Path | None, form: str
+    parts: Parts, target: Target, plan: bool, save_plan: bool, output: Path | None, form: str
 ) -> int:
     """Save or print the plan of a target with services, or print the program that it becomes."""
     from bloomish.cli.services import print_plan, save_plans
@@ -112,17 +112,17 @@ def _services(
         save_plans(parts, to_errors=form == "json")
     only_plan = plan or form == "json"
     if only_plan or output is not None:
-        others = parts.others and insert(parts.others, spec.mechanism, shards=spec.shards)
-        print_plan(parts, others, form)
-        if others and others.after.status:
-            return 1
+        print_plan(parts, form)
     if output is not None or not (only_plan or save_plan):
-        compiled = load_target(spec)
+        compiled = replicated(target)
         data = compiled.cluster.deployment if compiled.cluster else compiled.programs[0].program
         if output is None:
             click.echo(printed(data), nl=False)
         else:
             _write(output, data)
+    if parts.others is not None and (missing := missing_coordination(parts.others)):
+        click.echo(missing.partition("\n")[0] + f"\n  help: {ALONE}", err=True)
+        return 1
     return 0
 
 

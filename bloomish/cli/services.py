@@ -6,8 +6,6 @@ import json
 
 import click
 
-from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.report import plan as plans
 from bloomish.analysis.report import service as reports
 from bloomish.analysis.report.json import as_data as json_data
 from bloomish.analysis.report.sarif import as_data as sarif_data
@@ -38,16 +36,14 @@ def print_report(parts: Parts, form: str, replicas: int, explain: bool, explore:
     return report.status
 
 
-def print_plan(parts: Parts, others: Coordinated | None, form: str) -> None:
-    """Print the classes of the services, and what is inserted into the other roles."""
+def print_plan(parts: Parts, form: str) -> None:
+    """Print the classes of the services."""
     services = parts.explained()
     if form == "json":
-        data = plans.as_data(others) if others else {"name": parts.name, "status": 0}
-        data["services"] = [*map(reports.as_data, services)]
+        data = {"name": parts.name, "services": [*map(reports.as_data, services)]}
         click.echo(json.dumps(data, indent=2, ensure_ascii=False))
     else:
-        texts = [*map(reports.text, services), *([plans.render(others)] if others else ())]
-        click.echo("\n".join(texts), nl=False)
+        click.echo("\n".join(map(reports.text, services)), nl=False)
 
 
 def save_plans(parts: Parts, to_errors: bool) -> None:

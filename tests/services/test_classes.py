@@ -11,6 +11,7 @@ from bloomish.analysis.services import prover as proving
 from bloomish.analysis.services.plan import free_operations
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.ir.service import Written
+from tests.services.large import large
 from tests.services.programs import classified
 
 KNOWN = {
@@ -52,6 +53,22 @@ def test_what_the_solver_does_not_decide_is_ordered(monkeypatch):
     for limit in ("QUICK", "SMALL", "RLIMIT"):
         monkeypatch.setattr(proving, limit, 10)
     assert not Prover(Written(classified.Bank.ir)).is_free("deposit")
+
+
+def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
+    asked, solve = [], proving.solve
+    monkeypatch.setattr(proving, "solve", lambda *args: asked.append(1) or solve(*args))
+    prover = Prover(Written(large(60).program))
+    free = {name.rstrip("012345") for name in prover.calls if prover.is_free(name)}
+    assert free == {"restock", "tip"} and len(asked) < 4 * len(prover.calls)
+
+
+@pytest.mark.parametrize("name", KNOWN)
+def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
+    monkeypatch.setattr(proving, "MANY", 1)
+    prover = Prover(Written(KNOWN[name].ir))
+    operations = (o.name for o in prover.written.operations.values() if o.kind == "operation")
+    assert set(filter(prover.is_free, operations)) == expected(KNOWN[name])[0]
 
 
 QUESTIONS = """

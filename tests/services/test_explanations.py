@@ -9,9 +9,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from bloomish import compile
+from bloomish import compile, coordinate
 from bloomish.analysis.report.service import text
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.plan import free_operations, shipped_plans
 from bloomish.cli.main import run as main
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.explain.explain import explain
@@ -152,6 +152,21 @@ def test_ordered_true_is_obeyed(bank):
     bank.write_text(BANK.replace("amount=int)\n    with", "amount=int, ordered=True)\n    with"))
     output = run("check", bank).stdout
     assert classes(output)["deposit"] == "ordered" and "remove `ordered=True`" in output
+
+
+def test_coordinate_writes_the_program_that_the_replicas_run(bank):
+    written = bank.with_name("replicas.py")
+    assert run("coordinate", bank, "-o", written).exit_code == 0
+    names = {c.name for one in load(str(written)).programs for c in one.program.collections}
+    assert {"balance", "deposit", "serving.reply"} <= names
+    (role,) = coordinate(str(bank), nodes=3).deployed.deployment.roles
+    assert role.program.service.free == ("deposit",) and role.size == 3
+
+
+def test_a_plan_is_shipped_although_nobody_saved_it(bank):
+    ((file, shipped),) = shipped_plans(load(str(bank)).programs).items()
+    run("coordinate", bank, "--save-plan")
+    assert file.read_text() == shipped
 
 
 def free_in(file):

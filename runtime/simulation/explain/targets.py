@@ -24,7 +24,7 @@ class Parts:
 
     name: str
     services: tuple[Compiled, ...]
-    others: Checkable | None
+    others: Target | None
 
     @property
     def empty(self) -> Report:

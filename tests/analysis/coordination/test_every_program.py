@@ -20,7 +20,7 @@ from bloomish.targets.spec import TargetSpec
 from tests.programs.micro import asking, growing, racing, sealed, shapes, unsettled
 
 WITHOUT_SENDERS = {
-    "M25", "Adder", "Announcer", "Chosen", "Interested", "Last", "PairTaker", "Server",
+    "Adder", "Announcer", "Chosen", "Interested", "Last", "PairTaker", "Server",
 }  # fmt: skip
 """Programs that need a seal, while no known node sends the rows that it would count."""
 GIVEN_UP = WITHOUT_SENDERS | {"M10", "M40batch", "two_channels"}
