@@ -13,6 +13,7 @@ import math
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 from bloomish import ir
@@ -39,6 +40,11 @@ class Part:
     """What it embeds under each `use` path; nothing where a path only groups collections."""
     items: list[str | Item] = field(default_factory=list)
     """Paths, declarations and statements."""
+
+    @cached_property
+    def declared(self) -> frozenset[str]:
+        """The collections that it declares, once all items are placed."""
+        return frozenset(item.name for item in self.items if isinstance(item, ir.Collection))
 
 
 @dataclass
