@@ -155,7 +155,8 @@ function choose(id) {
   for (const point of data.points.filter((p) => p.rule === id || box.points.includes(p.id))) {
     const head = make("h3", "", "flagged");
     head.append(make("b", `${point.id} ${point.kind}`));
-    side.append(head, make("p", point.why), make("p", `gate: ${point.gate}`, "word"));
+    side.append(head, make("p", point.why));
+    if (point.gate) side.append(make("p", `order matters ${point.gate}`, "word"));
     if (point.guards.length) side.append(make("p", `guarded by ${point.guards.join(", ")}`));
     side.append(list(point.fixes));
   }
