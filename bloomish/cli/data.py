@@ -10,6 +10,7 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.readers.text import input_lines
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
+from bloomish.runtime.node.imported import own_rows, signed
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.versions import adopt
 from bloomish.runtime.store.errors import StoreError
@@ -40,7 +41,8 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
     new version of a program cannot take over the data by itself: export, change the lines with any
     tool, import.
 
-    A node must get back its own data. With the data of another replica, it would vote twice.
+    A replica takes only its own latest rows, because it would vote twice with others. For a backup,
+    use `bloomish backup` and `bloomish restore`.
 
     The replicas of a log must all be stopped at the same slot, and all get new data before one of
     them starts again.
@@ -50,15 +52,14 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             running = None
             if cluster_file is not None and is_format_2(store):
                 running = node_program(ClusterFile.read(cluster_file), store.stem)[1].program
-            for line in export_rows(store, TABLES, running):
+            for line in signed(export_rows(store, TABLES, running), store):
                 print(line)
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
         _, version = node_program(ClusterFile.read(cluster_file), store.stem)
-        count = import_rows(
-            store, version.program, TABLES, input_lines(), adopt(version), allow_empty
-        )
+        lines = own_rows(input_lines(), store, version.program)
+        count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
