@@ -16,11 +16,13 @@ from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.checking import check as infer
 from bloomish.analysis.coordinate import deployed_of
 from bloomish.analysis.fixes.tried import with_tried_fixes
+from bloomish.analysis.report.service import with_verdicts
 from bloomish.analysis.result import Counterexample, Report, Schedule, Verdict, Word
 from bloomish.checks.endless import endless_warnings
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import row_text
 from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.explorer import explore as explored
 from bloomish.runtime.simulation.explore.nodes import explored_nodes
 from bloomish.runtime.simulation.explore.outcomes import Endings, compare_replicas, endings
@@ -76,6 +78,9 @@ def check(
     """
     if isinstance(target, (str, Path)):
         target = load(str(target))
+    if (parts := parts_of(target)) is not None:  # the verdict on an operation is its class
+        others = check(parts.others, replicas, explain, explore) if parts.others else parts.empty
+        return with_verdicts(others, parts.explained())
     source = loaded(target)
     report = with_tried_fixes(infer(target, replicas, explain), source.data)
     endless = [text for program, _ in source.programs for text in endless_warnings(program)]
