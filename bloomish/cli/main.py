@@ -16,6 +16,7 @@ from bloomish.ir.errors import BloomishError
 
 COMMANDS = {
     "ask": "Ask a question about a program in Datalog.",
+    "backup": "Write the state of a running cluster to a file.",
     "book": 'Run the systems of the book "Distributed systems for fun and profit".',
     "certificates": "Make certificates for the nodes of a cluster.",
     "check": "Say which outputs are right without coordination, and why the others are not.",
@@ -31,6 +32,7 @@ COMMANDS = {
     "members": "Show or change which nodes are the replicas of a log.",
     "node": "Run one node of a cluster, in the foreground.",
     "repl": "Run one node step by step, and look at its rows.",
+    "restore": "Make the data folders of a new cluster from a backup.",
     "run": "Run a cluster on this machine, each node as a process.",
     "show": "Print a program as rules, as data, as a plan or as a picture.",
     "sim": "Run a cluster many times in a simulator, with random faults.",
