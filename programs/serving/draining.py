@@ -11,14 +11,17 @@ The proof that a call is free holds for one version, and for a state that obeys 
 """
 
 from bloomish import (
-    Address, _, channel, here, input, notin, now, output, scratch, table, variables,
+    Address, Any, _, as_record, channel, each, field, here, input, notin, now, output, scratch,
+    table, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.pending import Bundles
+from bloomish.programs.serving.records import Configuration, Member
 
 configuration, epoch, leader, name, number, other, replica, request, until = variables(
     "configuration epoch leader name number other replica request until"
 )
+member, reached = variables("member reached")
 
 LEAVING_SECONDS = 120.0
 """For how long a replica expects to be removed."""
@@ -39,6 +42,7 @@ class Draining(Bundles):
     quiet = table(replica=Address, epoch=int)
     changing = scratch(yes=bool)
     drained = scratch(epoch=int)
+    too_new = scratch(epoch=int, replica=Address)   # the members of an epoch with an older version
 
     leaving(request, now() + LEAVING_SECONDS) <+ leave(request)
     leaving(request, until) <- (
@@ -58,6 +62,15 @@ class Draining(Bundles):
     may_leave(request) <= drained(_) & leaving(request, _)
     may_leave(request) <= leave(request) & notin(Base.order.log.voting(_))
     drained_in(replica, here, epoch) <~ drained(epoch) & Base.order.log.peers(replica)
+    # A new member with the next version can take no snapshot of this one. It has no calls.
+    too_new(configuration.epoch, as_record(member, Member).replica) <= (
+        Base.order.log.offer(_, _, reached, _)
+        & (configuration == as_record(field(reached, 3, Any), Configuration))
+        & Base.order.log.running(_, name) & (name != configuration.version)
+        & notin(Base.current(_)) & each(member, configuration.members)
+    )
+    closed(epoch) <+ too_new(epoch, _)
+    drained_in(replica, here, epoch) <~ too_new(epoch, replica)
     quiet(replica, epoch) <+ drained_in(_, replica, epoch)
     quiet(replica, epoch) <- quiet(replica, epoch) & Base.order.log.voting(other) & (other > epoch)
     Base.order.log.lacking(replica) <= (
