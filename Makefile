@@ -4,6 +4,7 @@
 # Rust engine if `cargo` is installed. Without it, everything runs on the reference evaluator.
 
 PYTHON ?= python3
+NEWEST ?= python3.14
 BIN := .venv/bin
 # When one of these files changes, the next command installs the clone again.
 MADE_FROM := pyproject.toml setup.py $(shell find runtime/engine -name target -prune -o \
@@ -14,21 +15,31 @@ ALONE := tests/test_benchmarks.py tests/test_coordination_figures.py
 # Many tests wait for processes. So one more than there are cores run at once.
 AT_ONCE = $(shell $(BIN)/python -c 'import os; print(min(os.cpu_count() + 1, 8))')
 
+# A quick selection that uses every dependency, and all that depends on the version of Python.
+SELECTION := -m "not slow" tests/releases/test_surface.py tests/releases/test_formats.py \
+	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
+	tests/readers/test_pydatalog.py tests/runtime/nodes/test_digests.py \
+	tests/runtime/nodes/test_certificates.py tests/runtime/nodes/test_framing.py
+DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
+	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'
+
 # Wheels are linked against this version of glibc by zig, so they also run on old systems.
 GLIBC := 2.17
 RELEASED := build/release
 
-.PHONY: demo test quick bench check mutation site release clean help
+.PHONY: demo test quick lowest newest bench check mutation site release clean help
 
 help:
 	@echo "make demo    watch replicas disagree, see why, and see them agree: one minute"
 	@echo "make test    run every test"
 	@echo "make quick IN=tests/programs      run the quick tests of a folder: about a minute"
+	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
+	@echo "make newest NEWEST=python3.14     run that selection with another Python"
 	@echo "make bench   measure every figure that the README quotes"
 	@echo "make check   check formatting, lint and types, as CI does"
 	@echo "make mutation IN=analysis/rules   show small mistakes that no test notices"
 	@echo "make site    build the site in build/site: documentation, book and playground (needs npm)"
-	@echo "make release build and check the files for PyPI, which install without Rust (needs rustup)"
+	@echo "make release build and check wheels, which install without Rust (needs rustup)"
 	@echo "make clean   remove everything that these commands have created"
 
 demo: .venv/for-demo
@@ -42,6 +53,19 @@ test: .venv/for-test
 
 quick: .venv/for-test
 	$(BIN)/python -m pytest -n $(AT_ONCE) -m "not slow" $(IN)
+
+lowest: .venv/for-test
+	rm -rf build/lowest
+	$(BIN)/python -m pip install --quiet --no-warn-conflicts --target build/lowest \
+		$$($(DEPENDENCIES) | sed 's/>=/==/')
+	PYTHONPATH=$(CURDIR)/build/lowest $(BIN)/python -m pytest -n $(AT_ONCE) $(SELECTION)
+
+# The engine that .venv has built serves every Python.
+newest: .venv/for-test
+	$(NEWEST) -m venv --clear build/newest
+	build/newest/bin/python -m pip install --quiet \
+		$$($(DEPENDENCIES)) pytest pytest-timeout pytest-xdist hypothesis duckdb
+	PYTHONPATH=$(CURDIR) build/newest/bin/python -m pytest -n $(AT_ONCE) $(SELECTION)
 
 bench: .venv/for-bench
 	$(BIN)/python -m benchmarks
@@ -77,7 +101,7 @@ release: .venv/for-release
 		dist/*_$$(uname -m).whl pytest fastapi uvicorn pysyncobj
 	PATH=/usr/bin:/bin BLOOMISH_PYTHON=$(RELEASED)/bin/python \
 		$(BIN)/python -m pytest -n logical tests/test_docs.py
-	@echo "To upload the files: $(BIN)/twine upload dist/*"
+	@echo "The wheels and the source archive are in dist/."
 
 $(BIN)/python:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { \

@@ -113,6 +113,19 @@ def statement_at(frame: FrameType) -> ast.stmt | None:
     return _file(frame).statement(_positions.at(frame))
 
 
+def is_annotated(frame: FrameType, name: str) -> bool:
+    """Return whether the class body that a frame runs annotates a name.
+
+    Since Python 3.14, a class has no `__annotations__` while its body runs.
+    """
+    around = _file(frame).by_line.get(frame.f_lineno, ())
+    bodies = [node.body for node in around if isinstance(node, ast.ClassDef)]
+    annotated = (
+        node.target for node in itertools.chain(*bodies[-1:]) if isinstance(node, ast.AnnAssign)
+    )
+    return any(getattr(target, "id", "") == name for target in annotated)
+
+
 def place(frame: FrameType) -> Span:
     """Return the place of the expression that a frame evaluates, without its text."""
     line, column = _positions.at(frame)

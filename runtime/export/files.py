@@ -5,15 +5,17 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+from bloomish.analysis.services.plan import shipped_plans
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.tls import Credentials
+from bloomish.targets.load import load
 
 
 def program_files(target: str) -> tuple[str, dict[str, str]]:
     """Return how another machine names a target that is loaded here, and the text of its files.
 
-    These are the program and the modules beside it that it has imported. A module that is installed
-    keeps its name and needs no files.
+    These are the program and the modules beside it that it has imported, and the plans of its
+    services. A module that is installed keeps its name and needs no files.
     """
     path, colon, name = target.rpartition(":") if ":" in target else (target, "", "")
     program = Path(path)
@@ -30,9 +32,11 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
             f"{program.name} imports {inner[0]}, and only files beside it are copied\n"
             "  help: install your package everywhere, and name the program as a module of it"
         )
-    return f"{program.name}{colon}{name}", {
-        file.name: file.read_text("utf-8") for file in sorted(found)
-    }
+    texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
+    for file, text in shipped_plans(load(target).programs).items():
+        if file.resolve().parent == folder:
+            texts[file.name] = text
+    return f"{program.name}{colon}{name}", texts
 
 
 def certificate_files(folder: str, *names: str) -> dict[str, str]:
