@@ -108,7 +108,8 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
         sweep, index = heappop(due)
         waiting.remove(index)
         place, number, value = values[index]
-        variables = {name: found[number, name] for name in variables_of(value)}
+        needed = variables_of(value.source if isinstance(value, ir.Each) else value)
+        variables = {name: found[number, name] for name in needed}
         news: dict[Place, set[ir.Type]] = {}
         if isinstance(value, ir.Var):
             news = {place: variables[value.name], (number, value.name): found[place]}

@@ -78,3 +78,15 @@ def test_a_text_with_pydatalogs_own_preamble() -> None:
 def test_clauses_that_pydatalog_evaluates_wrongly(clause: str, answer: set[object]) -> None:
     query = "b[X] == Y" if "b[" in clause else "b(X, Y)"
     assert ask(f"+s('a', 1)\n{clause}", query) == answer
+
+
+def test_a_recursive_clause_that_finds_no_value_is_an_error_and_no_missing_row() -> None:
+    text = "+up(b, nobody)\n(d[X]==0) <= up(X, P)\n(d[X]==D) <= up(X, P) & (D==d[P]+1)"
+    with pytest.raises(Exception, match="the recursive clause in line 3 finds no value"):
+        ask(text, "d[X]==Y")
+
+
+def test_statements_after_indented_ones_count() -> None:
+    from bloomish.readers.pydatalog import read
+
+    assert read("  +p(1)\n+p(2)").program.facts[0].rows == ((1,), (2,))

@@ -33,12 +33,23 @@ REFUSED = [
     ("p(X) <= q(X.year)", 1, 11, "attributes"),
     ("+p(99999999999999999999)", 1, 1, "64 bits"),
     ("b(X) <= s(X,Y)\nb(X) <= None", 2, 9, "cannot be part of a clause"),
-    ("b(Y) <= s(X,Z) & (Y==X[1:2])", 1, 24, "slices"),
+    ("b(Y) <= (Y==X[1:2])", 1, 15, "can be sliced"),
+    ("+paid(1)\nb(X) <= s(X) & ~payd(X)", 2, 16, "did you mean `paid/1`?"),
+    ("+paid(1)\nb(X) <= s(X) & ~(paid(X, Y) & (Y>1))", 2, 18, "defines `paid/2`"),
+    ("+paid(1)\nprint(payd(X))", 2, 7, "defines `payd/1`"),
+    ("# nothing", 1, 0, "no fact and no clause"),
+    ("+p(9**9**9)", 1, 4, "64 bits"),
+    ("+p('a' * 10**12)", 1, 4, "limit of 1,000,000 characters"),
+    ("a = (1, 1)\n" + "a = (a, a)\n" * 40, 18, 5, "limit of 1,000,000 characters"),
+    ("+p((-1) ** 0.5)", 1, 4, "no real number"),
+    ("+p(" + "-" * 200 + "1)", 1, 1, "limit of 100 levels"),
+    ("+p(" + "-" * 20000 + "1)", 0, 0, "limit of 100 levels"),
+    ("+p('\0')", 1, 1, "not pyDatalog text"),
     ("p(X) <= q(X) & ~r(X)\nr(X) <= p(X)", 1, 1, "own negation within one tick"),
 ]
 
 
-@pytest.mark.parametrize(("text", "line", "column", "reason"), REFUSED)
+@pytest.mark.parametrize(("text", "line", "column", "reason"), REFUSED, ids=lambda x: str(x)[:30])
 def test_refused_with_line_column_and_reason(
     text: str, line: int, column: int, reason: str
 ) -> None:

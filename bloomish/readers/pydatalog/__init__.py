@@ -17,11 +17,13 @@ from bloomish.checks.passes import check
 from bloomish.ir import rename
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
-from bloomish.readers.columns import collections_of, with_columns
+from bloomish.readers.columns import collections_of
 from bloomish.readers.names import numbered, program_name, unique
+from bloomish.readers.places import pydatalog_refusal as refusal
 from bloomish.readers.pydatalog.demand import given, with_demand
 from bloomish.readers.pydatalog.functions import LIBRARY
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function
+from bloomish.readers.pydatalog.numbers import typed
 from bloomish.readers.pydatalog.statements import Source
 from bloomish.readers.pydatalog.text import Text
 
@@ -38,22 +40,25 @@ def read(text: str, filename: str = "") -> Compiled:
     for statement in parsed.statements:
         source.statement(statement)
     source.check_order()
+    source.check_names()
+    if not source.rules and not source.facts:
+        raise refusal(ir.Span(filename, 1), "this text has no fact and no clause")
     rules, facts = _apart(*with_demand(source.rules, [*source.facts.values()]))
     called = dict.fromkeys(c.function for r in rules for c in walk(r) if isinstance(c, ir.Call))
-    functions = [LIBRARY[name] for name in called]
     collections = _collections(rules, facts)
     program = ir.Program(
         name=program_name(filename, "Clauses"),
         collections=tuple(collections.values()),
         rules=numbered(rename.rule(one, lambda name: collections[name].name) for one in rules),
         facts=tuple(replace(one, collection=collections[one.collection].name) for one in facts),
-        functions=tuple(function._decl for function in functions),
+        functions=tuple(LIBRARY[name]._decl for name in called),
         notation="pydatalog",
         span=ir.Span(filename, 1, 1),
     )
-    program, _ = with_columns(program)
+    program = typed(program)
     check(program)
-    return Compiled(program, Externals({one.__name__: one.__wrapped__ for one in functions}))
+    functions = {one.name: LIBRARY[one.name].__wrapped__ for one in program.functions}
+    return Compiled(program, Externals(functions))
 
 
 def _apart(rules: list[ir.Rule], facts: list[ir.Facts]) -> tuple[list[ir.Rule], list[ir.Facts]]:

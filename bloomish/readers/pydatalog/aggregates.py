@@ -14,11 +14,12 @@ from bloomish import ir
 from bloomish.ir.walk import variables_of
 from bloomish.readers.distinct import over_distinct
 from bloomish.readers.places import pydatalog_refusal as refusal
-from bloomish.readers.pydatalog.literals import ORIGIN, Body
+from bloomish.readers.pydatalog.literals import ORIGIN, Body, unpacked
 
 _REQUIRED = {
     "sum": ["for_each"], "len": [], "min": ["order_by"], "max": ["order_by"], "mean": ["for_each"],
     "concat": ["order_by", "sep"], "tuple": ["order_by"], "rank": ["order_by"],
+    "running_sum": ["group_by", "order_by"],
 }  # fmt: skip
 """The arguments that each aggregate requires."""
 
@@ -43,14 +44,16 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
 
     def terms(keyword: str) -> tuple[ir.Expr, ...]:
         node = given.get(keyword, ast.Tuple([]))
-        return tuple(map(body.term, node.elts if isinstance(node, ast.Tuple) else [node]))
+        return tuple(
+            map(body.term, node.elts if isinstance(node, ast.Tuple | ast.List) else [node])
+        )
 
     def head(value: ir.HeadArg, *read: ir.Literal) -> ir.Rule:
         return replace(rule, args=(*keys, value), body=read or rule.body)
 
     values, order = tuple(map(body.term, call.args)), terms("order_by")
     value = values[0] if values else None
-    helper = f"{rule.head.partition('[')[0]}_rows/{rule.span.line}"
+    helper = f"{rule.head.partition('[')[0]}_rows/{rule.span.line}.{rule.span.column}"
     match name:
         case "sum" | "mean":
             used = (*keys, *values, *terms("for_each"))
@@ -69,6 +72,14 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
             rest = (key for key in keys if key not in (*order, *group))
             per = ir.TupleExpr(group) if group else None
             return [head(ir.Aggregate("index", ir.TupleExpr((*order, *rest)), per))]
+        case "running_sum":
+            group, (rows, pair, last) = terms("group_by"), map(body.new, ("rows", "pair", "total"))
+            items = ir.Aggregate("collect", ir.TupleExpr((*order, ir.TupleExpr(keys), *values)))
+            read = ir.Atom(helper, (*(ir.Wild() for _ in group), rows), span=rule.span)
+            each = ir.Each((pair,), ir.Call("running", (rows,)), rule.span)
+            parts = unpacked(ir.TupleExpr((ir.TupleExpr(keys), last)), pair, rule.span)
+            collected = replace(rule, head=helper, args=(*group, items), origin=ORIGIN)
+            return [collected, head(last, read, each, *parts)]
     items = ir.Aggregate("collect", ir.TupleExpr((*order, *values)))
     collected = replace(rule, head=helper, args=(*keys, items), origin=ORIGIN)
     rows = ir.Var("rows")

@@ -8,14 +8,17 @@ magic-sets rewriting (Beeri and Ramakrishnan, 1987).
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
 from bloomish.checks.safety import order_body
+from bloomish.ir.binding import UnboundVariables, order
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import variables_of
-from bloomish.readers.pydatalog.literals import ORIGIN, is_function
+from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, unpacked
+from bloomish.readers.pydatalog.overriding import cycles_of, overriding
 
 Needed = Mapping[str, tuple[int, ...]]
 """The columns of a relation whose values its callers must give."""
@@ -24,59 +27,131 @@ Needed = Mapping[str, tuple[int, ...]]
 def with_demand(
     rules: Sequence[ir.Rule], facts: Sequence[ir.Facts]
 ) -> tuple[list[ir.Rule], list[ir.Facts]]:
-    """Add rules and facts that say for which values clauses are needed."""
-    needed = _needed(rules)
+    """Add rules and facts that say for which values clauses are needed, and which one counts."""
+    later = overriding(rules)
     stated = {fact.collection for fact in facts}
+    guards = defaultdict(list, later.guards)
+    for place, rule in enumerate(rules):
+        if is_function(rule.head) and rule.head in stated:  # a fact overrides all clauses
+            keys = _at(range(len(rule.args) - 1), rule.args)
+            guards[place].insert(0, ir.Atom(given(rule.head), (*keys, ir.Wild()), negated=True))
+    rules = [*rules, *later.helpers]
+    needed = _needed([replace(x, body=(*x.body, *guards[n])) for n, x in enumerate(rules)])
     found, calls = [], list(facts)
-    for rule in rules:
-        if rule.head in needed:
-            keys = _at(needed[rule.head], rule.args)
-            first = [ir.Atom(_needs(rule.head), keys)]
-            if is_function(rule.head) and rule.head in stated:
-                # the recursion of fac[N] = N * fac[N-1] ends at fac[0] = 1
-                first.append(ir.Atom(given(rule.head), (*keys, ir.Wild()), negated=True))
-            rule = replace(rule, body=(*first, *rule.body))
-        found.append(rule)
-        for place, literal in enumerate(rule.body):
+    cycles, outer = cycles_of(rules), []
+    for place, rule in enumerate(rules):
+        body = (*rule.body, *guards[place])
+        if rule.head in needed:  # the guards come first, because they end a recursion
+            first = _called(rule.head, _at(needed[rule.head], rule.args), rule.span)
+            body = (*first, *guards[place], *rule.body)
+        found.append(replace(rule, body=body))
+        for number, literal in enumerate(body):
             if isinstance(literal, ir.Atom) and literal.collection in needed:
                 name = _needs(literal.collection)
                 keys = _at(needed[literal.collection], literal.args)
-                if not any(map(variables_of, keys)):
+                if all(isinstance(key, ir.Const) for key in keys):
                     row = tuple(key.value for key in keys if isinstance(key, ir.Const))
                     calls.append(ir.Facts(name, (row,), span=rule.span))
                 else:
-                    body = rule.body[:place]
-                    found.append(ir.Rule("", name, keys, "<=", body, ORIGIN, rule.span))
+                    outer += [len(found)] * (literal.collection not in cycles[rule.head])
+                    before = _runnable(body[:number])
+                    found.append(ir.Rule("", name, keys, "<=", before, ORIGIN, rule.span))
+    _loosen(found, outer)
+    for function, alarm in later.alarms:
+        if function.collection in needed:
+            first = _called(function.collection, function.args[:-1], alarm.span)
+            alarm = replace(alarm, body=(*first, *alarm.body))
+        found.append(alarm)
     return found, calls
+
+
+def _called(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> list[ir.Literal]:
+    """Return the literals that read the calls of a relation into the arguments of a head."""
+    given = [ir.Var(f"given_{n}") if isinstance(x, ir.TupleExpr) else x for n, x in enumerate(args)]
+    patterns = ((arg, whole) for arg, whole in zip(args, given, strict=True) if arg is not whole)
+    tests = (one for arg, whole in patterns for one in unpacked(arg, whole, span))
+    return [ir.Atom(_needs(relation), tuple(given)), *tests]
+
+
+def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
+    """Return the literals that can run, unlike a pattern that a later call fills."""
+    try:
+        order(body)
+    except UnboundVariables as stuck:
+        return tuple(one for one in body if one not in stuck.waiting)
+    return tuple(body)
+
+
+def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
+    """Let those of some calls that close a cycle through a negation ask for more values.
+
+    All calls of a relation share its rows. So in `f[X] + f[Y]` the second call would wait for the
+    first, which waits for all calls if `f` negates something. The `calls` are no recursive ones.
+    """
+    cycles = cycles_of(rules)
+    wrong = {
+        name
+        for rule in rules
+        for one in rule.body
+        if isinstance(one, ir.Atom) and one.negated and one.collection in cycles[rule.head]
+        for name in cycles[rule.head]
+    }
+    for place in calls:
+        rule = rules[place]
+        for one in rule.body[::-1] if rule.head in wrong else ():
+            if isinstance(one, ir.Atom) and one.collection in cycles[rule.head]:
+                fewer = replace(rule, body=_runnable([x for x in rule.body if x is not one]))
+                rule = fewer if _is_safe(fewer) and fewer.body else rule
+        rules[place] = rule
 
 
 def _needed(rules: Sequence[ir.Rule]) -> Needed:
     """Return the columns that callers must give, for each relation that has any."""
     needed: dict[str, tuple[int, ...]] = {}
-    called = {one.collection for rule in rules for one in rule.body if isinstance(one, ir.Atom)}
-    before = None
-    while before != needed:  # a clause may pass on what it needs to its own callers
-        before = dict(needed)
-        for rule in rules:
-            known = needed.get(rule.head, ())
-            free = [place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Var)]
-            if rule.head not in called or _can_run(rule, known, needed):
-                continue
-            if is_function(rule.head):
-                needed[rule.head] = tuple(range(len(rule.args) - 1))
-            elif _can_run(rule, {*known, *free}, needed):
-                columns = sorted({*known, *free})
-                for place in free:
-                    fewer = [one for one in columns if one != place]
-                    if place not in known and _can_run(rule, fewer, needed):
-                        columns = fewer
-                needed[rule.head] = tuple(columns)
+    offers = _offers(rules)
+    callers = defaultdict[str, list[ir.Rule]](list)
+    for rule in rules:
+        for name in {rule.head, *(x.collection for x in rule.body if isinstance(x, ir.Atom))}:
+            callers[name].append(rule)
+    pending = deque(rules)
+    while pending:
+        rule = pending.popleft()
+        known = needed.get(rule.head, ())
+        if (rule.head, 0) not in offers or _can_run(rule, known, needed):
+            continue
+        free = [n for n, arg in enumerate(rule.args) if isinstance(arg, ir.Var | ir.TupleExpr)]
+        columns = [*known]
+        if is_function(rule.head):
+            columns = [*range(len(rule.args) - 1)]
+        elif _can_run(rule, {*known, *free}, needed):
+            columns = sorted({*known, *free})
+            for _, place in sorted((offers[rule.head, n], -n) for n in free if n not in known):
+                fewer = [one for one in columns if one != -place]
+                columns = fewer if _can_run(rule, fewer, needed) else columns
+        if tuple(columns) != known:  # a clause may pass on what it needs to its own callers
+            needed[rule.head] = tuple(columns)
+            pending += callers[rule.head]
     return needed
+
+
+def _offers(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
+    """Say for each column whether all callers give a value (2), might (1), or do not (0)."""
+    found: dict[tuple[str, int], int] = {}
+    for rule in rules:
+        bound = set[str]()
+        passed = set() if is_query(rule.head) else {x for a in rule.args for x in variables_of(a)}
+        for literal in rule.body:
+            for place, arg in enumerate(literal.args) if isinstance(literal, ir.Atom) else ():
+                names, column = variables_of(arg), (getattr(literal, "collection", ""), place)
+                offer = (names <= bound) + (names <= bound | passed)
+                found[column] = min(found.get(column, offer), offer)
+            bound |= variables_of(literal)
+    return found
 
 
 def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
     """Return whether a rule gives a value to all of its variables, if some columns are given."""
-    body: list[ir.Literal] = [ir.Atom(_needs(rule.head), _at(given, rule.args))]
+    body = _called(rule.head, _at(given, rule.args), rule.span)
     for literal in rule.body:
         columns = needed.get(literal.collection, ()) if isinstance(literal, ir.Atom) else ()
         if columns and isinstance(literal, ir.Atom) and not literal.negated:
@@ -84,8 +159,12 @@ def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
             others = (arg for place, arg in enumerate(literal.args) if place not in columns)
             literal = ir.Each((*others,), call, literal.span)
         body.append(literal)
+    return _is_safe(replace(rule, body=tuple(body)))
+
+
+def _is_safe(rule: ir.Rule) -> bool:
     try:
-        order_body(replace(rule, body=tuple(body)))
+        order_body(rule)
     except ProgramError:
         return False
     return True
@@ -98,10 +177,10 @@ def _at(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...
 
 
 def _needs(relation: str) -> str:
-    return f"needs_{relation}"
+    return f"needs_{relation}."  # no clause can name it, and it is no function
 
 
 def given(collection: str) -> str:
     """Return the name for the facts of a collection that also has rules."""
     stem, sign, rest = collection.partition("[" if is_function(collection) else "/")
-    return f"{stem}_given{sign}{rest}"
+    return f"{stem}_given{sign}./{rest}"

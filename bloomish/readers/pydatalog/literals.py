@@ -10,21 +10,25 @@ from __future__ import annotations
 import ast
 import operator
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from itertools import count
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.walk import variables_of
 from bloomish.readers.places import pydatalog_refusal as refusal
-from bloomish.readers.pydatalog.text import Text
+from bloomish.readers.pydatalog.functions import LONGEST, power
+from bloomish.readers.pydatalog.text import DEPTH, Text, conjuncts
 
 ORIGIN = "pydatalog"
 """The origin of rules that only help others."""
+_TOO_LARGE = f"it exceeds the limit of {LONGEST:,} characters, or of {DEPTH} levels"
 _ARITHMETIC: dict[type[ast.operator], tuple[str, Callable[[Any, Any], Any]]] = {
     ast.Add: ("+", operator.add), ast.Sub: ("-", operator.sub), ast.Mult: ("*", operator.mul),
     ast.Div: ("/", operator.truediv), ast.FloorDiv: ("//", operator.floordiv),
-    ast.Mod: ("%", operator.mod), ast.Pow: ("**", operator.pow),
+    ast.Mod: ("%", operator.mod), ast.Pow: ("**", power.__wrapped__),
 }  # fmt: skip
 _COMPARISONS: dict[type[ast.cmpop], Any] = {
     ast.Eq: "==", ast.NotEq: "!=", ast.Lt: "<", ast.LtE: "<=", ast.Gt: ">", ast.GtE: ">=",
@@ -34,6 +38,22 @@ _COMPARISONS: dict[type[ast.cmpop], Any] = {
 def is_function(collection: str) -> bool:
     """Return whether a collection has the values of a function, one for each key."""
     return collection.endswith("]")
+
+
+def is_query(collection: str) -> bool:
+    """Return whether a collection has the answers to a query."""
+    return "/?/" in collection
+
+
+def unpacked(pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> Iterator[ir.Condition]:
+    """Yield conditions under which a value fits a pattern, and which bind its variables."""
+    if not isinstance(pattern, ir.TupleExpr):
+        yield ir.Condition(ir.Binary("==", pattern, whole), span)
+        return
+    size = ir.Const(len(pattern.items))
+    yield ir.Condition(ir.Binary("==", ir.Call("tuple_size", (whole,)), size), span)
+    for place, item in enumerate(pattern.items):
+        yield from unpacked(item, ir.Call("part", (whole, ir.Const(place))), span)
 
 
 class Body:
@@ -46,6 +66,8 @@ class Body:
         self.helpers: list[ir.Rule] = []
         self._uses = _names(statement)
         self._named: set[str] = set()
+        self._bound: frozenset[str] = frozenset()
+        """The variables of the literals so far."""
         self._numbers = count(1)
 
     def new(self, stem: str) -> ir.Var:
@@ -56,11 +78,16 @@ class Body:
 
     def read(self, node: ast.expr) -> None:
         """Add the literals of a condition."""
+        for one in conjuncts(node):
+            before = len(self.literals)
+            self._literal(one)
+            self._bound = self._bound.union(*map(variables_of, self.literals[before:]))
+
+    def _literal(self, node: ast.expr) -> None:
         span = self.text.span(node)
         match node:
-            case ast.BinOp(left=left, op=ast.BitAnd(), right=right):
-                self.read(left)
-                self.read(right)
+            case ast.BinOp(op=ast.BitAnd()):
+                self.read(node)
             case ast.UnaryOp(op=ast.Invert(), operand=operand):
                 self._negated(operand, span)
             case ast.Call(func=ast.Attribute(value=item, attr=name), args=[values]) if name.strip(
@@ -71,6 +98,8 @@ class Body:
                 self._member(item, values, isinstance(op, ast.NotIn), span)
             case _ if (atom := self.atom(node)) is not None:
                 self._matched(atom)
+            case ast.Compare(left=left, ops=[ast.Eq()], comparators=[right]):
+                self._equal(self.term(left), self.term(right), span)
             case ast.Compare(left=left, ops=[op], comparators=[right]) if type(op) in _COMPARISONS:
                 test = ir.Binary(_COMPARISONS[type(op)], self.term(left), self.term(right))
                 self.literals.append(ir.Condition(test, span))
@@ -94,30 +123,33 @@ class Body:
         """Return `f[X] == value` as an atom."""
         nodes = node.slice.elts if isinstance(node.slice, ast.Tuple) else [node.slice]
         keys = tuple(map(self.term, nodes))
-        name = f"{ast.unparse(node.value)}[{len(keys)}]"
+        if not isinstance(node.value, ast.Name) or not keys:
+            raise self.text.refused(node.value)
+        name = f"{node.value.id}[{len(keys)}]"
         return ir.Atom(name, (*keys, value), span=self.text.span(node))
 
     def _matched(self, atom: ir.Atom) -> None:
         """Add an atom. A tuple in it is a pattern, whose items are compared one by one."""
-        patterns = {
-            place: self.new("tuple")
-            for place, arg in enumerate(atom.args)
-            if isinstance(arg, ir.TupleExpr)
-        }
-        args = tuple(patterns.get(place, arg) for place, arg in enumerate(atom.args))
-        self.literals.append(replace(atom, args=args))
-        for place, whole in patterns.items():
-            self._unpacked(atom.args[place], whole, atom.span)
+        args, tests = [*atom.args], list[ir.Literal]()
+        for place, arg in enumerate(atom.args):
+            if self._is_pattern(arg):
+                args[place] = whole = self.new("tuple")
+                self.literals.append(ir.Condition(ir.Binary("==", whole, arg), atom.span))
+                tests += unpacked(arg, whole, atom.span)
+        self.literals += [replace(atom, args=tuple(args)), *tests]
 
-    def _unpacked(self, pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> None:
-        if not isinstance(pattern, ir.TupleExpr):
-            self.literals.append(ir.Condition(ir.Binary("==", pattern, whole), span))
-            return
-        size = ir.Const(len(pattern.items))
-        fits = ir.Binary("==", ir.Call("tuple_size", (whole,)), size)
-        self.literals.append(ir.Condition(fits, span))
-        for place, item in enumerate(pattern.items):
-            self._unpacked(item, ir.Call("part", (whole, ir.Const(place))), span)
+    def _is_pattern(self, term: ir.Expr) -> bool:
+        """Return whether a tuple may have to give values to its variables."""
+        return isinstance(term, ir.TupleExpr) and not variables_of(term) <= self._bound
+
+    def _equal(self, left: ir.Expr, right: ir.Expr, span: ir.Span) -> None:
+        """Add an equation. It builds a tuple or takes it apart, whichever side is known."""
+        for pattern, whole in ((left, right), (right, left)):
+            if self._is_pattern(pattern):
+                self.literals += unpacked(pattern, whole, span)
+                if variables_of(whole) <= self._bound:
+                    return
+        self.literals.append(ir.Condition(ir.Binary("==", left, right), span))
 
     def _member(self, item: ast.expr, values: ast.expr, negated: bool, span: ir.Span) -> None:
         one = self.term(item)
@@ -136,14 +168,17 @@ class Body:
         if negated:
             found = ir.Call("has", (source, one))
             self.literals.append(ir.Condition(ir.Unary("not", found), span))
+        elif self._is_pattern(one):
+            whole = self.new("tuple")
+            self.literals += [ir.Each((whole,), source, span), *unpacked(one, whole, span)]
         else:
             self.literals.append(ir.Each((one,), source, span))
 
     def _negated(self, node: ast.expr, span: ir.Span) -> None:
         """Add a negation. Variables that only occur inside it stand for any value."""
-        before, self.literals = self.literals, []
+        before, bound, self.literals = self.literals, self._bound, []
         self.read(node)
-        inside, self.literals = self.literals, before
+        inside, self.literals, self._bound = self.literals, before, bound
         uses = _names(node)
         own = {name for name in uses if uses[name] == self._uses[name]}
         match inside:
@@ -177,7 +212,9 @@ class Body:
             case ast.Tuple(elts=elts) | ast.List(elts=elts):
                 items = tuple(map(self.term, elts))
                 values = [item.value for item in items if isinstance(item, ir.Const)]
-                return ir.Const((*values,)) if len(values) == len(items) else ir.TupleExpr(items)
+                if len(values) < len(items):
+                    return ir.TupleExpr(items)
+                return self._constant(lambda: (*values,), node)
             case ast.UnaryOp(op=ast.USub(), operand=operand):
                 inner = self.term(operand)
                 if isinstance(inner, ir.Const) and isinstance(inner.value, int | float):
@@ -186,7 +223,15 @@ class Body:
             case ast.BinOp(left=left, op=op, right=right) if type(op) in _ARITHMETIC:
                 return self._computed(op, self.term(left), self.term(right), node)
             case ast.Subscript(value=ast.Name(id=name)) if name in self._named:
+                if isinstance(cut := node.slice, ast.Slice):
+                    bounds = (x or ast.Constant(None) for x in (cut.lower, cut.upper, cut.step))
+                    return ir.Call("sliced", (ir.Var(name), *map(self.term, bounds)))
                 return ir.Call("item", (ir.Var(name), self.term(node.slice)))
+            case ast.Subscript(value=ast.Subscript() as inner):
+                return ir.Call("item", (self.term(inner), self.term(node.slice)))
+            case ast.Call(func=ast.Name(id="format_"), args=[text, *values], keywords=[]):
+                shown = ir.TupleExpr(tuple(map(self.term, values)))
+                return ir.Call("formatted", (self.term(text), shown))
             case ast.Subscript(value=ast.Name(id=name)):
                 found = self.new(name.lower())
                 self.literals.append(self.function(node, found))
@@ -197,14 +242,36 @@ class Body:
         """Return an operation. On constants, it is computed now, because facts need its value."""
         sign, compute = _ARITHMETIC[type(op)]
         if isinstance(left, ir.Const) and isinstance(right, ir.Const):
-            try:
-                return ir.Const(compute(left.value, right.value))
-            except (TypeError, ArithmeticError) as error:
-                span = self.text.span(node)
-                raise refusal(span, f"this cannot be computed: {error}") from error
+            return self._constant(partial(_folded, sign, compute, left.value, right.value), node)
         if sign == "**":
             return ir.Call("power", (left, right))
         return ir.Binary(sign, left, right)  # type: ignore[arg-type]
+
+    def _constant(self, compute: Callable[[], Any], node: ast.expr) -> ir.Const:
+        """Return a constant that is made of others, unless it is too large or has no value."""
+        try:
+            value = compute()
+            if isinstance(value, complex) or value != value:
+                raise ArithmeticError("the result is no real number")
+            if len(repr(value)) > LONGEST or _nesting(value) > DEPTH:
+                raise OverflowError(_TOO_LARGE)
+        except (TypeError, ValueError, ArithmeticError) as error:
+            raise refusal(self.text.span(node), f"this cannot be computed: {error}") from error
+        return ir.Const(value)
+
+
+def _folded(sign: str, compute: Callable[[Any, Any], Any], left: Any, right: Any) -> Any:
+    for one, other in ((left, right), (right, left)):
+        if isinstance(one, str | bytes | tuple) and sign == "%":
+            raise TypeError("`%` takes numbers; write format_('{}', X)")
+        if isinstance(one, str | bytes | tuple) and sign == "*" and isinstance(other, int):
+            if len(repr(one)) * other > LONGEST:
+                raise OverflowError(_TOO_LARGE)
+    return compute(left, right)
+
+
+def _nesting(value: Any) -> int:
+    return 1 + max(map(_nesting, value), default=0) if isinstance(value, tuple) else 0
 
 
 def _names(node: ast.AST) -> Counter[str]:

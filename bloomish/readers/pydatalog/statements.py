@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import ast
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 
 from bloomish import ir
+from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import variables_of, walk
 from bloomish.readers.places import pydatalog_refusal as refusal
 from bloomish.readers.pydatalog.aggregates import aggregate_of, aggregated
-from bloomish.readers.pydatalog.literals import Body, is_function, is_variable
+from bloomish.readers.pydatalog.literals import Body, is_function, is_query, is_variable
 from bloomish.readers.pydatalog.text import Text
 
 _SETUP = ("create_terms", "create_atoms", "create_symbols", "variables")
@@ -28,6 +30,8 @@ class Source:
     queries: int = 0
     late: list[tuple[str, int, ast.stmt]] = field(default_factory=list)
     """What statements change after queries: the relation, and the number of these queries."""
+    defined: set[str] = field(default_factory=set)
+    """The relations that pyDatalog knows: those in facts, in heads, and not negated in clauses."""
 
     def statement(self, node: ast.stmt) -> None:
         """Read one statement."""
@@ -39,11 +43,12 @@ class Source:
             case ast.ImportFrom(module="pyDatalog") | ast.Expr(ast.Constant(str())):
                 return
             case ast.Expr(ast.Call(func=function)) | ast.Assign(value=ast.Call(func=function)) if (
-                ast.unparse(function).removeprefix("pyDatalog.") in _SETUP
+                getattr(function, "attr", getattr(function, "id", "")) in _SETUP
             ):
                 return
             case ast.Expr(ast.Call(func=ast.Attribute(attr="clear"))):
                 self.rules, self.facts, self.queries, self.late = [], {}, 0, []
+                self.defined = set()
                 return
             case ast.Assign(targets=[ast.Name(id=name)], value=value):
                 self.constants[name] = self._constant(body.term(value), node)
@@ -60,7 +65,8 @@ class Source:
             ):
                 self._clause(head, condition, body)
             case ast.Expr(ast.Call(func=ast.Name(id="print" | "ask"), args=[query])):
-                self.statement(ast.copy_location(ast.Expr(query), node))
+                if not isinstance(query, ast.Constant):  # a heading
+                    self.statement(ast.copy_location(ast.Expr(query), node))
                 return
             case ast.Expr(
                 ast.Call(func=ast.Attribute(attr="ask"), args=[ast.Constant(str(asked))])
@@ -79,14 +85,27 @@ class Source:
         for rule in self.rules:
             atoms = (part for part in rule.body if isinstance(part, ir.Atom))
             reads.setdefault(rule.head, set()).update(atom.collection for atom in atoms)
+        first: dict[str, int] = {}  # by relation: the number of the first query that reads it
+        for number, query in enumerate(filter(is_query, reads), 1):
+            pending = [query]
+            while pending:
+                if (name := pending.pop()) not in first:
+                    first[name] = number
+                    pending += reads.get(name, ())
         for changed, queries, node in self.late:
-            asked = {name for name in reads if name.startswith("query_")}
-            asked = {name for name in asked if int(name[6:].partition("/")[0]) <= queries}
-            while further := set().union(*(reads.get(name, ()) for name in asked)) - asked:
-                asked |= further
-            if changed in asked:
+            if first.get(changed, queries + 1) <= queries:
                 what = "this line follows a query, but the query would already use it"
                 raise refusal(self.text.span(node), what, "move the queries to the end")
+
+    def check_names(self) -> None:
+        """Reject a negation or a query of something that nothing defines, as pyDatalog does."""
+        known = self.defined | {rule.head for rule in self.rules}
+        for atom in (one for rule in self.rules for one in rule.body if isinstance(one, ir.Atom)):
+            if atom.collection not in known:
+                alike = get_close_matches(atom.collection, sorted(self.defined), 1)
+                fix = "state a fact of it, which you may remove again: `+p(1)`, then `-p(1)`"
+                what = f"no fact or clause defines `{atom.collection}`"
+                raise refusal(atom.span, what, f"did you mean `{alike[0]}`?" if alike else fix)
 
     def _head(self, node: ast.expr, body: Body) -> ir.Atom:
         atom = body.atom(node)
@@ -108,12 +127,16 @@ class Source:
 
     def _state(self, atom: ir.Atom, node: ast.stmt, body: Body) -> None:
         """Add `+p(1)` and `f['a'] = 1` as facts, and `f[X] = X + 1` as a rule."""
+        self._define(atom, body)
         if variables_of(atom):
             self._rule(atom, body)
             return
         row = self._retract(atom, node)
         fact = ir.Facts(atom.collection, (row,), span=self.text.span(node))
         self.facts[_key(atom.collection, row)] = fact
+
+    def _define(self, head: ir.Atom, body: Body) -> None:
+        self.defined |= {head.collection, *(x.collection for x in body.literals if is_positive(x))}
 
     def _rule(self, atom: ir.Atom, body: Body) -> None:
         """Add a rule. A negation about unknown values would mean something else in pyDatalog."""
@@ -135,10 +158,12 @@ class Source:
                 if aggregate_of(value):
                     atom = body.function(function, ir.Wild())
                     body.read(condition)
+                    self._define(atom, body)
                     self.rules += [*aggregated(atom, value, body), *body.helpers]
                     return
         atom = self._head(head, body)
         body.read(condition)
+        self._define(atom, body)
         self._rule(atom, body)
 
     def _query(self, node: ast.stmt, body: Body) -> None:
@@ -150,7 +175,7 @@ class Source:
         names = (part.name for one in told for part in walk(one) if isinstance(part, ir.Var))
         row = tuple(ir.Var(name) for name in dict.fromkeys(names) if is_variable(name))
         self.queries += 1
-        head = f"query_{self.queries}/{len(row)}"
+        head = f"query_{self.queries}/?/{len(row)}"
         self._rule(ir.Atom(head, row or (ir.Const(True),), span=body.text.span(node)), body)
 
 

@@ -7,11 +7,16 @@ have to be executed.
 from __future__ import annotations
 
 import ast
+import re
+import warnings
+from itertools import chain
 
 from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.places import pydatalog_refusal as refusal
 
+DEPTH = 100
+"""Levels of a statement, apart from its `&`."""
 _PARENTHESES = "put each comparison in parentheses, as in `p(X) & (X > 1)`"
 _AND = ("clauses cannot use Python's `and`, `or` and `not`", "write `&` and `~`")
 _REFUSED: dict[type[ast.AST], tuple[str, str]] = {
@@ -30,7 +35,7 @@ _REFUSED: dict[type[ast.AST], tuple[str, str]] = {
     ast.Attribute: ("attributes of Python objects are not supported", "use a predicate"),
     ast.Set: ("pyDatalog has no sets and dicts as values", "use a tuple"),
     ast.Dict: ("pyDatalog has no sets and dicts as values", "use a tuple"),
-    ast.Slice: ("slices are not supported", "write each element, as in `X[0]`"),
+    ast.Slice: ("only a variable that has a value can be sliced", "write `p(X) & (Y == X[1:])`"),
 }
 """What no clause can contain, and what to write instead."""
 
@@ -39,18 +44,27 @@ class Text:
     """A parsed text, whose statements may all be indented."""
 
     def __init__(self, text: str, filename: str) -> None:
-        code = (line for line in text.splitlines() if line.strip() and line.strip()[0] != "#")
+        lines = re.split(r"\r\n?|\n", text)
+        code = (line for line in lines if line.strip() and line.strip()[0] != "#")
         indented = next(code, "")[:1].isspace()
         self.filename = filename
-        self.lines = ["if True:" * indented, *text.splitlines()]
+        self.lines = ["if True:" * indented, *lines]
         try:
-            tree = ast.parse("\n".join(self.lines), filename or "<pydatalog>")
-        except SyntaxError as error:
-            span = self._span(error.lineno or 1, error.lineno or 1, error.offset or 1)
-            raise refusal(span, f"this is not pyDatalog text: {error.msg}") from error
-        block = tree.body[0] if indented else tree
-        assert isinstance(block, ast.Module | ast.If)
-        self.statements: list[ast.stmt] = block.body
+            with warnings.catch_warnings(action="ignore"):
+                self.statements = ast.parse("\n".join(self.lines)).body
+        except (SyntaxError, ValueError) as error:
+            line, what = getattr(error, "lineno", None) or 2, getattr(error, "msg", error)
+            span = self._span(line, line, getattr(error, "offset", None) or 1)
+            raise refusal(span, f"this is not pyDatalog text: {what}") from error
+        except (RecursionError, MemoryError) as error:
+            raise _too_deep(Span(filename)) from error
+        if indented and isinstance(block := self.statements[0], ast.If):
+            if block.orelse:
+                raise self.refused(block)
+            self.statements[:1] = block.body
+        for statement in self.statements:
+            if _depth(statement) > DEPTH:
+                raise _too_deep(self.span(statement))
 
     def span(self, node: ast.AST) -> Span:
         """Return the place of a node, with the text of its lines."""
@@ -69,3 +83,26 @@ class Text:
         what = f"a Python `{kind.__name__.lower()}` cannot be part of a clause"
         fix = "write predicates and comparisons, as in `p(X) <= q(X) & (X > 1)`"
         return refusal(self.span(node), *_REFUSED.get(kind, (what, fix)))
+
+
+def conjuncts(node: ast.expr) -> list[ast.expr]:
+    """Return the literals that `&` joins."""
+    found = []
+    while isinstance(node, ast.BinOp) and isinstance(node.op, ast.BitAnd):
+        found.append(node.right)
+        node = node.left
+    return [node, *reversed(found)]
+
+
+def _depth(statement: ast.AST) -> int:
+    depth, level = 0, [statement]
+    while level:
+        joined = (conjuncts(one) if isinstance(one, ast.expr) else [one] for one in level)
+        level = [inner for one in chain(*joined) for inner in ast.iter_child_nodes(one)]
+        depth += 1
+    return depth
+
+
+def _too_deep(span: Span) -> ProgramError:
+    what = f"a statement exceeds the limit of {DEPTH} levels of operators and brackets"
+    return refusal(span, what, "give a part of it a variable or a clause of its own")

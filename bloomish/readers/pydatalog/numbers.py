@@ -1,0 +1,94 @@
+"""Keeps integers exact in columns that also have floats.
+
+In pyDatalog, 2 and 2.0 are one value. A column of floats does the same, but it rounds integers
+beyond 2**53, and a float is no index. If that may matter to a program, its columns with floats have
+the type `Any` instead, and each whole number is an int.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.type_relations import ANY, FLOAT, INT
+from bloomish.ir import transform
+from bloomish.ir.walk import variables_of, walk
+from bloomish.readers.columns import Place, Types, with_columns
+from bloomish.readers.pydatalog.functions import whole
+
+_SMALL = 2**26
+"""The product of two such integers is still exact as a float."""
+
+
+def typed(program: ir.Program) -> ir.Program:
+    """Return the program with names and types for its columns."""
+    found, types = _with_columns(program, {})
+    if not _mixed(types) or not _needs_integers(program):
+        return found
+    facts = (replace(one, rows=tuple(map(whole.__wrapped__, one.rows))) for one in program.facts)
+    rules = tuple(
+        replace(
+            rule,
+            args=tuple(transform.head_arg(one, _made_whole) for one in rule.args),
+            body=tuple(transform.literal(one, _made_whole) for one in rule.body),
+        )
+        for rule in program.rules
+    )
+    computes = any(isinstance(x, ir.Call) and x.function == "whole" for r in rules for x in walk(r))
+    functions = (*program.functions, *[whole._decl] * computes)
+    program = replace(program, facts=tuple(facts), rules=rules, functions=functions)
+    floats: dict[Place, ir.Type] = {
+        place: ANY for place, evidence in types.items() if FLOAT in evidence
+    }
+    return _with_columns(program, floats)[0]
+
+
+def _with_columns(program: ir.Program, given: dict[Place, ir.Type]) -> tuple[ir.Program, Types]:
+    """Infer the types. A value that is computed from one of no known type may be anything."""
+    found, types = with_columns(program, given)
+    unknown: dict[Place, ir.Type] = {
+        (rule.head, column): ANY
+        for number, rule in enumerate(program.rules)
+        for column, arg in enumerate(rule.args)
+        if types.get((rule.head, column)) and not isinstance(arg, ir.Var | ir.Aggregate)
+        if not all(types.get((number, name)) for name in variables_of(arg))
+    }
+    return with_columns(program, given | unknown) if unknown else (found, types)
+
+
+def _mixed(types: Types) -> bool:
+    return any({INT, FLOAT} <= evidence for evidence in types.values())
+
+
+def _needs_integers(program: ir.Program) -> bool:
+    """Return whether there is a large integer, a product in a recursion, `in`, or a call."""
+    values = [value for one in program.facts for row in one.rows for value in row]
+    for rule in program.rules:
+        if any(isinstance(one, ir.Each) for one in rule.body):
+            return True
+        again = any(isinstance(one, ir.Atom) and one.collection == rule.head for one in rule.body)
+        for part in walk(rule):
+            match part:
+                case ir.Const(value):
+                    values.append(value)
+                case ir.Call():
+                    return True
+                case ir.Binary("*") if again:
+                    return True
+    return any(map(_is_large, values))
+
+
+def _is_large(value: Any) -> bool:
+    if isinstance(value, tuple):
+        return any(map(_is_large, value))
+    return isinstance(value, int) and abs(value) > _SMALL
+
+
+def _made_whole(expr: ir.Expr) -> ir.Expr | None:
+    match expr:
+        case ir.Const(value):
+            return ir.Const(whole.__wrapped__(value))
+        case ir.Binary("+" | "-" | "*" | "/" | "//" | "%") | ir.Call("power"):
+            return ir.Call("whole", (expr,))
+    return None

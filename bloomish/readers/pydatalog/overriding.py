@@ -1,0 +1,132 @@
+"""Lets a later clause of a function override an earlier one, as in pyDatalog.
+
+An earlier clause gets a guard for each later one, which says that the later one does not apply. If
+the later one calls the function again, then the guard leaves out that call: rules cannot negate
+their own results. A further rule makes the tick fail if that call finds no value after all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import reduce
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.ir import transform
+from bloomish.ir.binding import assigned
+from bloomish.ir.walk import variables_of
+from bloomish.readers.pydatalog.literals import ORIGIN, is_function, unpacked
+
+Body = tuple[ir.Literal, ...]
+
+
+@dataclass
+class Overriding:
+    """What the clauses of functions need, so that only one gives a value for a key."""
+
+    guards: dict[int, list[ir.Literal]] = field(default_factory=dict)
+    """By the place of a rule among all rules."""
+    helpers: list[ir.Rule] = field(default_factory=list)
+    alarms: list[tuple[ir.Atom, ir.Rule]] = field(default_factory=list)
+    """Rules that fail for a key, each with its function and that key."""
+
+
+def cycles_of(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
+    """Return for each relation those that it reads and that read it, and itself."""
+    graph = nx.DiGraph()
+    for rule in rules:
+        graph.add_node(rule.head)
+        graph.add_edges_from((rule.head, x.collection) for x in rule.body if isinstance(x, ir.Atom))
+    return {name: cycle for cycle in nx.strongly_connected_components(graph) for name in cycle}
+
+
+def overriding(rules: Sequence[ir.Rule]) -> Overriding:
+    """Return the guards for the clauses of all functions that have several."""
+    cycles, clauses = cycles_of(rules), dict[str, list[int]]()
+    for place, rule in enumerate(rules):
+        clauses.setdefault(rule.head, []).append(place)
+    found = Overriding()
+    for head, places in clauses.items():
+        if not is_function(head) or len(places) == 1:
+            continue
+        tests = [_Applies(rules[place], place, cycles[head]) for place in places]
+        found.helpers += [one.helper for one in tests[1:] if one.helper]
+        for number, earlier in enumerate(tests):
+            keys, later = earlier.rule.args[:-1], tests[number + 1 :]
+            found.guards[places[number]] = [one.at(keys, negated=True) for one in later]
+        for number, test in enumerate(tests):
+            if number and not test.exact:
+                found.alarms += [_alarm(one, test, places[number]) for one in tests[:number]]
+    return found
+
+
+class _Applies:
+    """The test whether a clause gives a value for a key, without its recursive calls."""
+
+    def __init__(self, rule: ir.Rule, place: int, cycle: Container[str]) -> None:
+        self.rule = rule
+        self.keys = tuple(ir.Var(f"key_{number}") for number in range(len(rule.args) - 1))
+        self.body = tuple(_without_calls(rule.body, rule.args[:-1], cycle))
+        self.exact = len(self.body) == len(rule.body)
+        self.condition = self._condition()
+        self.helper = None
+        if self.condition is None:
+            name = f"{rule.head.partition('[')[0]}_overridden/{place}."
+            self.helper = ir.Rule("", name, rule.args[:-1], "<=", self.body, ORIGIN, rule.span)
+
+    def _condition(self) -> ir.Expr | None:
+        """Return the test as an expression over `keys`, or None if it reads a relation."""
+        values: dict[str, ir.Expr] = {one.name: one for one in self.keys}
+        tests: list[ir.Expr] = []
+        pairs = zip(self.rule.args[:-1], self.keys, strict=True)
+        matches = (x for key, given in pairs for x in unpacked(key, given, self.rule.span))  # type: ignore[arg-type]
+        for literal in (*matches, *self.body):
+            if pair := assigned(literal, values.keys()):
+                values[pair[0]] = _replaced(pair[1], values)
+            elif isinstance(literal, ir.Atom) or variables_of(literal) - values.keys():
+                return None
+            elif isinstance(literal, ir.Each):
+                tests.append(_replaced(ir.Call("has", (literal.source, *literal.items)), values))
+            else:
+                tests.append(_replaced(literal.test, values))
+        return reduce(lambda a, b: ir.Binary("and", a, b), tests) if tests else ir.Const(True)
+
+    def at(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
+        """Return the test for some keys."""
+        given = tuple(one for one in keys if not isinstance(one, ir.Aggregate))
+        if self.condition is None:
+            assert self.helper is not None
+            return ir.Atom(self.helper.head, given, negated, span=self.rule.span)
+        test = _replaced(self.condition, {x.name: y for x, y in zip(self.keys, given, strict=True)})
+        return ir.Condition(ir.Unary("not", test) if negated else test, self.rule.span)
+
+
+def _replaced(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
+    return transform.expr(expr, lambda one: values[one.name] if isinstance(one, ir.Var) else None)
+
+
+def _without_calls(
+    body: Body, keys: Sequence[ir.HeadArg], cycle: Container[str]
+) -> Iterator[ir.Literal]:
+    """Yield the literals that neither call a function of a cycle nor use the result of a call."""
+    known, lost = {name for key in keys for name in variables_of(key)}, set[str]()
+    for literal in body:
+        names = variables_of(literal)
+        if names & lost or (isinstance(literal, ir.Atom) and literal.collection in cycle):
+            lost |= names - known
+        else:
+            known |= names
+            yield literal
+
+
+def _alarm(earlier: _Applies, later: _Applies, place: int) -> tuple[ir.Atom, ir.Rule]:
+    """Return a rule that fails where pyDatalog would go back from a later to an earlier clause."""
+    rule = earlier.rule
+    keys = tuple(one for one in rule.args[:-1] if not isinstance(one, ir.Aggregate))
+    missing = ir.Atom(rule.head, (*keys, ir.Wild()), negated=True, span=rule.span)
+    body = (*earlier.body, later.at(keys, negated=False), missing)
+    fails = ir.Call("no_value", (ir.Const(later.rule.span.line), ir.TupleExpr(keys)))
+    name = f"{rule.head.partition('[')[0]}_without_value/{place}."
+    return missing, replace(rule, head=name, args=(fails,), body=body, origin=ORIGIN)
