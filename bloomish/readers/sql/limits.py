@@ -1,4 +1,4 @@
-"""How large SQL and its templates may be. docs/reference/sql.md states these numbers."""
+"""How large SQL and its templates may be. docs/reference/limits.md states these numbers."""
 
 from __future__ import annotations
 

@@ -3,7 +3,9 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -195,35 +197,33 @@ def test_a_dump(dialect: str, text: str, named: bool) -> None:
 T = "CREATE TABLE t (id INT PRIMARY KEY, a INT, CONSTRAINT u UNIQUE (a), b INT);"
 ALL, ONE = "AS SELECT id FROM t;", "AS SELECT id FROM t LIMIT 1;"
 BY_A, BY_ID = (f"CREATE VIEW v AS SELECT * FROM t ORDER BY {one} LIMIT 1;" for one in ("a", "id"))
+MIGRATIONS = [
+    (f"CREATE VIEW v {ONE} CREATE OR REPLACE VIEW v {ALL}", {"v": ""}),
+    (f"CREATE VIEW v {ALL} CREATE VIEW w AS SELECT * FROM v; CREATE OR REPLACE VIEW v {ONE}", {"v": "tie", "w": "tie"}),
+    (f"CREATE VIEW v {ONE} DROP VIEW v; CREATE VIEW v {ALL}", {"v": ""}),
+    (f"CREATE VIEW v {ONE} CREATE VIEW IF NOT EXISTS v {ALL}", {"v": "tie"}),
+    (f"CREATE VIEW v {ONE} CREATE VIEW v {ALL}", {"v at line 1": "tie", "v": ""}),
+    (f"CREATE VIEW v {ONE} CREATE VIEW w AS SELECT * FROM v; CREATE VIEW x {ALL} DROP VIEW v CASCADE", {"x": ""}),
+    (f"CREATE VIEW v {ONE} INSERT INTO s SELECT * FROM v; CREATE OR REPLACE VIEW v {ALL}", {"v at line 1": "tie", "s": "latch", "v": ""}),
+    (f"CREATE VIEW v {ONE} ALTER VIEW v RENAME TO w; CREATE VIEW x AS SELECT * FROM w", {"w": "tie", "x": "tie"}),
+    (f"{BY_ID} ALTER TABLE t RENAME TO s", {"v": "top-n"}),
+    (f"ALTER TABLE t DROP CONSTRAINT u; {BY_A}", {"v": "tie"}),
+    (f"ALTER TABLE t DROP CONSTRAINT u; {BY_ID}", {"v": "top-n"}),
+    (f"ALTER TABLE t DROP CONSTRAINT t_b_fkey; {BY_ID}", {"v": "top-n"}),
+    (f"ALTER TABLE t DROP CONSTRAINT t_pkey; {BY_ID}", {"v": "tie"}),
+    (f"ALTER TABLE t DROP PRIMARY KEY; {BY_ID}", {"v": "tie"}),
+    (f"ALTER TABLE t DROP COLUMN a, ADD a INT; {BY_A}", {"v": "tie"}),
+    (f"ALTER TABLE t DROP COLUMN a; ALTER TABLE t RENAME COLUMN id TO a; {BY_A}", {"v": "top-n"}),
+    (f"{BY_A} ALTER TABLE t RENAME COLUMN a TO c", {"v": "top-n"}),
+    (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t (a) WHERE b > 0; {BY_A}", {"v": "tie"}),
+    (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t ((a + b)); {BY_A}", {"v": "tie"}),
+    (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t (abs(a) DESC); {BY_A}", {"v": "top-n"}),
+    (f"CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; DELETE FROM t; END; CREATE VIEW v {ALL}", {"v": ""}),
+    (f"\n-- +goose Up\nCREATE VIEW v {ONE}\n-- +goose Down\nDROP VIEW v;", {"v": "tie"}),
+]  # fmt: skip
 
 
-@pytest.mark.parametrize(
-    ("text", "verdicts"),
-    [
-        (f"CREATE VIEW v {ONE} CREATE OR REPLACE VIEW v {ALL}", {"v": ""}),
-        (f"CREATE VIEW v {ALL} CREATE VIEW w AS SELECT * FROM v; CREATE OR REPLACE VIEW v {ONE}", {"v": "tie", "w": "tie"}),
-        (f"CREATE VIEW v {ONE} DROP VIEW v; CREATE VIEW v {ALL}", {"v": ""}),
-        (f"CREATE VIEW v {ONE} CREATE VIEW IF NOT EXISTS v {ALL}", {"v": "tie"}),
-        (f"CREATE VIEW v {ONE} CREATE VIEW v {ALL}", {"v at line 1": "tie", "v": ""}),
-        (f"CREATE VIEW v {ONE} CREATE VIEW w AS SELECT * FROM v; CREATE VIEW x {ALL} DROP VIEW v CASCADE", {"x": ""}),
-        (f"CREATE VIEW v {ONE} INSERT INTO s SELECT * FROM v; CREATE OR REPLACE VIEW v {ALL}", {"v at line 1": "tie", "s": "latch", "v": ""}),
-        (f"CREATE VIEW v {ONE} ALTER VIEW v RENAME TO w; CREATE VIEW x AS SELECT * FROM w", {"w": "tie", "x": "tie"}),
-        (f"{BY_ID} ALTER TABLE t RENAME TO s", {"v": "top-n"}),
-        (f"ALTER TABLE t DROP CONSTRAINT u; {BY_A}", {"v": "tie"}),
-        (f"ALTER TABLE t DROP CONSTRAINT u; {BY_ID}", {"v": "top-n"}),
-        (f"ALTER TABLE t DROP CONSTRAINT t_b_fkey; {BY_ID}", {"v": "top-n"}),
-        (f"ALTER TABLE t DROP CONSTRAINT t_pkey; {BY_ID}", {"v": "tie"}),
-        (f"ALTER TABLE t DROP PRIMARY KEY; {BY_ID}", {"v": "tie"}),
-        (f"ALTER TABLE t DROP COLUMN a, ADD a INT; {BY_A}", {"v": "tie"}),
-        (f"ALTER TABLE t DROP COLUMN a; ALTER TABLE t RENAME COLUMN id TO a; {BY_A}", {"v": "top-n"}),
-        (f"{BY_A} ALTER TABLE t RENAME COLUMN a TO c", {"v": "top-n"}),
-        (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t (a) WHERE b > 0; {BY_A}", {"v": "tie"}),
-        (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t ((a + b)); {BY_A}", {"v": "tie"}),
-        (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t (abs(a) DESC); {BY_A}", {"v": "top-n"}),
-        (f"CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; DELETE FROM t; END; CREATE VIEW v {ALL}", {"v": ""}),
-        (f"\n-- +goose Up\nCREATE VIEW v {ONE}\n-- +goose Down\nDROP VIEW v;", {"v": "tie"}),
-    ],
-)  # fmt: skip
+@pytest.mark.parametrize(("text", "verdicts"), MIGRATIONS)
 def test_a_migration(text: str, verdicts: dict[str, str]) -> None:
     assert {one.name: worst(one) for one in check_sql(T + text).verdicts} == verdicts
 
@@ -274,3 +274,21 @@ def test_checking_nothing_is_no_success(text: str, tmp_path: Path, capsys) -> No
 def test_running_neither_nothing_nor_without_the_rows_of_a_dump(text: str) -> None:
     with pytest.raises(ProgramError, match="no table, view or query|COPY T cannot"):
         read_sql(text)
+
+
+@pytest.mark.parametrize("texts", [150, pytest.param(20_000, marks=pytest.mark.campaign)])
+def test_a_damaged_script_gets_a_report(texts: int) -> None:
+    statuses = {check_sql(damaged(Random(seed))).status for seed in range(texts)}
+    assert statuses == {0, 1, 2, 3}
+
+
+def damaged(random: Random) -> str:
+    """Return a piece of a dump or a migration, in which some words are missing or out of place."""
+    migrations = [T + text for text, _ in MIGRATIONS]
+    lines = random.choice([POSTGRES, MYSQL, SQL_SERVER, ORACLE, *random.sample(migrations, 4)])
+    start = random.randrange(lines.count("\n") + 1)
+    words = re.findall(r"\w+|\W", "\n".join(lines.split("\n")[start : start + 6])) or [""]
+    for _ in range(random.randint(1, 3)):
+        place = random.randrange(len(words))
+        words[place : place + random.randrange(4)] = [random.choice([";", " ", *words])]
+    return "".join(words)

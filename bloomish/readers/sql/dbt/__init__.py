@@ -1,4 +1,4 @@
 """Turns templates and the models of dbt projects into SQL, without running anything of theirs.
 
-`process.rendered` is the way in. All other modules run in its child process, and import no sqlglot.
+`process.rendered` is the way in. It renders in a child process, so no module here imports sqlglot.
 """

@@ -7,17 +7,16 @@ without end: `'x' * 10**12` is one step, which only the operating system can sto
 from __future__ import annotations
 
 import json
-import os
-import resource
 import signal
 import subprocess
 import sys
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict
-from pathlib import Path, PurePath
+from pathlib import PurePath
 
 from bloomish.ir.errors import BloomishError
+from bloomish.readers.sql.dbt.layout import Layouts, absolute
 from bloomish.readers.sql.dbt.model import Model, Storage
 from bloomish.readers.sql.lexical import is_template
 from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
@@ -49,13 +48,11 @@ def rendered(texts: Iterable[tuple[str, str]], dialect: str = "") -> dict[str, M
 
 
 def _templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
-    from bloomish.readers.sql.dbt.layout import Layouts, absolute
-
     layouts = Layouts()
     return {
         name: text
         for name, text in texts
-        if is_template(text, dialect) or ((one := layouts.of(name)) and one.place(absolute(name)))
+        if ((one := layouts.of(name)) and one.place(absolute(name))) or is_template(text, dialect)
     }
 
 
@@ -63,7 +60,7 @@ def _child(pending: Texts, done: Mapping[str, Model], dialect: str) -> tuple[lis
     """Return a line of JSON for each model that a child finishes, and its exit status."""
     job = {"texts": pending, "done": [*done], "dialect": dialect, "seconds": TEMPLATE_SECONDS}
     # Nothing is imported from the working directory, which may hold the files under check.
-    root = Path(os.path.abspath(__file__)).parents[4]
+    root = absolute(__file__).parents[4]
     code = f"import sys; sys.path.append({str(root)!r}); from {__name__} import main; main()"
     child = subprocess.run(
         [sys.executable, "-P", "-c", code], input=json.dumps(job), capture_output=True, text=True
@@ -75,7 +72,8 @@ def _child(pending: Texts, done: Mapping[str, Model], dialect: str) -> tuple[lis
 
 def main() -> None:
     """Render the texts on the standard input, and write their models to the standard output."""
-    from bloomish.readers.sql.dbt.layout import absolute
+    import resource
+
     from bloomish.readers.sql.dbt.render import Projects
 
     job = json.load(sys.stdin)

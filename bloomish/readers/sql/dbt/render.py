@@ -243,9 +243,9 @@ class _Rendering:
         changes = re.compile(rf"{_CHANGES}\S*?\b{re.escape(self.model.name)}\b", re.I)
         for hook in hooks:
             sql = str(context.value(hook))
-            unknown = context.sandbox.unknown(context.sandbox.worst([sql]))
-            whole = unknown and (unknown.kind is Kind.CODE or len(sql) == 1)
-            if changes.search(sql) or (whole and re.search(r"\bthis\b", str(hook))):
+            written = re.sub(r"\{\{\s*this\s*\}\}", lambda _: self.model.name, str(hook))
+            passes_on = MARK.search(sql) and re.search(r"\{\{[^}]*\bthis\b", written)
+            if changes.search(sql) or changes.search(written) or passes_on:
                 raise Unreadable(f"a hook may change the rows of this model: {hook}")
         if any(map(changes.search, context.statements)):
             raise Unreadable("a query in the template changes the rows of this model")

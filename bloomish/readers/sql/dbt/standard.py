@@ -6,12 +6,10 @@ whose name begins with `dbt_`, because only their arguments matter to a verdict.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from typing import Any
 
 Macros = dict[str, Callable[..., Any]]
-_UNIT = re.compile("(nano|micro|milli)?second|minute|hour|day|(iso)?week|month|quarter|year", re.I)
 _TYPES = {
     "string": "text", "timestamp": "timestamp", "float": "float", "numeric": "numeric",
     "bigint": "bigint", "int": "int", "boolean": "boolean",
@@ -22,21 +20,22 @@ def _argument(value: Any) -> str:
     """Return an argument of a macro as SQL: a text is usually an expression."""
     if isinstance(value, list | tuple):
         return ", ".join(map(_argument, value)) or "null"
-    text = "null" if value is None else str(value).strip()
-    return f"'{text}'" if not text or _UNIT.fullmatch(text) else text
+    return "null" if value is None else str(value).strip() or "''"
 
 
-def _function(name: str, most: int | None = None) -> Callable[..., str]:
-    """Return a macro that calls a function with its first arguments."""
+def _function(name: str, most: int | None = None, unit: int | None = None) -> Callable[..., str]:
+    """Return a macro that calls a function with its first arguments. One may be a `unit`."""
 
     def macro(*args: Any, **named: Any) -> str:
-        return f"{name}({', '.join(map(_argument, [*args, *named.values()][:most]))})"
+        given = [*enumerate(args), *named.items()][:most]
+        shown = (f"'{one}'" if key in (unit, "datepart") else _argument(one) for key, one in given)
+        return f"{name}({', '.join(shown)})"
 
     return macro
 
 
-def _scalars(names: str, most: int | None = None) -> Macros:
-    return {name: _function(f"dbt_{name}", most) for name in names.split()}
+def _scalars(names: str, most: int | None = None, unit: int | None = None) -> Macros:
+    return {name: _function(f"dbt_{name}", most, unit) for name in names.split()}
 
 
 def _constant(text: str) -> Callable[..., str]:
@@ -58,11 +57,8 @@ def _listagg(
     return f"array_agg({measure} {order_by_clause or ''})"
 
 
-def _series(*args: Any, **named: Any) -> str:
-    """Return a query whose rows depend on the arguments alone."""
-    rows = _function("dbt_series")(*args, **named)
-    unit = next(filter(_UNIT.fullmatch, map(str, (*args, *named.values()))), "")
-    return f"select {rows} as {f'date_{unit}' if unit else 'generated_number'}"
+def _spine(datepart: Any, start_date: Any, end_date: Any) -> str:
+    return f"select dbt_dates({start_date}, {end_date}) as date_{datepart}"
 
 
 def _star(*args: Any, **named: Any) -> str:
@@ -81,7 +77,10 @@ def _deduplicate(relation: Any, partition_by: Any, order_by: Any) -> str:
 
 
 DBT: Macros = {
-    **_scalars("dateadd datediff date_trunc last_day date hash concat length position replace"),
+    **_scalars("dateadd date_trunc", unit=0),
+    **_scalars("last_day", unit=1),
+    **_scalars("datediff", unit=2),
+    **_scalars("date hash concat length position replace"),
     **_scalars("right split_part cast_bool_to_text array_append array_concat equals"),
     **_scalars("array_construct", 1),
     **{f"type_{name}": _constant(text) for name, text in _TYPES.items()},
@@ -96,8 +95,8 @@ DBT: Macros = {
     "listagg": _listagg,
     "string_literal": lambda value: f"'{value}'",
     "escape_single_quotes": lambda expression: str(expression).replace("'", "''"),
-    "date_spine": _series,
-    "generate_series": _series,
+    "date_spine": _spine,
+    "generate_series": lambda upper_bound: f"select dbt_up_to({upper_bound}) as generated_number",
     "should_full_refresh": lambda: False,
     "set_sql_header": _constant(""),
 }
