@@ -180,3 +180,9 @@ def test_control_characters_are_shown_and_json_stays_valid(monkeypatch):
     text, data, own = written.getvalue().decode().split("\n")
     assert (text, json.loads(data), own) == ("é\\u001b[31m\\u000d\t", "\x9b\u202e", "\x1b[K")
     assert data.isascii()
+
+
+def test_a_name_is_text_in_the_status(folder):
+    (folder / "cluster.toml").write_text(CLUSTER.replace("shop-0", '"db[/eu]\\u001b[2J-0"'))
+    status, said, _ = process("status", "--cluster", "cluster.toml")
+    assert status == 1 and said.count("db[/eu]\\u001b[2J-0") > 1 and "\x1b" not in said

@@ -8,6 +8,8 @@ LINE = 64 * 2**20
 """Characters in one line of a file."""
 ROW = 16 * 2**20
 """Characters in one row of a table."""
+CELLS = 20_000
+"""Cells in one row of a table, with those that are ignored."""
 FILE = 256 * 2**20
 """Characters in a file that is read whole, such as a program."""
 EXPRESSION = 300

@@ -13,7 +13,6 @@ from bloomish.runtime.input.records import Dialect, Line, Record
 
 _SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
-_IGNORED = re.compile(r"[\s_-]+")
 
 Fits = Callable[[Sequence[str], Dialect], bool]
 """Returns whether cells are a row without a header."""
@@ -29,7 +28,8 @@ class Unclear(ValueError):
 
 def folded(name: str) -> str:
     """Return a name without case, spaces, hyphens and underscores."""
-    return _IGNORED.sub("", unicodedata.normalize("NFKC", name).casefold())
+    name = unicodedata.normalize("NFKC", name).casefold()
+    return "".join(name.replace("_", "").replace("-", "").split())
 
 
 class Names:
@@ -124,7 +124,7 @@ def _is_data(
     line: Record, records: Sequence[Record], dialect: Dialect, names: Names, fits: Fits
 ) -> bool:
     """Return whether a line that names only some columns is a row, and no header."""
-    cells = next((one.value for one in records if one.line == line.line), [])
+    cells: Sequence[str] = next((one.value for one in records if one.line == line.line), [])
     if not fits(cells, dialect):
         return False
     numbers = any(not any(map(str.isalpha, cell)) for cell in cells if cell)

@@ -23,6 +23,7 @@ _INSIDE = re.compile(r'(?:[^"]++|"")*+')
 _BY_SPREADSHEET = re.compile(r'"(?:[^"]*+"")++[^"]*+"')
 _SPACE = re.compile(r"\s*")
 _PADDING = " \t\n\u00a0"
+_TOO_WIDE = f"the row has more than the limit of {limits.CELLS:,} cells"
 _TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
 
 
@@ -55,13 +56,18 @@ class Dialect:
                     continue
                 if any(cells) or len(cells) == 1:
                     yield Record(number, cells)
+            elif line.count(self.separator) >= limits.CELLS:
+                yield Record(number, fault=_TOO_WIDE)
             elif any(cells := [cell.strip(_PADDING) for cell in line.split(self.separator)]):
                 yield Record(number, list(map(_literal, cells)) if '""' in line else cells)
 
     def _quoted(self, line: str, rest: Iterator[Line]) -> list[str]:
         """Return the cells of a row that has quotes.  It takes more lines while a quote is open."""
-        cells, at, size = [], 0, len(line)
+        cells: list[str] = []
+        at, size = 0, len(line)
         while at <= len(line):
+            if len(cells) == limits.CELLS:
+                raise ValueError(_TOO_WIDE)
             parts = []
             if opening := _OPENING.match(line, at):
                 at = opening.end()

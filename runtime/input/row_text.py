@@ -269,13 +269,14 @@ class _Table:
         if not self._dialect.quoting and any(c[:1] == '"' == c[1:][-1:] for c in cells):
             self._reader.note(record.line, "quotes are text in TSV; in a `.csv` file they are not")
         if headed and self._sums:
-            numbers: dict[int, Any] = {at: row[at] or 0 for at in self._sums}
-            if self._count > 1 and any(map(_TOTAL.fullmatch, cells)):
-                if any(n and math.isclose(n, self._sums[at]) for at, n in numbers.items()):
-                    fix = "delete it; if it is a row, move it to the top"
-                    raise Unclear(record.line, "this line is the total of the rows above", fix)
-            for at, number in numbers.items():
-                self._sums[at] += number
+            numbers: Any = row
+            for at, above in self._sums.items():
+                if number := numbers[at]:
+                    is_sum = self._count > 1 and math.isclose(number, above)
+                    if is_sum and any(map(_TOTAL.fullmatch, cells)):
+                        fix = "delete it; if it is a row, move it to the top"
+                        raise Unclear(record.line, "this line is the total of the rows above", fix)
+                    self._sums[at] = above + number
             self._count += 1
         return row
 

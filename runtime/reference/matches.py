@@ -350,7 +350,7 @@ class BodyPlan:
                 return [(Unknown(failure),) * count]
 
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
-            joined = []
+            joined: list[Match] = []
             for match in matches:
                 if len(joined) > self._most + len(matches):
                     raise TooManyMatches

@@ -232,6 +232,9 @@ def test_reported_lines_are_skipped():
 
 def test_a_row_has_a_limit_far_above_that_of_pythons_csv(monkeypatch):
     assert read(f'a,"{"x" * 500_000}"\n') == [("a", "x" * 500_000)]
+    for cell in ("a,", '"a",'):
+        with pytest.raises(BadRow, match="the limit of 20,000 cells"):
+            read(cell * 30_000)
     monkeypatch.setattr(limits, "ROW", 100)
     for text in ("a," + "x" * 200, 'a,"' + "x\n" * 200):
         with pytest.raises(BadRow, match=r"file:1: .*the limit of"):

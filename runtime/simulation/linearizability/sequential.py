@@ -94,7 +94,7 @@ class _Search:
     def __init__(self, operations: Sequence[ClientOperation], model: ObjectModel) -> None:
         self.model = model
         self.keys: dict[str, int] = {}
-        lanes: dict[int, list[_ProcessStep]] = {}
+        lanes: dict[int | str, list[_ProcessStep]] = {}
         for one in operations:
             effect = model.effect(one)
             key = self.keys.setdefault(json_text(one.key), len(self.keys))
