@@ -156,7 +156,7 @@ function choose(id) {
     const head = make("h3", "", "flagged");
     head.append(make("b", `${point.id} ${point.kind}`));
     side.append(head, make("p", point.why));
-    if (point.gate) side.append(make("p", `order matters ${point.gate}`, "word"));
+    if (point.gate) side.append(make("p", `order matters: ${point.gate}`, "word"));
     if (point.guards.length) side.append(make("p", `guarded by ${point.guards.join(", ")}`));
     side.append(list(point.fixes));
   }
