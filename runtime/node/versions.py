@@ -119,12 +119,17 @@ def open_version(
         check_upgrade(program, newest.program, path)
     version = newest
     if runs != newest.name:
-        externals = _old_externals(programs[runs], newest, OUR_FUNCTIONS | ours)
-        version = Version(programs[runs], externals)
+        version = saved_version(path, programs[runs], newest)
     store = open_store(path, address, version.program, version.values, TABLES)
     store.set_note(FUNCTIONS, json.dumps(ours | _our_digests(newest)))
     store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
     return version, store
+
+
+def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:
+    """Return a program of a store with its functions.  Raise BloomishError if one has changed."""
+    ours = OUR_FUNCTIONS | json.loads(saved_note(path, FUNCTIONS) or "{}")
+    return Version(program, _old_externals(program, newest, ours))
 
 
 def adopt(version: Version) -> dict[str, Callable[[Row], Row]]:
