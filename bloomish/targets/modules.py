@@ -168,7 +168,9 @@ def _refuse_exception(error: BaseException, file: str) -> NoReturn:
         what = "the file ends the process while it is loaded"
         fix = 'put the code that runs the program under `if __name__ == "__main__":`'
     else:
-        what, fix = f"{type(error).__name__}: {error}", ""
+        # Python 3.14 wraps this message in another one.
+        text = re.sub(r"^cannot use .* \((unhashable type: .*)\)$", r"\1", str(error))
+        what, fix = f"{type(error).__name__}: {text}", ""
         for pattern, known, hint in _HINTS:
             if pattern.search(str(error)):
                 code, fix = known, hint
