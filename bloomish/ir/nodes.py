@@ -224,6 +224,21 @@ HeadArg = Expr | Aggregate
 
 
 @dataclass(frozen=True, slots=True)
+class InOrder:
+    """Advice to read an atom's rows in the order of a column, once the variables `after` are bound.
+
+    An evaluator then skips the rows that a comparison of this column excludes.  With `first`, it
+    may also stop when the rows so far have derived that many head rows.  So whatever reads the head
+    must need only its first rows in this order, for each value of `after`.
+    """
+
+    column: int
+    after: tuple[str, ...]
+    descending: bool = False
+    first: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Atom:
     """`link(x, y)` or `notin(link(x, y))`, with one argument per column.
 
@@ -237,6 +252,7 @@ class Atom:
     negated: bool = False
     at: int | None = None
     span: Span = field(default_factory=Span, compare=False)
+    order: InOrder | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

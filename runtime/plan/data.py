@@ -29,6 +29,16 @@ NO_RELATION = -1
 # ------------------------------------------------------------------------ steps
 
 
+class Order(NamedTuple):
+    """Read an index in the order of a column: see `ir.InOrder`."""
+
+    column: int
+    descending: bool
+    first: int
+    least: Data | None  # a register or constant: later steps drop the rows below it
+    most: Data | None
+
+
 class AtomStep(NamedTuple):
     """Go on with each matching row of a relation, or ("absent") go on if no row matches."""
 
@@ -43,6 +53,7 @@ class AtomStep(NamedTuple):
     binds: list[tuple[int, int]]  # (column, the register that takes its value)
     checks: list[tuple[int, Data]]  # (column, the value that it must have)
     equal: list[tuple[int, int]]  # pairs of columns that must have the same value
+    order: Order | None = None
 
 
 class EachStep(NamedTuple):

@@ -21,13 +21,14 @@ from bloomish.runtime.plan.data import (
     Data,
     EachStep,
     HeadValue,
+    Order,
     RelationPlan,
     Step,
     TestStep,
     ValueStep,
 )
 from bloomish.runtime.plan.expressions import ANY
-from bloomish.runtime.plan.order import prefer, sought, usable
+from bloomish.runtime.plan.order import bounds, prefer, sought, usable
 from bloomish.runtime.plan.rule import PlannedRule
 
 WIDEST = 16
@@ -244,16 +245,35 @@ class _Steps:
                 register = planned.fresh()
                 binds.append((column, register))
                 self.compare_later(register, arg, types[column])
+        in_order = None if driven else self._order(atom, spec, known)
         self._bound |= first.keys()
         # Reading the rows of an event once is quicker than building an index for them.
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
         if driven or read_once:
             lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
+        elif in_order is not None:
+            columns = sorted(known)
+            lookup = _Lookup(spec.index_on(columns), columns, [known[n] for n in columns], [])
         else:
             lookup = _lookup(spec, known)
         self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
         ordered = relation in planned.stratum and spec.kind == "view"
-        self._atom_step("rows", place, relation, ordered, lookup, binds, equal)
+        self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
+
+    def _order(self, atom: ir.Atom, spec: RelationPlan, known: dict[int, Data]) -> Order | None:
+        """Return how to read an atom in order, if it asks for that and may have many rows."""
+        planned, advice = self._planned, atom.order
+        if advice is None or spec.ephemeral or not planned.rule.each_tick:
+            return None
+        by_key = known.keys() >= set(range(spec.key))
+        if by_key or advice.column in known or len(known) > WIDEST:
+            return None
+        first = advice.first if self._bound >= set(advice.after) else 0
+        found = bounds(planned, atom.args[advice.column], self._bound)
+        least, most = (
+            self._operand(found[side], ANY) if side in found else None for side in ("least", "most")
+        )
+        return Order(advice.column, advice.descending, first, least, most)
 
     def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:
         planned = self._planned
@@ -275,14 +295,12 @@ class _Steps:
         lookup: _Lookup,
         binds: list[tuple[int, int]],
         equal: list[tuple[int, int]],
+        in_order: Order | None = None,
     ) -> None:
         same = relation in self._planned.stratum
         access, columns, key, checks = lookup
-        self._steps.append(
-            AtomStep(
-                kind, place, relation, same, ordered, access, columns, key, binds, checks, equal
-            )
-        )
+        found = (access, columns, key, binds, checks, equal, in_order)
+        self._steps.append(AtomStep(kind, place, relation, same, ordered, *found))
 
     def _each(self, place: int, literal: ir.Each) -> None:
         planned = self._planned

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.ir.binding import Names, assigned, assignments, firmness
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import conjuncts, variables_of, walk
 from bloomish.runtime.plan.expressions import equals_exactly
 from bloomish.runtime.plan.rule import PlannedRule
 
@@ -23,6 +23,8 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
     if isinstance(literal, ir.Each):
         return (1,)
     if isinstance(literal, ir.Atom):
+        if literal.order is not None and not bound >= set(literal.order.after):
+            return (-2,)
         if _is_guard(planned, literal):
             return (4,)
         known = _known_columns(planned, literal, relation, bound)
@@ -55,6 +57,19 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
                 if usable(value, bound) and expressions.type(value, types) == type_:
                     return value
     return None
+
+
+def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> dict[str, ir.Expr]:
+    """Return known values that the conditions say a variable is at "least", and at "most"."""
+    found = {}
+    for literal in planned.literals:
+        for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
+            if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
+                low, high = (test.left, test.right)[:: 1 if "<" in test.op else -1]
+                for name, side, value in (("most", low, high), ("least", high, low)):
+                    if side == arg and usable(value, bound):
+                        found[name] = value
+    return found
 
 
 def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:

@@ -17,6 +17,7 @@ ANY, INT, STR = ir.Plain("Any"), ir.Plain("int"), ir.Plain("str")
 WILD = ir.Wild()
 CALL = ir.Var("call__")
 """Many calls run in one tick.  So each row that belongs to a call begins with its id."""
+NOW = ir.Var("now__")
 
 
 def serving(name: str) -> str:

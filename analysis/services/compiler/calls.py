@@ -23,6 +23,7 @@ from bloomish.analysis.services.compiler.builder import (
     unkeyed,
     unpacked,
 )
+from bloomish.analysis.services.compiler.indexes import for_first
 from bloomish.analysis.services.compiler.invariants import Violations
 from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
 from bloomish.analysis.services.compiler.states import apply
@@ -151,6 +152,7 @@ class Calls:
         rows = out.per_call(f"{path}.answer", unkeyed(declared.columns))
         for rule in self._rules:
             if rule.head == declared.name:
+                rule = for_first(self._service, self._reader.views, operation, rule)
                 out.rule(rows(CALL, *head_of(rule)), *self._body(rule), source=rule)
         row = fresh("v", len(declared.columns))
         whole, found = ir.TupleExpr(row), rows(CALL, *row)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
     CALL,
+    NOW,
     Builder,
     Scratch,
     absent,
@@ -20,21 +21,20 @@ from bloomish.analysis.services.compiler.builder import (
     fresh,
     unkeyed,
 )
+from bloomish.analysis.services.compiler.indexes import for_due
 from bloomish.analysis.services.compiler.states import Changes, State
 from bloomish.analysis.services.compiler.views import Views, computes
 from bloomish.ir import transform
 from bloomish.ir.binding import bindings, is_positive
-from bloomish.ir.service import Written
+from bloomish.ir.service import DUE, Written
 from bloomish.ir.walk import mentions, variables_of
-
-_NOW = ir.Var("now__")
 
 Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
 """Returns what replaces an atom that belongs to the call; None for an atom about the state."""
 
 
 def _timed(expr: ir.Expr) -> ir.Expr | None:
-    return _NOW if isinstance(expr, ir.Now) else None
+    return NOW if isinstance(expr, ir.Now) else None
 
 
 def _with_known(literal: ir.Literal, known: set[str]) -> ir.Literal:
@@ -83,7 +83,7 @@ class Reader:
         self, rule: ir.Rule, *start: ir.Literal, own: Own = lambda literal: None
     ) -> list[ir.Literal]:
         """Return the body of a rule for one call.  `start` or `own` must bind the call's id."""
-        done = [*start, *([atom(self.clock, _NOW)] if mentions(rule, ir.Now) else [])]
+        done = [*start, *([atom(self.clock, NOW)] if mentions(rule, ir.Now) else [])]
         recursive: list[ir.Literal] = []
         waiting: list[ir.Atom] = []
         for literal in (transform.literal(one, _timed) for one in rule.body):
@@ -172,6 +172,8 @@ class Reader:
 
         for name, rows in copies.items():
             for rule in self.views.rules(name):
+                if not places and name.endswith(f".{DUE}"):
+                    rule = for_due(self.service, rule)
                 demand = wanted(CALL, *(rule.args[place] for place in places))
                 body = self.body(rule, demand, own=own)
                 self.out.rule(rows(CALL, *head_of(rule)), *body, source=rule)

@@ -2,9 +2,11 @@
 
 use crate::batch::{Batch, Found, Lanes, Registers, Trail, LANES};
 use crate::exec::{Delta, Exec, Mode, Run, ALL};
-use crate::plan::{Access, Atom};
+use crate::plan::{Access, Atom, Operand, Order};
 use crate::relation::Relation;
+use crate::sorted;
 use crate::values::{hash_words, unrolled, Word};
+use std::collections::BTreeSet;
 
 /// The most columns that a lookup uses.
 const WIDEST: usize = 16;
@@ -131,9 +133,58 @@ impl<'a> Exec<'a, '_> {
             || seen == Seen::Alive && atom.access != Access::Delta && relation.live() == 1;
         let mut search = Search { atom, relation, seen, cap, single };
         search.single |= search.is_by_key();
+        if let (Some(order), Access::Index(slot), false) = (&atom.order, atom.access, search.single)
+        {
+            return self.in_order(at, &search, slot, order, batch);
+        }
         let mut found = Found::new();
         Ok(self.search(at, &search, &mut batch, &mut found)?
             || found.count > 0 && self.take(at, &search, &mut batch, &found)?)
+    }
+
+    /// Go on with the rows of an ordered index, one match after the other.
+    #[inline(never)]
+    fn in_order(
+        &mut self,
+        at: usize,
+        search: &Search,
+        slot: usize,
+        order: &Order,
+        mut batch: Batch,
+    ) -> Run<bool> {
+        let mut room = [0; WIDEST];
+        for lane in batch.lanes {
+            let regs = batch.lane(lane);
+            let key = search.key(regs, &mut room);
+            let Some((index, bucket)) = search.relation.sorted(slot, key, order.column) else {
+                continue;
+            };
+            let rank = |bound: Option<Operand>| {
+                bound.and_then(|bound| sorted::rank(self.env.interner.value(regs.operand(bound))))
+            };
+            let ranks = rank(order.least).unwrap_or(0)..=rank(order.most).unwrap_or(u64::MAX);
+            let mut rows = index.rows(bucket, ranks);
+            let mut next = || if order.descending { rows.next_back() } else { rows.next() };
+            let wanted = if order.first == 0 { usize::MAX } else { order.first };
+            let (mut derived, mut last) = (BTreeSet::<Box<[Word]>>::new(), None);
+            let mut row = next();
+            // Rows of equal rank have no order among them, so all of them count.
+            while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
+                let (mut found, start) = (Found::new(), self.out.len());
+                while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
+                    let fits = search.is_visible(id) && search.passes(batch.lane(lane), id);
+                    found.push_if(fits, lane, id);
+                    (last, row) = (Some(rank), next());
+                }
+                if found.count > 0 && self.take(at, search, &mut batch, &found)? {
+                    return Ok(true);
+                }
+                if order.first > 0 {
+                    derived.extend(self.out[start..].chunks(self.job.head.len()).map(Box::from));
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Return the lanes for which no row matches an atom.

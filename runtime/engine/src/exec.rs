@@ -112,8 +112,8 @@ impl<'a> Job<'a> {
 pub struct Exec<'a, 'e> {
     pub job: &'a Job<'a>,
     pub relations: &'a [Relation],
-    env: &'a mut Env<'e>,
-    out: &'a mut Vec<Word>,
+    pub env: &'a mut Env<'e>,
+    pub out: &'a mut Vec<Word>,
     /// Why a computation has failed, while the run tests the other literals for that match alone.
     pending: Option<String>,
     /// The registers that have no value because of that failure.
@@ -419,7 +419,8 @@ impl Exec<'_, '_> {
             .chain(atom.checks.iter().copied())
             .filter(|&(_, operand)| !self.is_unknown(operand))
             .collect();
-        self.rows(at, &Atom { checks, key: [].into(), access: Access::Scan, ..atom.clone() }, batch)
+        let (key, access) = ([].into(), Access::Scan);
+        self.rows(at, &Atom { checks, key, access, order: None, ..atom.clone() }, batch)
     }
 
     /// Fail the tick, and report the matched rows in the order of the rule's text.

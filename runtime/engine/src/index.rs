@@ -6,6 +6,7 @@
 //! share a key.
 
 use crate::batch::LANES;
+use crate::sorted::Sorted;
 use crate::table::Table;
 use crate::values::{hash_words, Word};
 use std::hint::black_box;
@@ -32,6 +33,8 @@ pub struct Index {
     free: Vec<Vec<u32>>,
     /// For each row: its position in its bucket.
     places: Vec<u32>,
+    /// The same rows in the order of a column, for each column that plans ask for.
+    orders: Vec<Sorted>,
 }
 
 impl Index {
@@ -44,6 +47,7 @@ impl Index {
             ids: Vec::new(),
             free: Vec::new(),
             places: Vec::new(),
+            orders: Vec::new(),
         }
     }
 
@@ -58,6 +62,7 @@ impl Index {
         self.ids.clear();
         self.free.iter_mut().for_each(Vec::clear);
         self.places.clear();
+        self.orders.iter_mut().for_each(|order| *order = Sorted::new(order.column));
     }
 
     #[inline(always)]
@@ -141,8 +146,10 @@ impl Index {
                 }
             };
             self.heads.insert(hash, number);
+            self.orders.iter_mut().for_each(|order| order.link(number, id));
             return;
         };
+        self.orders.iter_mut().for_each(|order| order.link(number, id));
         let mut bucket = self.buckets[number as usize];
         if bucket.len == 1 << bucket.size {
             let start = self.room(bucket.size + 1);
@@ -164,6 +171,7 @@ impl Index {
         let Some(number) = self.heads.find(hash, |known| self.same(data, arity, known, row)) else {
             return;
         };
+        self.orders.iter_mut().for_each(|order| order.unlink(id));
         let bucket = &mut self.buckets[number as usize];
         bucket.len -= 1;
         let Bucket { start, len, size } = *bucket;
@@ -186,14 +194,38 @@ impl Index {
         found.iter_mut().for_each(|one| *one = self.ids[*one as usize].into());
     }
 
+    /// Bring the order by a column up to date. The first call makes it.
+    pub fn sort(&mut self, data: &[Word], arity: usize, column: u16, rank: impl Fn(Word) -> u64) {
+        let at = self.orders.iter().position(|order| order.column == column).unwrap_or_else(|| {
+            let mut order = Sorted::new(column);
+            for (bucket, number) in self.buckets.iter().zip(0..) {
+                let ids = &self.ids[bucket.start as usize..][..bucket.len as usize];
+                ids.iter().for_each(|&id| order.link(number, id));
+            }
+            self.orders.push(order);
+            self.orders.len() - 1
+        });
+        self.orders[at].catch_up(data, arity, rank);
+    }
+
+    /// Return the order by a column.
+    pub fn order(&self, column: u16) -> Option<&Sorted> {
+        self.orders.iter().find(|order| order.column == column)
+    }
+
+    /// Return the bucket of the rows whose indexed columns have these values.
+    #[inline(always)]
+    pub fn bucket(&self, data: &[Word], arity: usize, key: &[Word]) -> Option<u32> {
+        self.heads.find(hash_words(key), |number| {
+            let row = self.sample(data, arity, number);
+            self.columns.iter().zip(key).all(|(&column, &word)| row[usize::from(column)] == word)
+        })
+    }
+
     /// Return the rows whose indexed columns have these values.
     #[inline(always)]
     pub fn rows(&self, data: &[Word], arity: usize, key: &[Word]) -> &[u32] {
-        let found = self.heads.find(hash_words(key), |number| {
-            let row = self.sample(data, arity, number);
-            self.columns.iter().zip(key).all(|(&column, &word)| row[usize::from(column)] == word)
-        });
-        match found {
+        match self.bucket(data, arity, key) {
             Some(number) => {
                 let bucket = self.buckets[number as usize];
                 &self.ids[bucket.start as usize..][..bucket.len as usize]

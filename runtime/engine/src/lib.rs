@@ -35,6 +35,7 @@ mod python;
 mod read;
 mod relation;
 mod snapshot;
+mod sorted;
 mod stage;
 mod state;
 mod steps;

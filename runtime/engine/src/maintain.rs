@@ -27,6 +27,7 @@ use crate::plan::{
     origin_name, Access, DeltaPlan, Kind, Plan, RulePlan, Step, StratumPlan, RULES, TABLE,
 };
 use crate::relation::Relation;
+use crate::sorted;
 use crate::steps::Steps;
 use crate::values::{same_words, Word};
 
@@ -235,6 +236,10 @@ impl Fixpoint<'_, '_> {
     fn prepare(&mut self, steps: &Steps) {
         for index in &steps.indexes {
             self.relations[index.relation].ensure_index(index.slot, &index.columns);
+            if let Some(column) = index.order {
+                let rank = |word| sorted::rank(self.env.interner.value(word)).unwrap_or(0);
+                self.relations[index.relation].sort(index.slot, column, rank);
+            }
         }
     }
 

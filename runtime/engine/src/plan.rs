@@ -254,6 +254,19 @@ pub struct Atom {
     pub equal: Box<[(u16, u16)]>,
     /// The registers of earlier steps that later steps or the head still read.
     pub carried: Box<[u16]>,
+    pub order: Option<Order>,
+}
+
+/// Lets an atom read its index in the order of a column, and leave out rows.
+#[derive(Clone, Debug)]
+pub struct Order {
+    pub column: u16,
+    pub descending: bool,
+    /// Stop when the rows so far have derived this many head rows. 0 means never.
+    pub first: usize,
+    /// Later steps drop the rows whose column is below or above these.
+    pub least: Option<Operand>,
+    pub most: Option<Operand>,
 }
 
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use crate::interner::Interner;
 use crate::lattice::{Lattice, Type};
 use crate::plan::{
     Access, AggregateColumn, AggregateName, AggregatePlan, Atom, BoundPlan, DeltaPlan, Each,
-    FactsPlan, Head, HeadArg, Kind, Operand, Plan, RelationPlan, RulePlan, Step,
+    FactsPlan, Head, HeadArg, Kind, Operand, Order, Plan, RelationPlan, RulePlan, Step,
 };
 use crate::python::from_python;
 use crate::steps::Steps;
@@ -196,7 +196,25 @@ fn read_atom(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Atom> {
         checks: read_operands(&value.getattr("checks")?, interner)?,
         equal: numbers(value, "equal")?,
         carried: Box::default(),
+        order: read_order(&value.getattr("order")?, interner)?,
     })
+}
+
+fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Order>> {
+    if value.is_none() {
+        return Ok(None);
+    }
+    let mut bound = |name: &str| -> PyResult<Option<Operand>> {
+        let bound = value.getattr(name)?;
+        (!bound.is_none()).then(|| read_operand(&bound, interner)).transpose()
+    };
+    Ok(Some(Order {
+        column: value.getattr("column")?.extract()?,
+        descending: value.getattr("descending")?.extract()?,
+        first: value.getattr("first")?.extract()?,
+        least: bound("least")?,
+        most: bound("most")?,
+    }))
 }
 
 fn read_each(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Each> {

@@ -8,6 +8,7 @@
 
 use crate::batch::{Lanes, LANES};
 use crate::index::Index;
+use crate::sorted::Sorted;
 use crate::table::Table;
 use crate::values::{hash_words, same_words, unrolled, Word};
 use std::hint::black_box;
@@ -647,6 +648,19 @@ impl Relation {
             Some(index) => index.rows(&self.data, self.arity, key),
             None => &[],
         }
+    }
+
+    /// Bring the order of an index by a column up to date.
+    pub fn sort(&mut self, slot: usize, column: u16, rank: impl Fn(Word) -> u64) {
+        if let Some(index) = &mut self.indexes[slot] {
+            index.sort(&self.data, self.arity, column, rank);
+        }
+    }
+
+    /// Return the order of an index by a column, and the bucket that has these values.
+    pub fn sorted(&self, slot: usize, key: &[Word], column: u16) -> Option<(&Sorted, u32)> {
+        let index = self.indexes[slot].as_ref()?;
+        index.order(column).zip(index.bucket(&self.data, self.arity, key))
     }
 
     /// Return every word of the rows that are not dropped yet.

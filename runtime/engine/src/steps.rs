@@ -8,6 +8,8 @@ pub struct UsedIndex {
     pub relation: usize,
     pub slot: usize,
     pub columns: Box<[u16]>,
+    /// The column in whose order the plan reads it.
+    pub order: Option<u16>,
 }
 
 /// A join plan.
@@ -39,7 +41,8 @@ impl Steps {
             };
             if let Access::Index(slot) = atom.access {
                 let columns = atom.columns.clone();
-                indexes.push(UsedIndex { relation: atom.relation, slot, columns });
+                let order = atom.order.as_ref().map(|order| order.column);
+                indexes.push(UsedIndex { relation: atom.relation, slot, columns, order });
             }
             let rows = matches!(step, Step::Rows(_));
             recursive |= rows && atom.same && atom.access != Access::Delta;
@@ -69,6 +72,8 @@ fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
             Step::Rows(atom) | Step::Absent(atom) => {
                 atom.carried = needed[..].into();
                 needed.extend(atom.operands().filter_map(Operand::register));
+                let bounds = atom.order.iter().flat_map(|order| [order.least, order.most]);
+                needed.extend(bounds.flatten().filter_map(Operand::register));
             }
             Step::Each(each) => {
                 each.carried = needed[..].into();

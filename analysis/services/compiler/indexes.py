@@ -1,0 +1,70 @@
+"""Finds the rules that an ordered index makes quick: those of `first`, and those of `due`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import CALL, NOW, test
+from bloomish.analysis.services.compiler.views import Views, aggregates_of
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.walk import conjuncts, mentions, variables_of
+
+_SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address")))  # type: ignore[arg-type]
+
+
+def _advised(service: Written, rule: ir.Rule, by: ir.HeadArg, advice: ir.InOrder) -> ir.Rule | None:
+    """Return a rule that reads a table in the order of a variable, if a table has it."""
+    for place, literal in enumerate(rule.body):
+        if is_positive(literal) and literal.collection in service.tables and by in literal.args:
+            column = literal.args.index(by)
+            if service.collections[literal.collection].columns[column].type in _SORTABLE:
+                ordered = replace(literal, order=replace(advice, column=column))
+                return replace(rule, body=(*rule.body[:place], ordered, *rule.body[place + 1 :]))
+    return None
+
+
+def for_first(service: Written, views: Views, operation: ir.Operation, rule: ir.Rule) -> ir.Rule:
+    """Return an `answer` rule that stops after the first rows of each group, if it can.
+
+    Only the engine stops early.  So in the log, where all replicas must fail alike, the rule must
+    not be able to fail.
+    """
+    columns = service.collections[rule.head].columns
+    if not operation.first or aggregates_of(rule) or service.merges(rule.head):
+        return rule
+    by = rule.args[[one.name for one in columns].index(operation.by)]
+    if not isinstance(by, ir.Var) or (operation.kind != "query" and views.can_fail(rule)):
+        return rule
+    after = (CALL.name, NOW.name) if mentions(rule, ir.Now) else (CALL.name,)
+    advice = ir.InOrder(0, after, operation.descending, operation.first)
+    return _advised(service, rule, by, advice) or rule
+
+
+def for_due(service: Written, rule: ir.Rule) -> ir.Rule:
+    """Return a `due` rule that reads only the rows whose time has come, if it can."""
+    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    for comparison in (one for whole in tests for one in conjuncts(whole)):
+        for time, implied in _deadlines(comparison):
+            found = _advised(service, rule, time, ir.InOrder(0, (CALL.name, NOW.name)))
+            if found is not None:
+                return replace(found, body=(*found.body, *implied))
+    return rule
+
+
+def _deadlines(comparison: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
+    """Yield a variable that the time bounds, and a condition that says so directly if needed."""
+    if not isinstance(comparison, ir.Binary) or comparison.op not in ("<", "<=", ">", ">="):
+        return
+    low, high = (comparison.left, comparison.right)[:: 1 if "<" in comparison.op else -1]
+    match low, high:
+        case ir.Var() as time, _ if mentions(high, ir.Now) and not variables_of(high):
+            yield time, []
+        case (ir.Binary("+", ir.Var() as time, ir.Const(int() | float() as age)), ir.Now()) | (
+            ir.Const(int() | float() as age),
+            ir.Binary("-", ir.Now(), ir.Var() as time),
+        ):
+            # The extra second is more than any rounding error.
+            yield time, [test("<=", time, ir.Binary("-", ir.Now(), ir.Const(age - 1)))]
