@@ -88,7 +88,7 @@ class _File(Names):
         path = path_of(name)
         if path and name not in self.layout.owners:
             rest = name.removeprefix(f"{path}.")
-            written = part is not None and not part.paths[path]
+            written = part is not None and (not part.paths[path] or name in part.declared)
             steps = [path, *([rest] if written else rest.split("."))]
         else:
             steps = [name]

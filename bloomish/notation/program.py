@@ -25,7 +25,7 @@ from bloomish.notation.embedding import Embedding, names_of
 from bloomish.notation.literals import Body, Rule
 from bloomish.notation.scope import Scope, current
 from bloomish.notation.service import WithParts, with_service
-from bloomish.notation.source import fail, refresh, span_at, statement_at, user_frame
+from bloomish.notation.source import fail, is_annotated, refresh, span_at, statement_at, user_frame
 
 
 class ClassBody(Scope):
@@ -118,7 +118,7 @@ class ClassBody(Scope):
                 f"`{name}` is inherited from {owner}, whose name Python needs here",
                 f"write `{owner}.{name}`",
             )
-        if name in self.get("__annotations__", {}):
+        if name in self.get("__annotations__", {}) or is_annotated(frame, name):
             fail(
                 "DEC05", f"`{name}` has an annotation but no value", f"write `{name} = table(...)`"
             )
