@@ -19,6 +19,8 @@ from bloomish.targets.roles import roles
 def client(target: str, role: str | None, blocking: bool) -> int:
     """Print a Python class with the inputs and outputs of a program as methods.
 
+    For a service, the methods are its operations and queries.
+
     \b
     Example:
         bloomish client seats.py > seats_client.py

@@ -13,6 +13,7 @@ from unicodedata import normalize
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import structure
@@ -20,11 +21,28 @@ from bloomish.runtime.node.questions import REQUEST
 
 PLAIN = {"Address": "str", "Any": "Any"}
 """Types of columns that have another name in Python."""
-_TAKEN = ("Any", "NamedTuple", "RemoteNode", "Watch")
+_TAKEN = (
+    *("Any", "NamedTuple", "RemoteNode", "Watch", "AsyncIterator", "Iterator", "TypedDict"),
+    *("Unpack", "Ok", "CallOptions", "QueryOptions"),
+)
+_OPTIONS = """
+
+class CallOptions(TypedDict, total=False):
+    idempotency_key: str | None
+    session: str | None
+    timeout: float
+
+
+class QueryOptions(TypedDict, total=False):
+    latest: bool
+    session: str | None
+    timeout: float"""
 
 
 def methods(program: ir.Program, target: str, blocking: bool) -> str:
     """Return the module.  With `blocking`, it is for programs without an event loop."""
+    if program.service is not None:
+        return _module(program, _service_lines(program, blocking), target, blocking)
     inputs = [one for one in program.collections if one.kind == "input"]
     outputs = [one for one in program.collections if one.kind == "output"]
     watched = [one for one in outputs if not _in_dialogue(one)]
@@ -34,21 +52,72 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
     served = [*inputs, *watched]
     names = _identifiers((one.name for one in served), ("node", "self", "timeout"))
     lines = [line for one in outputs for line in _row_class(one, classes[one.name])]
-    lines += [
-        "",
-        "",
-        f"class {client}:",
-        f"    {_docstring(f'A node that runs {program.name}.')}",
-        "",
-        "    def __init__(self, node: RemoteNode) -> None:",
-        "        self.node = node",
-    ]
+    lines += _client_class(client, program)
     for one, name in zip(served, names, strict=True):
         if one.kind == "input":
             answers = [(a.name, classes[a.name]) for a in answers_to(program, one.name)]
             lines += _input_method(one, name, answers, blocking)
         else:
             lines += _output_method(one, name, classes[one.name])
+    return _module(program, lines, target, blocking)
+
+
+def _client_class(name: str, program: ir.Program) -> list[str]:
+    return [
+        "",
+        "",
+        f"class {name}:",
+        f"    {_docstring(f'A node that runs {program.name}.')}",
+        "",
+        "    def __init__(self, node: RemoteNode) -> None:",
+        "        self.node = node",
+    ]
+
+
+def _service_lines(program: ir.Program, blocking: bool) -> list[str]:
+    """Return a method for each operation and query of a service, and one to watch each query."""
+    service = Written(program)
+    called = [one for one in service.operations.values() if one.kind in ("operation", "query")]
+    (client,) = _identifiers([program.name], _TAKEN)
+    answers = {one.name: service.collections.get(part(one.name, ANSWER)) for one in called}
+    row_names = _identifiers(
+        (f"{_class_name(service.collections[name])}Row" for name in answers), (*_TAKEN, client)
+    )
+    rows = dict(zip(answers, row_names, strict=True))
+    lines = _OPTIONS.splitlines()
+    for name, answer in answers.items():
+        lines += _row_class(answer, rows[name], dialogue=False) if answer else ()
+    lines += _client_class(client, program)
+    names = _identifiers(answers, ("node", "self"))
+    watches = _identifiers((f"watch_{name}" for name in names), names)
+    define, wait, each = ("def", "", "for") if blocking else ("async def", "await ", "async for")
+    for one, name, watch in zip(called, names, watches, strict=True):
+        declared, row = service.collections[one.name], rows[one.name] if answers[one.name] else ""
+        labels = _identifiers((c.name for c in declared.columns), ("self", "options", "ok", row))
+        types = (_python_type(c.type, given=True) for c in declared.columns)
+        parameters = "".join(
+            f"{label}: {type_}, " for label, type_ in zip(labels, types, strict=True)
+        )
+        options = "QueryOptions" if one.kind == "query" else "CallOptions"
+        signature = f"        self, {parameters}**options: Unpack[{options}]"
+        arguments = ", ".join((value_text(one.name), *labels, "**options"))
+        typed = f"Ok(ok.id, [{row}(*row) for row in ok.rows], ok.token)" if row else "Ok(*ok)"
+        result = f"Ok[{row or 'None'}]"
+        lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
+        lines.append(f"        {_summary(declared, f'Call the {one.kind}')}")
+        lines += [f"        ok = {wait}self.node.ask({arguments})", f"        return {typed}"]
+        if one.kind == "query":
+            iterator = "Iterator" if blocking else "AsyncIterator"
+            lines += ["", f"    {define} {watch}(", signature, f"    ) -> {iterator}[{result}]:"]
+            lines.append(f"        {_docstring('Yield the answer whenever it has changed.')}")
+            lines += [
+                f"        {each} ok in self.node.watch({arguments}):",
+                f"            yield {typed}",
+            ]
+    return lines
+
+
+def _module(program: ir.Program, lines: Sequence[str], target: str, blocking: bool) -> str:
     body = "\n".join([*lines, ""])
     words = set(re.findall(r"\w+", body))
     command = f"bloomish client {target}{' --blocking' * blocking}"
@@ -61,9 +130,10 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
             "",
             "from __future__ import annotations",
             "",
-            *_imports("typing", words & {"Any", "NamedTuple"}),
+            *_imports("collections.abc", words & {"AsyncIterator", "Iterator"}),
+            *_imports("typing", words & {"Any", "NamedTuple", "TypedDict", "Unpack"}),
             "",
-            *_imports("bloomish", words & {"RemoteNode", "Watch"}),
+            *_imports("bloomish", words & {"Ok", "RemoteNode", "Watch"}),
             body,
         ]
     )
@@ -79,17 +149,19 @@ def _in_dialogue(collection: ir.Collection) -> bool:
     return bool(collection.columns) and collection.columns[0].name == REQUEST
 
 
-def _columns(collection: ir.Collection, taken: Iterable[str] = ()) -> dict[str, str]:
+def _columns(
+    collection: ir.Collection, taken: Iterable[str] = (), dialogue: bool = True
+) -> dict[str, str]:
     """Return the names and annotations of the columns that a client sees."""
-    columns = collection.columns[_in_dialogue(collection) :]
+    columns = collection.columns[dialogue and _in_dialogue(collection) :]
     names = _identifiers((one.name for one in columns), ("self", "timeout", *taken))
     return {name: _python_type(one.type) for name, one in zip(names, columns, strict=True)}
 
 
-def _row_class(output: ir.Collection, name: str) -> Iterator[str]:
+def _row_class(output: ir.Collection, name: str, dialogue: bool = True) -> Iterator[str]:
     yield from ("", "", f"class {name}(NamedTuple):")
     yield f"    {_docstring(f'A row of `{output.name}`.')}"
-    fields = _columns(output)
+    fields = _columns(output, dialogue=dialogue)
     names = _identifiers(f"field{one}" if one[0] == "_" else one for one in fields)
     columns = [f"    {one}: {type_}" for one, type_ in zip(names, fields.values(), strict=True)]
     yield from ("", *columns) if columns else ()
@@ -161,8 +233,8 @@ def _class_name(collection: ir.Collection) -> str:
     return "".join(word[:1].upper() + word[1:] for word in re.split(r"[\W_]", collection.name))
 
 
-def _python_type(type_: ir.Type) -> str:
-    """Return the annotation for the values of a column."""
+def _python_type(type_: ir.Type, given: bool = False) -> str:
+    """Return the annotation for the values of a column; with `given`, for what a caller passes."""
     if isinstance(type_, ir.Plain):
         return PLAIN.get(type_.name, type_.name)
     if isinstance(type_, ir.TupleOf):
@@ -170,6 +242,10 @@ def _python_type(type_: ir.Type) -> str:
     core = structure(type_)
     arguments = ", ".join(map(_python_type, core.args))
     match core.name:
+        case "SetUnion" if given:
+            return f"set[{arguments}] | frozenset[{arguments}]"
+        case "MapUnion" if given:
+            return f"dict[{arguments}]"
         case "SetUnion" | "Antichain":
             return f"frozenset[{arguments}]"
         case "MapUnion":

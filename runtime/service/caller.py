@@ -104,9 +104,9 @@ class Caller:
     async def _answers(
         self, name: str, values: Sequence[object], named: dict[str, Any]
     ) -> AsyncIterator[Ok[Any]]:
-        rows = None
+        rows, timeout = None, named.pop("timeout", LONGEST)
         while True:
-            answer = await self.ask(name, values, dict(named), LONGEST)
+            answer = await self.ask(name, values, dict(named), timeout)
             if "session" in named:
                 named["session"] = answer.token
             if answer.rows != rows:
