@@ -11,12 +11,12 @@ The proof that a call is free holds for one version, and for a state that obeys 
 """
 
 from bloomish import (
-    Address, Any, _, as_record, channel, each, field, here, input, notin, now, output, scratch,
-    table, variables,
+    Address, _, as_record, channel, each, here, input, notin, now, output, scratch, table,
+    variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.pending import Bundles
-from bloomish.programs.serving.records import Configuration, Member
+from bloomish.programs.serving.records import Member, Reached
 
 configuration, epoch, leader, name, number, other, replica, request, until = variables(
     "configuration epoch leader name number other replica request until"
@@ -65,7 +65,7 @@ class Draining(Bundles):
     # A new member with the next version can take no snapshot of this one. It has no calls.
     too_new(configuration.epoch, as_record(member, Member).replica) <= (
         Base.order.log.offer(_, _, reached, _)
-        & (configuration == as_record(field(reached, 3, Any), Configuration))
+        & (configuration == as_record(reached, Reached).configuration)
         & Base.order.log.running(_, name) & (name != configuration.version)
         & notin(Base.current(_)) & each(member, configuration.members)
     )

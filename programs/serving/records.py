@@ -104,6 +104,15 @@ class Configuration(NamedTuple):
     version: str
 
 
+class Reached(NamedTuple):
+    """How far a snapshot of the log goes."""
+
+    position: int
+    slot: int
+    first_of_slot: int
+    configuration: Configuration
+
+
 class Bundle(NamedTuple):
     """The pending calls of a sender up to the number `covered`.
 
