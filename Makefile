@@ -30,7 +30,7 @@ RELEASED := build/release
 .PHONY: demo test quick lowest newest bench check mutation site release clean help
 
 help:
-	@echo "make demo    watch replicas disagree, see why, and see them agree: one minute"
+	@echo "make demo    a shop on three replicas, in a cut network: under a minute"
 	@echo "make test    run every test"
 	@echo "make quick IN=tests/programs      run the quick tests of a folder: about a minute"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"

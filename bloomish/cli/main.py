@@ -23,7 +23,7 @@ COMMANDS = {
     "client": "Print a Python class with the inputs and outputs of a program as methods.",
     "coordinate": "Insert coordination where a program needs it, and print the result.",
     "data": "Write the durable tables of a stopped node as text, or read them back.",
-    "demo": "Show in a minute why replicas disagree, and what coordination costs.",
+    "demo": "Show in a minute what needs coordination, and what goes on without it.",
     "explore": "Try every order in which messages can arrive, within bounds.",
     "export": "Write files with which systemd or Kubernetes runs a cluster.",
     "history": "Check whether a recorded history of operations is linearizable.",

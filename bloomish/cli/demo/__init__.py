@@ -1,4 +1,6 @@
-"""`bloomish demo`: why replicas disagree, and what coordination costs.
+"""`bloomish demo`: a shop that pays only where it must, and carts whose replicas disagree.
+
+`shop.py` has the story of the shop.  This is that of the carts:
 
 A cart that changes quantities in place runs on six processes, and its replicas disagree. `check`
 names the rule to blame, and two schedules of the same two messages show it. With coordination
@@ -11,6 +13,8 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
+import textwrap
+from dataclasses import asdict
 
 import click
 from rich.console import Console
@@ -18,7 +22,8 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from bloomish.analysis.checking import check
 from bloomish.analysis.coordinate import coordinate
-from bloomish.cli.demo import report
+from bloomish.analysis.report import service as services
+from bloomish.cli.demo import report, shop
 from bloomish.cli.demo.carts import (
     COORDINATED,
     DESTRUCTIVE,
@@ -34,6 +39,7 @@ from bloomish.cli.demo.story import Story
 from bloomish.cli.options import EVALUATOR, FORMAT, Number
 from bloomish.cli.terminal import unfiltered
 from bloomish.runtime.evaluators import chosen
+from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.explore.witness import Witness, find_witness
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
@@ -46,24 +52,50 @@ MESSAGES = (("replica-0", "ann", 1, "milk", 2), ("replica-0", "ann", 2, "milk", 
 
 
 @click.command()
+@click.argument("story", type=click.Choice(["shop", "carts"]), required=False)
 @click.option(
     "--actions",
     type=Number(1),
-    help="Replay only the first N recorded shopping actions.",
+    help="Replay only the first N recorded actions of the carts.",
 )
 @EVALUATOR
 @FORMAT
-def demo(actions: int | None, evaluator: str, form: str) -> int:
-    """Show in a minute why replicas disagree, and what coordination costs.
+def demo(story: str | None, actions: int | None, evaluator: str, form: str) -> int:
+    """Show in a minute what needs coordination, and what goes on without it.
 
     \b
     Examples:
         bloomish demo
-        bloomish demo --actions 500 --format json
+        bloomish demo carts --actions 500 --format json
 
-    Three shopping carts run on real processes: one whose replicas disagree, the same one with
-    coordination inserted, and one that needs none.
+    The shop is a service on three processes: its plan, then a cut network, and the last item is
+    sold once. The carts are three programs: one whose replicas disagree, the same one with
+    coordination inserted, and one that needs none. The default is the shop, or the carts with
+    --actions or --format json.
     """
+    if story == "shop" and actions is not None:
+        raise click.UsageError("--actions is for the carts\n  help: write `bloomish demo carts`")
+    if story == "shop" or (story is None and actions is None and form == "text"):
+        return _shop(evaluator, form)
+    return _carts(actions, evaluator, form)
+
+
+def _shop(evaluator: str, form: str) -> int:
+    say = click.echo if form == "text" else lambda line: None
+    say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")
+    parts = parts_of(shop.TARGET)
+    assert parts is not None
+    (explained,) = parts.explained()
+    say(textwrap.indent(services.text(explained), "  ").rstrip())
+    story = asyncio.run(shop.play_shop(evaluator, say))
+    if form == "json":
+        click.echo(json.dumps({"plan": services.as_data(explained), **asdict(story)}, indent=1))
+    for line in story.contradictions:
+        click.echo(f"this must not happen: {line}", err=True)
+    return 1 if story.contradictions else 0
+
+
+def _carts(actions: int | None, evaluator: str, form: str) -> int:
     progress = Console(file=unfiltered(sys.stderr))
     name = chosen(evaluator)
     if name == "reference":
