@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benchmarks.services import MEMBERS, Service, System, free_ports, running
+from benchmarks.embedded import MEMBERS, Service, System, free_ports, running
 
 log = logging.getLogger(__name__)
 AT_ONCE = 2

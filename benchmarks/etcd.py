@@ -17,10 +17,11 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from benchmarks.services import free_ports
+from benchmarks.embedded import free_ports
 
 MEMBERS = 3
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
+TXN = "/etcdserverpb.KV/Txn"
 STATUS = "/etcdserverpb.Maintenance/Status"
 _DATA, _HEADERS, _RST, _SETTINGS, _PING, _GOAWAY, _WINDOW = 0, 1, 3, 4, 6, 7, 8
 _END_STREAM, _ACK, _END_HEADERS = 1, 1, 4
@@ -82,6 +83,13 @@ def numbers(message: bytes) -> dict[int, int | bytes]:
 
 def put(key: bytes, value: bytes) -> bytes:
     return text(1, key) + text(2, value)
+
+
+def put_if(tested: bytes, exists: bool, key: bytes, value: bytes) -> bytes:
+    """Return a transaction that puts a value if another key exists, or if it does not."""
+    # Compare: greater (1) or equal (0), the version (0), of this key, with 0.
+    compare = bytes([1 << 3, exists, 2 << 3, 0]) + text(3, tested) + bytes([4 << 3, 0])
+    return text(1, compare) + text(2, text(2, put(key, value)))
 
 
 def get(key: bytes) -> bytes:

@@ -27,11 +27,11 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks import cold_starts, etcd
+from benchmarks.embedded import MEMBERS, Service, System, free_ports, running
+from benchmarks.embedded.with_bloomish import BLOOMISH
+from benchmarks.embedded.with_pysyncobj import TUNED, pysyncobj
 from benchmarks.etcd import Played
 from benchmarks.row import Row, beside
-from benchmarks.services import MEMBERS, Service, System, free_ports, running
-from benchmarks.services.with_bloomish import BLOOMISH
-from benchmarks.services.with_pysyncobj import TUNED, pysyncobj
 
 log = logging.getLogger(__name__)
 CLIENTS = (1, 16, 64)

@@ -6,7 +6,7 @@ import sys
 import time
 from pathlib import Path
 
-from benchmarks.services import PAUSE, say
+from benchmarks.embedded import PAUSE, say
 
 number, _, folder, settings = json.loads(sys.argv[1])
 _, name = json.loads(sys.stdin.readline())

@@ -17,11 +17,11 @@ from click.testing import CliRunner
 
 from benchmarks import __main__ as figures
 from benchmarks import cold_starts, durable, etcd, state
+from benchmarks.embedded import System
+from benchmarks.embedded.with_pysyncobj import TUNED, pysyncobj
 from benchmarks.etcd import Played
 from benchmarks.growth.sizes import grown
 from benchmarks.row import Row, at_least, at_most, beside
-from benchmarks.services import System
-from benchmarks.services.with_pysyncobj import TUNED, pysyncobj
 
 
 def test_a_ratio_is_ours_over_the_peers() -> None:

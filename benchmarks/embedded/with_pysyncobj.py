@@ -11,7 +11,7 @@ import threading
 import time
 from pathlib import Path
 
-from benchmarks.services import PAUSE, ROOT, System, say
+from benchmarks.embedded import PAUSE, ROOT, System, say
 
 PATIENCE = 5.0
 TUNED = {

@@ -10,7 +10,7 @@ import sys
 import time
 from pathlib import Path
 
-from benchmarks.services import PAUSE, System, say
+from benchmarks.embedded import PAUSE, System, say
 from bloomish import join
 from bloomish.runtime.state.map import Map
 
