@@ -1,0 +1,254 @@
+"""What a caller of a service sees.  One replica runs inside the test, and the client blocks."""
+
+import random
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from benchmarks.embedded import free_ports
+from bloomish import (
+    Failed,
+    NodeUnavailable,
+    Refused,
+    RequestFailed,
+    SessionLost,
+    Token,
+    join,
+)
+from bloomish.runtime.client.methods import methods
+from bloomish.runtime.plan.planner import plan
+from tests.services.programs import desk as program
+
+TARGET = "tests.services.programs.desk"
+
+
+@pytest.fixture(scope="module")
+def desk(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("desk")
+    file, (port,) = folder / "cluster.toml", free_ports(1)
+    file.write_text(f'program = "{TARGET}"\n[nodes]\ndesk-0 = "127.0.0.1:{port}"\n')
+    with join(file, name="desk-0", data=folder) as node:
+        yield node
+
+
+def refusal(node, *call, **options):
+    with pytest.raises(Refused) as caught:
+        node.ask(*call, **options)
+    return caught.value.reason, caught.value.rows
+
+
+def until(holds):
+    deadline = time.monotonic() + 30
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def test_an_empty_result_is_an_answer(desk):
+    assert desk.ask("value_of", "nothing").rows == []
+    assert desk.ask("insert", key="one", value=1).rows == []
+    (row,) = desk.ask("value_of", "one").rows
+    assert (row, row.value) == ((1,), 1)
+
+
+def test_puts_and_drops(desk):
+    desk.ask("insert", "k", 1)
+    desk.ask("insert", "k", 1)
+    assert refusal(desk, "insert", "k", 2) == ("values", [("k",)])
+    assert refusal(desk, "put_all", "k", {3, 4}) == ("values", [("k",)])
+    desk.ask("replace", "k", 5)
+    desk.ask("drop_if", "k", 1)
+    assert desk.ask("value_of", "k").rows == [(5,)]
+    desk.ask("drop_if", "k", 5)
+    assert desk.ask("value_of", "k").rows == []
+
+
+def test_a_refusal_keeps_later_rules_from_running(desk):
+    assert refusal(desk, "divide", 0) == ("zero", [])
+    assert refusal(desk, "divide", 1) == ("b", [])
+    assert desk.ask("divide", 15).rows == [(10,)]
+
+
+def test_a_function_that_raises_fails_one_call(desk):
+    with pytest.raises(Failed, match=r"desk.py:\d+: .*ZeroDivisionError"):
+        desk.ask("divide", 5)
+    desk.ask("insert", "zero", 0)
+    desk.ask("insert", "four", 4)
+    with pytest.raises(Failed, match="ZeroDivisionError"):
+        desk.ask("inverse_of", "zero")
+    assert desk.ask("inverse_of", "four").rows == [(25,)]
+
+
+def test_invariants_over_recursion_and_over_a_count(desk):
+    for pair in ("ab", "bc", "ac"):
+        desk.ask("link", *pair)
+    assert refusal(desk, "link", "c", "a") == ("cycle", [("a",), ("b",), ("c",)])
+    assert refusal(desk, "link", "a", "d") == ("crowded", [("a", 3)])
+
+
+def test_lattices_and_records_keep_their_types(desk):
+    desk.ask("label", "k", {"x"})
+    desk.ask("label", "k", ["y"])
+    assert desk.ask("labels_of", "k").rows == [(frozenset("xy"),)]
+    desk.ask("price", "tea", program.Price(250, "EUR"), {"USD": 2})
+    assert desk.ask("price_of", "tea").rows[0].price.cents == 250
+
+
+def test_a_key_makes_a_call_happen_once_and_a_counter_never_overflows(desk):
+    first = desk.ask("visit", 1, idempotency_key="k")
+    assert desk.ask("visit", amount=1, idempotency_key="k").id == first.id
+    desk.decided()
+    assert desk.ask("visit", 1, idempotency_key="k").id == first.id
+    assert desk.ask("visit", 2, idempotency_key="k").id != first.id
+    assert desk.ask("visited").rows == [(3,)]
+    with pytest.raises(Failed, match="beyond"):
+        desk.ask("visit", 2**62)
+    assert desk.ask("visited", latest=True).rows == [(3,)]
+
+
+def test_an_id_does_not_depend_on_the_order_of_a_set_or_a_map(desk):
+    ids = {
+        desk.ask("price", "p", (1, "EUR"), rates, idempotency_key="k").id
+        for rates in ({"a": 1, "b": 2}, {"b": 2, "a": 1})
+    }
+    assert len(ids) == 1
+
+
+def test_the_refusal_of_an_ordered_call_is_remembered(desk):
+    desk.ask("insert", "r", 1)
+    assert refusal(desk, "insert", "r", 2, idempotency_key="k")[0] == "values"
+    desk.ask("drop_if", "r", 1)
+    assert refusal(desk, "insert", "r", 2, idempotency_key="k")[0] == "values"
+    desk.ask("insert", "r", 2)
+
+
+def test_first_rows_are_those_of_a_full_sort(desk):
+    chance, notes, hidden = random.Random(1), set(), set()
+    for _ in range(60):
+        author, times = chance.choice("ab"), {chance.randrange(90) for _ in range(9)}
+        note = desk.ask("note", author, times).id
+        notes |= {(note, at, author) for at in times}
+        hidden.add(at := chance.randrange(90))
+        desk.ask("hide", at)
+        shown = [row for row in notes if row[1] not in hidden]
+        before = chance.randrange(100)
+        mine = [(at, note) for note, at, who in shown if who == author and at < before]
+        newest = sorted(mine, key=lambda row: (-row[0], row))[:5]
+        assert desk.ask("newest", author, before).rows == newest
+        oldest = sorted({(who, at) for _, at, who in shown}, key=lambda row: (row[1], row))[:4]
+        assert desk.ask("oldest").rows == oldest
+
+
+def test_first_and_due_read_an_ordered_index():
+    from bloomish import compile
+    from bloomish.analysis.services.compiler import compile_service
+
+    made = compile_service(compile(program.Desk), {"note"})
+    orders = {
+        rule.name.split(".")[2]: step.order
+        for rule in plan(made.program, made.externals, {"desk": ["desk-0"]})[0].rules
+        for step in rule.full
+        if getattr(step, "order", None)
+    }
+    assert {name: one.first for name, one in orders.items()} == {
+        "newest": 5,
+        "oldest": 4,
+        "go_off": 0,
+    }
+    assert orders["newest"].most and orders["go_off"].most
+
+
+def test_a_timer_acts_when_its_row_is_due(desk):
+    desk.ask("set_alarm", "soon", 0.2)
+    desk.ask("set_alarm", "late", 1000)
+    until(lambda: [name for name, _ in desk.contents("alarms")] == ["late"])
+
+
+def test_a_task_is_tried_again_with_the_same_key_and_not_after_its_result(desk):
+    desk.ask("send", "book")
+    until(lambda: desk.contents("signed") and desk.contents("rung"))
+    assert desk.contents("signed") == [("book", "book is signed")]
+    until(lambda: any(row[0] == "bell" and row[2] > 1 for row in desk.contents("serving.tries")))
+    first, second = (run for run in program.RUNS if run[1] == "book")
+    (ring,) = (run for run in program.RUNS if run[1] == "ring book")
+    assert first[0] == second[0] != ring[0]
+    assert "task" in first[2] and "task" not in ring[2]
+
+
+def test_a_watch_yields_each_new_answer(desk):
+    answers = iter(desk.watch("value_of", "watched"))
+    assert next(answers).rows == []
+    desk.ask("insert", "other", 1)
+    desk.ask("insert", "watched", 1)
+    assert next(answers).rows == [(1,)]
+    answers.close()
+
+
+@pytest.mark.parametrize(
+    ("call", "options", "message"),
+    [
+        (("go_off", "soon"), {}, "no operation or query"),
+        (("delivery", "book", "forged"), {}, "no operation or query"),
+        (("insert", "k"), {}, "takes key, value"),
+        (("insert", "k", "one"), {}, "the argument `value`"),
+        (("insert", "k", 2**64), {}, "the argument `value`"),
+        (("insert", "k", 1), {"timeout": 61}, "at most 60"),
+        (("insert", "k", 1), {"latest": True}, "only queries"),
+        (("visited",), {"idempotency_key": "k"}, "only operations"),
+        (("visited",), {"session": "a cookie"}, "not a session token"),
+    ],
+)
+def test_a_wrong_call_is_not_sent(desk, call, options, message):
+    with pytest.raises(RequestFailed, match=message):
+        desk.ask(*call, **options)
+
+
+def test_a_token_is_text(desk):
+    token = desk.ask("label", "t", {"x"}).token
+    assert desk.ask("labels_of", "t", session=f"{token}").rows == [(frozenset("x"),)]
+    one, two = Token.of("c", 3, [("a#1", 5), ("b!", 1)]), Token.of("c", 4, [("a#1", 2)])
+    assert one | str(two) == two | one == Token.of("c", 4, [("a#1", 5), ("b!", 1)])
+
+
+def test_a_token_of_another_cluster_is_lost_and_one_from_the_future_waits(desk):
+    with pytest.raises(SessionLost, match="another cluster") as lost:
+        desk.ask("insert", "lost", 1, session=Token.of("other", 1, ()))
+    assert desk.ask("value_of", "lost", session=lost.value.token).rows == []
+    with pytest.raises(NodeUnavailable):
+        desk.ask("visited", session=Token.of("", 10**9, ()), timeout=0.3)
+
+
+def test_typed_methods(desk, tmp_path):
+    module = {}
+    exec(methods(program.Desk.ir, TARGET, blocking=True), module)
+    client = module["Desk"](desk)
+    client.insert("typed", 7, idempotency_key="k")
+    assert client.value_of("typed", latest=True).rows == [module["ValueOfRow"](value=7)]
+    assert not hasattr(client, "go_off")
+    (tmp_path / "client.py").write_text(methods(program.Desk.ir, TARGET, blocking=False))
+    compile(Path(tmp_path / "client.py").read_text(), "client.py", "exec")
+
+
+def test_the_printed_program_loads_with_the_same_rules(tmp_path):
+    from bloomish.analysis.load import load_target
+    from bloomish.targets.spec import TargetSpec
+
+    target, file = "bloomish.programs.services.feed", tmp_path / "printed.py"
+    subprocess.run([sys.executable, "-m", "bloomish", "coordinate", target, "-o", file], check=True)
+    made, printed = (
+        load_target(TargetSpec(str(one))).programs[0].program for one in (target, file)
+    )
+    assert set(printed.collections) == set(made.collections)
+    assert len(printed.rules) == len(made.rules)
+
+
+def test_given_keys_are_limited(desk):
+    """This fills the service's memory of given keys, so it comes last."""
+    with pytest.raises(NodeUnavailable, match="remember"):
+        for number in range(41):
+            desk.ask("replace", "full", number, idempotency_key=f"{number}")
+    desk.ask("replace", "full", 0, idempotency_key="0")
+    desk.ask("replace", "full", -1)
