@@ -22,10 +22,10 @@ README = (ROOT / "README.md").read_text()
 VERBS = command_line_page.commands()
 
 
-def test_one_screen_of_code_and_then_two_commands() -> None:
+def test_the_first_screen_has_the_commands() -> None:
     opening = README.split("## ")[0]
-    assert opening.index("```python") < opening.index("make demo") < opening.index("make test")
-    assert len(opening.splitlines()) < 65
+    assert opening.index("make demo") < opening.index("make test") < opening.index("pip install .")
+    assert len(opening.splitlines()) < 25
 
 
 @pytest.mark.parametrize("target", re.findall(r"^\$ make (\w+)", README, re.MULTILINE))
