@@ -112,6 +112,7 @@ class Block:
     def __init__(self, thing: AbstractAsyncContextManager[Any], background: BackgroundLoop) -> None:
         self._thing = thing
         self._background = background
+        self._process = os.getpid()
         self._task: Future[None]
         self._left: asyncio.Future[BaseException | None]
         """The end of the block, with its exception."""
@@ -141,6 +142,8 @@ class Block:
 
     def leave(self, fault: BaseException | None) -> bool:
         """Leave the object.  Return whether it has handled the exception of the block."""
+        if self._process != os.getpid():
+            return False  # the process that has entered the block leaves it
         self._background.loop.call_soon_threadsafe(_set, self._left, fault)
         try:
             self._task.result()
@@ -172,13 +175,19 @@ def _needs_loop(thing: Any) -> bool:
 
 
 class BackgroundLoop:
-    """An event loop that runs in a thread."""
+    """An event loop that runs in a thread.  A fork has no such thread, so it starts its own."""
 
     def __init__(self) -> None:
-        self.process = os.getpid()
+        self._inherited: list[object] = []
+        """The loops of parent processes.  Collecting one would disturb the parent's sockets."""
+        self._forking = threading.Lock()
+        self._begin()
+
+    def _begin(self) -> None:
         self.loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="bloomish", daemon=True)
         self._thread.start()
+        self.process = os.getpid()
 
     def _run(self) -> None:
         with asyncio.Runner(loop_factory=lambda: self.loop) as runner:
@@ -186,20 +195,19 @@ class BackgroundLoop:
 
     def start(self, coroutine: Coroutine[Any, Any, Result]) -> Future[Result]:
         """Let a coroutine run in the loop."""
-        problem = ""
-        if os.getpid() != self.process:
-            problem = (
-                "this process is a fork, and only the original process has the connection\n"
-                "  help: call `connect` after the fork, in each process"
-            )
-        elif self.loop.is_closed():
-            problem = "the connection to the node is closed"
-        if problem:
+        if self.loop.is_closed():
             coroutine.close()
-            raise NodeUnavailable(problem)
+            raise NodeUnavailable("the connection to the node is closed")
+        if self.process != os.getpid():
+            with self._forking:
+                if self.process != os.getpid():
+                    self._inherited.append(self.loop)
+                    self._begin()
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
     def stop(self) -> None:
         """End the loop and its thread."""
+        if self.process != os.getpid():
+            return
         self.loop.call_soon_threadsafe(self.loop.stop)
         self._thread.join()

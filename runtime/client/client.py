@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, overload
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir.service import REPLY, SERVING
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo
-from bloomish.runtime.client.connection import NodeConnection, Receiver
+from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import (
     LeaseLost,
     NodeUnavailable,
@@ -30,13 +30,12 @@ from bloomish.runtime.client.errors import (
     RowsRejected,
 )
 from bloomish.runtime.client.opening import Opening
-from bloomish.runtime.client.session import Dial, Session
+from bloomish.runtime.client.session import Dial, Session, unsendable
 from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
-from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import Directory, HostPort, UnknownNode, parse_host_port
+from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
-from bloomish.runtime.network.tls import Credentials, CredentialsMissing
+from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.questions import REQUEST
 from bloomish.runtime.node.rejected_rows import RejectedRow
 from bloomish.runtime.state.objects import SharedState
@@ -62,8 +61,6 @@ log = logging.getLogger("bloomish.client")
 
 RETRY = 0.2
 """Seconds between two attempts to reach a node."""
-MISTAKES = (ValueError, UnknownNode, CredentialsMissing)
-"""What does not get better by waiting."""
 LEAVE = f"{SERVING}.leave"
 """The question that drains a replica of a service."""
 WATCH_LIMIT = 1_000_000
@@ -131,10 +128,11 @@ class RemoteNode(SharedState):
                 raise RequestFailed(
                     f"{row!r} is not a row: `insert({collection!r}, ...)` takes a list of tuples"
                 )
-        requests = [
-            self._session.request("insert", collection, part)
-            for part in _parts(self._known(collection).sendable(given))
-        ]
+        try:
+            parts = list(_parts(self._known(collection).sendable(given)))
+        except (TypeError, ValueError, OverflowError, RecursionError) as fault:
+            raise unsendable(fault) from None
+        requests = [self._session.request("insert", collection, part) for part in parts]
         answers = await asyncio.gather(*requests, return_exceptions=True)
         count = 0
         rejected: list[tuple[Row, str]] = []
@@ -346,6 +344,9 @@ class connect(Opening[RemoteNode]):
     cluster file or a Directory.  `tls` is a folder with ca.pem, client.pem and client.key, or
     Credentials; by default it is the folder that the cluster file names.
 
+    `connect("cluster.toml")` uses any replica of a cluster, and goes on at another one if that
+    fails or is not ready.  If the cluster has several roles, `address` names one: `replica`.
+
     A node that is still starting gets `timeout` seconds to answer.  With `wait=False`, there
     is only one attempt.  A lost connection comes back by itself, and requests wait that long, too.
     """
@@ -353,7 +354,7 @@ class connect(Opening[RemoteNode]):
     @former_keywords(directory="cluster")
     def __init__(
         self,
-        address: str,
+        address: str | Path = "",
         *,
         cluster: Directory | str | Path | None = None,
         tls: Credentials | str | Path | None = None,
@@ -361,27 +362,14 @@ class connect(Opening[RemoteNode]):
         wait: bool = True,
     ) -> None:
         super().__init__()
-        self._address = address
-        self._cluster = cluster
-        self._tls = tls
+        if cluster is None and str(address).endswith(".toml"):
+            address, cluster = "", address
+        self._dialer = Dialer(str(address), cluster, tls, timeout)
         self._timeout = timeout
         self._wait = wait
-        self._hopeless = False
-        """Whether the last attempt has failed in a way that waiting does not change."""
-
-    def _find(self) -> tuple[HostPort, str, str]:
-        """Return host and port, the cluster's identity and the node's name, if known."""
-        if self._cluster is None:
-            return parse_host_port(self._address), "", ""
-        directory = self._cluster
-        if not isinstance(directory, Directory):
-            file = ClusterFile.read(directory)
-            self._tls = self._tls or file.tls
-            directory = file.directory
-        return directory.find(self._address), directory.cluster, self._address
 
     async def _open(self) -> RemoteNode:
-        node = RemoteNode(self._dial, self._timeout)
+        node = RemoteNode(self._dialer, self._timeout)
         loop, said = asyncio.get_running_loop(), ""
         end = loop.time() + self._timeout
         while True:
@@ -389,7 +377,7 @@ class connect(Opening[RemoteNode]):
                 await node.open()
                 return node
             except NodeUnavailable as fault:
-                if self._hopeless or not self._wait:
+                if self._dialer.hopeless or not self._wait:
                     raise
                 if loop.time() + RETRY > end:
                     raise NodeUnavailable(
@@ -399,45 +387,6 @@ class connect(Opening[RemoteNode]):
                     said = str(fault)
                     log.warning("%s; trying again for %.0f s", said, end - loop.time())
             await asyncio.sleep(RETRY)
-
-    async def _dial(self, receiver: Receiver) -> NodeConnection:
-        """Open a connection to the node."""
-        connection: NodeConnection | None = None
-        try:
-            (host, port), cluster, name = self._find()
-            credentials = self._tls
-            if credentials is not None and not isinstance(credentials, Credentials):
-                credentials = Credentials.of(credentials, "client")
-            tls = credentials.client() if credentials is not None else None
-            async with asyncio.timeout(self._timeout):
-                _, connection = await asyncio.get_running_loop().create_connection(
-                    lambda: NodeConnection(cluster, name, tls is not None, receiver),
-                    host,
-                    port,
-                    ssl=tls,
-                )
-                await connection.welcome
-                return connection
-        except BaseException as fault:
-            self._hopeless = isinstance(fault, MISTAKES)
-            if connection is not None:
-                self._hopeless = connection.refused
-                connection.abort()
-            raise self._explained(fault) from fault
-
-    def _explained(self, fault: BaseException) -> BaseException:
-        """Return the error that the caller sees when connecting has failed."""
-        if isinstance(fault, TimeoutError):
-            return NodeUnavailable(f"{self._address} does not answer")
-        if isinstance(fault, (UnknownNode, CredentialsMissing)):
-            return NodeUnavailable(str(fault))
-        if isinstance(fault, OSError):
-            return NodeUnavailable(f"cannot reach {self._address}: {fault}")
-        if isinstance(fault, ValueError):
-            return NodeUnavailable(
-                f"{fault}\n  help: pass host:port, or a node's name and cluster=FILE"
-            )
-        return fault
 
 
 def _parts(rows: Sequence[Sequence[object]]) -> Iterable[Sequence[Sequence[object]]]:

@@ -6,7 +6,14 @@ import asyncio
 from typing import Any, Protocol
 
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.network.framing import FramedConnection, Kind, Malformed, hello, unpack
+from bloomish.runtime.network.framing import (
+    TOO_SLOW,
+    FramedConnection,
+    Kind,
+    Malformed,
+    hello,
+    unpack,
+)
 from bloomish.runtime.network.tls import wrong_name
 
 
@@ -29,7 +36,7 @@ class NodeConnection(FramedConnection):
     def __init__(self, cluster: str, node: str, secured: bool, receiver: Receiver) -> None:
         super().__init__()
         self._cluster = cluster
-        self._node = node
+        self.node = node
         """The address that the node must have; "" if any node will do."""
         self._secured = secured
         self._receiver = receiver
@@ -40,19 +47,27 @@ class NodeConnection(FramedConnection):
         """Why the connection has ended."""
         self.refused = False
         """Whether the node, or this side, objects to what the other one has sent."""
+        self.lagged = False
+        """Whether the node has closed it because this side read too slowly."""
+        self.given_up = False
+        """Whether this side has closed it because the node was of no use."""
+        self.has_others = False
+        """Whether the client may go on at another replica."""
+        self.heard = False
+        """Whether something has arrived since `keep_watch` looked last."""
         self._writable = asyncio.Event()
         self._writable.set()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Check the node's certificate and send HELLO."""
         super().connection_made(transport)
-        if self._secured and self._node:
-            wrong = wrong_name(self.transport.get_extra_info("peercert"), self._node)
+        if self._secured and self.node:
+            wrong = wrong_name(self.transport.get_extra_info("peercert"), self.node)
             if wrong:
                 self.protocol_error(wrong)
                 return
         self.allow_large_frames()  # WELCOME names all columns of the program
-        self.send(hello(self._cluster, "", self._node, 0))
+        self.send(hello(self._cluster, "", self.node, 0))
 
     async def writable(self) -> None:
         """Wait until the connection can take more data."""
@@ -65,6 +80,16 @@ class NodeConnection(FramedConnection):
     def resume_writing(self) -> None:
         """Let `writable` return."""
         self._writable.set()
+
+    def buffer_updated(self, nbytes: int) -> None:
+        """Note the sign of life, and pass on the frames."""
+        self.heard = True
+        super().buffer_updated(nbytes)
+
+    def give_up(self, reason: str) -> None:
+        """Close the connection, so that the session opens another one."""
+        self.reason, self.given_up = reason, True
+        self.abort()
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the node."""
@@ -79,7 +104,8 @@ class NodeConnection(FramedConnection):
                 self._receiver.replied(*message[1:])
             elif kind == Kind.REFUSED:
                 early = "" if self.welcome.done() else "the node refuses this client: "
-                self.reason, self.refused = f"{early}{message[1]}", message[2:] != (True,)
+                self.reason, self.lagged = f"{early}{message[1]}", message[2:] == (TOO_SLOW,)
+                self.refused = message[2:] != (True,) and not self.lagged
                 self.close()
             else:
                 raise Malformed(f"unexpected message of kind {kind}")

@@ -45,11 +45,11 @@ class Opening(Generic[Opened]):
     def open(self) -> Any:
         """Open it for a program without an event loop, and close it when the program ends."""
         opened = self.__enter__()
-        atexit.register(self._close_at_exit)
+        atexit.register(self._close_at_exit, os.getpid())
         return opened
 
-    def _close_at_exit(self) -> None:
-        if self._background is not None and self._background.process == os.getpid():
+    def _close_at_exit(self, process: int) -> None:
+        if process == os.getpid():
             self.__exit__(None, None, None)
 
     if not TYPE_CHECKING:  # or type checkers would accept every method

@@ -9,11 +9,15 @@ whether the node has taken the rows.  So it connects again, and both sides compa
 So every request takes effect once.  A node that was restarted has no notes.  Then nobody knows the
 outcome of earlier requests, and the client says so (`OutcomeUnknown`).  Requests that change
 nothing are sent again in any case.
+
+Another replica has no notes either.  A cluster that was restored from a backup ends the session,
+because it has lost what the client has seen.  A process that is a fork begins a session of its own.
 """
 
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from secrets import token_hex
@@ -21,6 +25,7 @@ from typing import Any
 
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.keepalive import keep_watch
 from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
@@ -31,8 +36,10 @@ QUESTION_MAXIMUM = MIB
 """How many bytes a question may have.  Much longer ones would hold up a log for all others."""
 WHY = 0.1
 """For this part of its time-out, a question without an answer also waits for the cause."""
-FIRST_WAIT, LAST_WAIT = 0.05, 1.0
+FIRST_WAIT, LAST_WAIT = 0.05, 0.5
 """Seconds between two attempts to connect again."""
+INHERITED: list[object] = []
+"""What a fork has of its parent's sessions.  Collecting it would disturb the parent's sockets."""
 
 Dial = Callable[[Receiver], Awaitable[NodeConnection]]
 """Opens a connection.  Returns it when the node has welcomed it, or raises NodeUnavailable."""
@@ -61,11 +68,21 @@ class Session:
     def __init__(
         self, dial: Dial, patience: float, welcomed: Callable[[dict[str, Any]], None]
     ) -> None:
-        self.name = token_hex(8)
         self._dial = dial
         self._patience = patience
         """How many seconds requests wait for a lost connection."""
         self._welcomed = welcomed
+        self._last_number = 0
+        self._identity: str | None = None
+        self._closed = False
+        self._begin()
+
+    def _begin(self) -> None:
+        self.name = token_hex(8)
+        self._process = os.getpid()
+        self._nodes: list[str] = []
+        """The nodes that know this name, the current one last."""
+        self._watching: asyncio.Task[None] | None = None
         self._connection: NodeConnection | None = None
         self._ready = False
         """Whether requests can be sent now."""
@@ -75,13 +92,18 @@ class Session:
         """Rows that have come so far for each `contents` request."""
         self._greeting = 0
         """Number of the last `resume` request."""
-        self._last_number = 0
         self._answers = 0
         """How many answers to requests with an effect have come."""
         self._reconnecting: asyncio.Task[None] | None = None
         self._problem = ""
         """Why requests fail at once."""
-        self._closed = False
+
+    def _after_fork(self) -> None:
+        """Leave the connection to the parent process, and open another one."""
+        if not self._closed:
+            INHERITED.append(dict(vars(self)))
+            self._begin()
+            self._reconnecting = asyncio.get_running_loop().create_task(self._reconnect())
 
     @property
     def closed(self) -> bool:
@@ -93,6 +115,7 @@ class Session:
     async def open(self) -> None:
         """Connect for the first time.  Raise NodeUnavailable if that fails."""
         connection = await self._dial(self)
+        self._is_restored(connection)
         self._greet(connection)
         self._connected(connection)
 
@@ -102,12 +125,37 @@ class Session:
         self._welcomed(connection.welcome.result())
         connection.gathers = True
         self._ready = connection.open
+        if self._watching is not None:
+            self._watching.cancel()
+        self._watching = asyncio.get_running_loop().create_task(
+            keep_watch(connection, self._ping, self._is_waiting)
+        )
         if not connection.open:
             self.disconnected(connection)
+
+    def _ping(self) -> asyncio.Future[Any]:
+        if self._connection is not None and self._connection.has_others:
+            return self.request("why_not_ready")
+        return self.request("confirm", self._answers)
+
+    def _is_waiting(self) -> bool:
+        return any(not request.answer.done() for request in self._requests.values())
+
+    def _is_restored(self, connection: NodeConnection) -> bool:
+        """Return whether a connection leads to another cluster than the earlier ones."""
+        identity = connection.welcome.result().get("identity")
+        if self._identity is None:
+            self._identity = identity
+        return identity not in (None, self._identity)
 
     def _greet(self, connection: NodeConnection) -> asyncio.Future[Any]:
         """Tell the node whose connection this is.  Return the number of the last taken request."""
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        node = connection.welcome.result()["node"]
+        if node in self._nodes[:-1]:  # its notes lack what other replicas have answered since
+            self.name, self._nodes = token_hex(8), []
+        if node not in self._nodes:
+            self._nodes.append(node)
         self._requests.pop(self._greeting, None)
         self._greeting = number = self._next_number()
         self._requests[number] = _Request("resume", [self.name, self._answers], answer, True)
@@ -121,6 +169,9 @@ class Session:
         self._ready = False
         if self._closed:
             return
+        for number, watch in tuple(self._watches.items()):
+            if connection.lagged and not watch.is_view:
+                self._watches.pop(number).fail(NodeUnavailable(connection.reason))
         if connection.refused:
             self._end(connection.reason)
         elif self._reconnecting is None:
@@ -133,6 +184,10 @@ class Session:
         while True:
             try:
                 connection = await self._dial(self)
+                if self._is_restored(connection):
+                    connection.close()
+                    self._end("the cluster has been restored from a backup\n  help: connect anew")
+                    return
                 greeting = self._greet(connection)
                 await asyncio.wait(
                     {greeting, connection.ended}, return_when=asyncio.FIRST_COMPLETED
@@ -152,6 +207,7 @@ class Session:
 
     def _send_again(self, connection: NodeConnection, taken: int | None) -> None:
         """Send what has no answer, in the old order.  `taken` is None if the node was restarted."""
+        stays = self._connection is None or self._connection.node == connection.node
         for number in sorted({*self._requests, *self._watches}):
             if number in self._watches:
                 watch = self._watches[number]
@@ -162,7 +218,7 @@ class Session:
             if request.outcome_unknown and taken is not None and number <= taken:
                 continue  # the answer will come
             if request.outcome_unknown and taken is None and not request.repeatable:
-                _fail(request, "the node has been restarted")
+                _fail(request, "the node has been restarted" if stays else "its replica has failed")
             if request.answer.done():
                 del self._requests[number]
                 continue
@@ -175,6 +231,8 @@ class Session:
     # -- requests
 
     def _next_number(self) -> int:
+        if self._process != os.getpid():
+            self._after_fork()
         self._last_number += 1
         return self._last_number
 
@@ -319,6 +377,8 @@ class Session:
     def _end(self, reason: str) -> None:
         """Fail everything, now and later."""
         self._closed, self._ready, self._problem = True, False, reason
+        if self._watching is not None:
+            self._watching.cancel()
         self._fail_requests()
         watches, self._watches = self._watches, {}
         for watch in watches.values():
@@ -326,6 +386,9 @@ class Session:
 
     async def close(self) -> None:
         """End the session and its connection."""
+        if self._process != os.getpid():
+            self._closed, self._problem = True, "the connection to the node is closed"
+            return
         if self._reconnecting is not None:
             self._reconnecting.cancel()
         if not self._closed:
@@ -354,12 +417,8 @@ def _packed(number: int, request: _Request) -> bytes:
     """Return the message of a request.  Raise RequestFailed if no node would take it."""
     try:
         body = pack([Kind.REQUEST, number, request.verb, request.arguments])
-    except (TypeError, ValueError) as fault:
-        raise RequestFailed(
-            f"{fault}\n"
-            "  help: send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
-            "send anything else as JSON text"
-        ) from None
+    except (TypeError, ValueError, OverflowError, RecursionError) as fault:
+        raise unsendable(fault) from None
     limit = QUESTION_MAXIMUM if request.verb == "ask" else FRAME_MAXIMUM
     if len(body) > limit:
         raise RequestFailed(
@@ -367,6 +426,15 @@ def _packed(number: int, request: _Request) -> bytes:
             "  help: keep long data in a file or a database, and share its name"
         )
     return body
+
+
+def unsendable(fault: Exception) -> RequestFailed:
+    """Return the error for a value that cannot be packed."""
+    return RequestFailed(
+        f"{fault}\n"
+        "  help: send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
+        "send anything else as JSON text"
+    )
 
 
 def _fail(request: _Request, reason: str) -> None:

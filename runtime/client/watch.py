@@ -39,8 +39,8 @@ class Watch(Generic[Item]):
     It goes on when the connection comes back.  Events of the time between are missed.  A view is
     compared with what it was, so none of its changes are missed.
 
-    Items wait in memory until somebody takes them.  If too many wait, the watch ends with
-    an error.
+    Items wait in memory until somebody takes them.  If too many events wait, the watch ends with an
+    error.  A view instead leaves out the states in between, and ends on the current one.
     """
 
     def __init__(
@@ -63,7 +63,14 @@ class Watch(Generic[Item]):
         """The current rows of a view; None if the output has only events."""
         self._again: set[Row] | None = None
         """The rows of the view that have come since the connection came back."""
+        self._queued: set[Row] | None = None
+        """If too many items of a view wait: the rows that it has after the last of them."""
         self._tick = 0
+
+    @property
+    def is_view(self) -> bool:
+        """Whether the output has current rows, as far as is known."""
+        return self._known is not None
 
     def __await__(self) -> Generator[Any, None, Watch[Item]]:
         return self._begin().__await__()
@@ -83,7 +90,8 @@ class Watch(Generic[Item]):
             self._known = None
         elif again is not None and self._known is not None:
             known, self._known = self._known, again
-            self._add(self._tick, again - known, known - again, False)
+            if self._queued is None:
+                self._add(self._tick, again - known, known - again, False)
         if not self.begun.done():
             self.begun.set_result(None)
 
@@ -99,16 +107,25 @@ class Watch(Generic[Item]):
             self._again |= set(added)
             return
         if self._known is not None:
+            if self._queued is None and len(self._items) > self._limit + self._first:
+                self._queued = set(self._known)
             self._known.difference_update(removed)
             self._known.update(added)
-        self._add(tick, added, removed, first)
+        if self._queued is None:
+            self._add(tick, added, removed, first)
+
+    def _catch_up(self) -> None:
+        """Add the items that lead from the last one to the current rows of a view."""
+        if self._queued is not None and self._known is not None:
+            queued, self._queued = self._queued, None
+            self._add(self._tick, self._known - queued, queued - self._known, False)
 
     def _add(self, tick: int, added: Any, removed: Any, first: bool) -> None:
         before = len(self._items)
         self._items.extend(self._to_items(tick, added, removed, first))
         if first:
             self._first += len(self._items) - before
-        if len(self._items) > self._limit + self._first:
+        if not self.is_view and len(self._items) > self._limit + self._first:
             self.fail(
                 RequestFailed(
                     f"the watch of {self.collection} was ended, because nobody took its rows: "
@@ -132,6 +149,8 @@ class Watch(Generic[Item]):
         return self
 
     async def __anext__(self) -> Item:
+        if not self._items:
+            self._catch_up()
         while not self._items:
             if self._closed:
                 raise StopAsyncIteration
@@ -147,6 +166,7 @@ class Watch(Generic[Item]):
 
     def ready(self) -> list[Item]:
         """Return the items that have already come, without waiting."""
+        self._catch_up()
         items = list(self._items)
         self._items.clear()
         return items

@@ -29,11 +29,11 @@ class Limits:
     """Time between pings.  A connection that stays silent for about three pings is closed."""
     backoff_first: float = 0.05
     """Wait before the first attempt to reconnect.  It doubles with each further attempt."""
-    backoff_last: float = 2.0
+    backoff_last: float = 0.5
     """Longest wait between two attempts to reconnect."""
     client_backlog: int = 32 << 20
     """A client is disconnected if more than this waits for it, initial contents not counted."""
-    clients: int = 1000
+    clients: int = 10_000
     """A node refuses more clients than this.  It also keeps half of its file descriptors."""
     resend_first: float = 0.1
     """Wait before a standing send is repeated.  It doubles with each further repetition."""

@@ -48,6 +48,8 @@ class Kind(IntEnum):
 
 EFFECTS = frozenset({"insert", "ask", "replay"})
 """Requests that change something.  A node takes each of them once, however often it comes."""
+TOO_SLOW = "slow"
+"""In REFUSED: the client may return, but it has missed rows."""
 START_OF_ROWS = b"\x93\x01"
 """The first bytes of a ROWS message: an array of three that starts with 1."""
 START_OF_DURABLE = (b"\x95\x0a", b"\x94\x0b")
@@ -69,10 +71,13 @@ def _sorted_set(value: object) -> object:
     raise TypeError(f"{value!r} ({type(value).__name__}) cannot be sent")
 
 
-def unpack(body: bytes) -> tuple[Any, ...]:
-    """Unpack the message in the body of a frame, with arrays as tuples.  Raise Malformed."""
+def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
+    """Unpack the message in the body of a frame, with arrays as tuples.  Raise Malformed.
+
+    Unless it is `strict`, a map may have keys that are not text.
+    """
     try:
-        message = msgpack.unpackb(body, use_list=False, raw=False)
+        message = msgpack.unpackb(body, use_list=False, raw=False, strict_map_key=strict)
     except (ValueError, TypeError, OverflowError, RecursionError) as fault:
         raise Malformed(f"not MessagePack: {fault}") from fault
     if not isinstance(message, tuple) or not message or type(message[0]) is not int:

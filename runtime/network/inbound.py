@@ -21,6 +21,7 @@ from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.framing import (
     PROTOCOL,
     START_OF_ROWS,
+    TOO_SLOW,
     FramedConnection,
     Kind,
     Malformed,
@@ -29,8 +30,8 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.network.tls import wrong_name
 
-UNIDENTIFIED = 128
-"""Connections without a HELLO message that may be open.  Then the oldest of them is closed."""
+UNIDENTIFIED = 1024
+"""Connections without a HELLO message that may be open.  Then the oldest one is closed."""
 LONG = 1 << 20
 """Size of a long frame, in bytes ..."""
 LONG_FRAMES = 8
@@ -41,6 +42,11 @@ ACK_FRAMES = 64
 """Acknowledge after this many frames of rows ..."""
 ACK_BYTES = 1 << 18
 """... or after this many bytes of them."""
+
+
+def most_unidentified() -> int:
+    """Return how many connections may be in their handshake, given the file descriptors."""
+    return min(UNIDENTIFIED, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8)
 
 
 @dataclass
@@ -108,9 +114,9 @@ class InboundConnection(FramedConnection):
         super().connection_made(transport)
         self.inbound.connections.add(self)
         self.inbound.unidentified[self] = None
-        if len(self.inbound.unidentified) > UNIDENTIFIED:
+        if len(self.inbound.unidentified) > most_unidentified():
             # Peers say HELLO at once, so this cannot lock them out.
-            next(iter(self.inbound.unidentified))._refuse("too many others wait to say HELLO")
+            next(iter(self.inbound.unidentified))._refuse("too many others wait to say HELLO", True)
         name = self.transport.get_extra_info("peername")
         if isinstance(name, tuple):
             self.name = f"{name[0]}:{name[1]}"
@@ -119,16 +125,16 @@ class InboundConnection(FramedConnection):
         )
 
     def _hello_overdue(self) -> None:
-        self._refuse(f"no HELLO message within {self.context.limits.handshake:g} s")
+        self._refuse(f"no HELLO message within {self.context.limits.handshake:g} s", True)
 
-    def _refuse(self, reason: str) -> None:
+    def _refuse(self, reason: str, may_return: bool = False) -> None:
         """Refuse a connection whose other side has not identified itself."""
         if not self.open:
             return
         self.inbound.unidentified.pop(self, None)
         self.context.counters.connections_refused += 1
         self.context.warn("connection", f"refused the connection from {self.name}: {reason}")
-        self.send(pack([Kind.REFUSED, reason]))
+        self.send(pack([Kind.REFUSED, reason, True] if may_return else [Kind.REFUSED, reason]))
         self.close()
 
     def protocol_error(self, reason: str) -> None:
@@ -151,7 +157,7 @@ class InboundConnection(FramedConnection):
             self._rows_received(body)
             return
         try:
-            message = unpack(body)
+            message = unpack(body, not self.is_client)  # a wrong value fails only its request
             self._heard = True
             if self.peer:
                 self._peer_message(message, body)
@@ -374,7 +380,7 @@ class InboundConnection(FramedConnection):
         self.context.counters.clients_disconnected += 1
         self.context.warn("slow client", f"{self.name} reads too slowly: disconnected")
         reason = f"this client reads too slowly: {waiting:,} bytes were waiting for it"
-        super().send(pack([Kind.REFUSED, reason]))
+        super().send(pack([Kind.REFUSED, reason, TOO_SLOW]))
         self.close()
         # The client can still read what was sent, but not keep it in memory forever.
         self._timer = asyncio.get_running_loop().call_later(

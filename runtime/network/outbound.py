@@ -32,6 +32,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
+from bloomish.runtime.network.reachability import give_up_early, unless_back
 from bloomish.runtime.network.tls import wrong_name
 
 PING = pack([Kind.PING])
@@ -67,6 +68,7 @@ class OutboundConnection(FramedConnection):
         # uvloop writes at once only above this limit.  Otherwise a frame waits for the end of the
         # turn, and so for the commit that should run while the peer works on the frame.
         self.transport.set_write_buffer_limits(high=1)
+        give_up_early(self.transport.get_extra_info("socket"))
         context, peer = self.outbound.context, self.outbound.peer
         if context.credentials is not None:
             wrong = wrong_name(self.transport.get_extra_info("peercert"), peer)
@@ -268,7 +270,8 @@ class Outbound:
             host, port = context.directory.find(self.peer)
             tls = context.credentials.client() if context.credentials is not None else None
             started = loop.time()
-            await loop.create_connection(lambda: connection, host, port, ssl=tls)
+            connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
+            await unless_back(connecting, host, port)
             # The peer's kernel answers this, even if the peer itself is busy or still starting.
             self.round_trip = loop.time() - started
             return await connection.welcome

@@ -9,11 +9,12 @@ from contextlib import suppress
 from functools import partial
 
 from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.inbound import UNIDENTIFIED, Inbound, InboundConnection
+from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
 from bloomish.runtime.network.outbound import Outbound
+from bloomish.runtime.network.reachability import keep_alive
 from bloomish.runtime.network.tls import Renewed
 
-BACKLOG = 256
+BACKLOG = 2048
 """Connections that the kernel may hold until the node accepts them."""
 ACCEPT_AGAIN = 0.5
 """Wait, in seconds, after a connection could not be accepted."""
@@ -76,8 +77,9 @@ class Transport:
                     self.context.warn("accept", f"cannot accept a connection, retrying: {fault}")
                     await asyncio.sleep(ACCEPT_AGAIN)
                     continue
-                if len(self._handshakes) >= UNIDENTIFIED:
+                if len(self._handshakes) >= most_unidentified():
                     next(iter(self._handshakes)).cancel()
+                keep_alive(connection)
                 task = loop.create_task(self._handshake(connection, str(name), tls and tls()))
                 self._handshakes[task] = None
                 task.add_done_callback(partial(self._handshake_ends, connection))

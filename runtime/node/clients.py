@@ -183,6 +183,7 @@ class ClientRequests:
         return {
             "program": self._program.name,
             "evaluator": self._node.evaluator.name,
+            "why_not_ready": self._node.why_not_ready(),
             "collections": {
                 collection.name: [
                     collection.kind,
@@ -406,7 +407,7 @@ class ClientRequests:
 
     def _decided(self, client: ClientConnection, request: int) -> None:
         """Reply when all that this node has sent to logs so far has been decided."""
-        if not self._node.core.logs.senders:
+        if not self._node.core.logs.sends_commands:
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )

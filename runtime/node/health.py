@@ -65,6 +65,8 @@ def health(statuses: Statuses) -> Health:
             found.problems += [f"{name}: {problem}" for problem in _of_node(status)]
         if name in up and (warning := expiry_warning(up[name].get("certificate_days"))):
             found.warnings.append(f"{name}: {warning}")
+        if name in up and up[name].get("service"):
+            found.warnings += [f"{name}: {warning}" for warning in _of_service(up[name])]
     found.problems += of_logs
     return found
 
@@ -95,6 +97,17 @@ def _of_node(status: Status | str) -> Iterator[str]:
             )
         if log["behind"] > BEHIND:
             yield f"{log['behind']:,} slots behind"
+
+
+def _of_service(status: Status) -> Iterator[str]:
+    service = status["service"]
+    for operation, (rows, tries) in service["still_due"].items():
+        yield f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
+    if service["pending"] and status["why_not_ready"]:
+        yield f"{counted(service['pending'], 'free call')} only on this replica's disk"
+    for log in status["logs"]:
+        for silent in log["silent"] if log["leads"] else ():
+            yield f"cannot forget the ids of some calls until {silent} is back or removed"
 
 
 def _of_log(

@@ -5,12 +5,15 @@
 
 It is the same node that `bloomish node` runs.  It shares the event loop of the program.  So each of
 its ticks delays the program a little, and whatever blocks the program delays the node.
+
+After a fork, the node stays in the first process, and the others become its clients.
 """
 
 from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import socket
 from dataclasses import replace
 from pathlib import Path
@@ -18,11 +21,13 @@ from pathlib import Path
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.connection import NodeConnection, Receiver
+from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.local import local_connection
 from bloomish.runtime.client.opening import Opening
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import parse_host_port
+from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.node import Node
@@ -37,6 +42,8 @@ class JoinedNode(RemoteNode):
     ) -> None:
         super().__init__(self._dial, 10.0)
         self._listener = listener
+        self._process = os.getpid()
+        self._file, self._name = file, name
         self._told_to_stop = asyncio.Event()
         self._node: Node | None = None
         self._starts = asyncio.Event()
@@ -53,7 +60,10 @@ class JoinedNode(RemoteNode):
         self._starts.set()
 
     async def _dial(self, receiver: Receiver) -> NodeConnection:
-        """Connect to the node over a pair of sockets."""
+        """Connect to the node over a pair of sockets.  A fork connects to the node's address."""
+        if self._process != os.getpid():
+            tls = Credentials.of(self._file.tls, self._name) if self._file.tls else None
+            return await Dialer(self._name, self._file.directory, tls, 10.0)(receiver)
         if self._node is not None and self._node.stopped is not None:
             self._starts.clear()  # it may start again, with another version of the program
         starting = asyncio.ensure_future(self._starts.wait())
@@ -82,8 +92,10 @@ class JoinedNode(RemoteNode):
             raise BloomishError(f"the node has stopped: {self._running.result()}")
 
     async def close(self) -> None:
-        """Stop the node."""
+        """Stop the node.  A fork only closes its connection."""
         await super().close()
+        if self._process != os.getpid():
+            return
         self._told_to_stop.set()
         await asyncio.wait({self._running})
         self._listener.close()

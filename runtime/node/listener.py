@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import errno
 import ipaddress
+import logging
 import socket
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, parse_host_port
 from bloomish.runtime.network.transport import open_listener
+
+OWN_NAME = "127.0.1.1"
+"""What Debian and Ubuntu write into /etc/hosts for the name of the machine itself."""
 
 
 def node_listener(
@@ -52,4 +56,11 @@ def node_listener(
             "cluster file. Or add `--insecure` (`insecure=True` in Python): then everybody who "
             "reaches the port can read and write"
         )
+    named = file.nodes[name][0]
+    if listen is None and host == OWN_NAME and named != host:
+        logging.getLogger(f"bloomish.node.{name}").warning(
+            "%s resolves to %s on this machine, so other machines cannot reach this node\n"
+            "  help: delete that line from /etc/hosts, or add `--listen 0.0.0.0:%s`",
+            named, host, file.nodes[name][1],
+        )  # fmt: skip
     return listener

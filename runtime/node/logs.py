@@ -3,12 +3,14 @@
 A log is what `programs/multipaxos.py` keeps: the program `Log`, inherited or embedded.  A sender is
 `Submitting` in `programs/ordering.py`.  Their collections are read as they are after the last tick.
 The names that appear here are fixed, because replicas also run the stored rules of older releases.
+Any other log declares the same with `LogStatus` in `programs/log_status.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from math import inf, isfinite
 from typing import Any
 
 from bloomish import ir
@@ -22,6 +24,8 @@ STUCK = 5.0
 """A node is not ready if one of its commands has waited for so many seconds."""
 HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress", "Clocks.clock_reading")
 """How the channels end on which nodes send all the time, whether anything happens or not."""
+DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
+"""The collections of `LogStatus`."""
 
 
 @dataclass(frozen=True)
@@ -64,14 +68,21 @@ class Logs:
         self._evaluator = evaluator
         self._names = {collection.name for collection in program.collections}
         self.prefixes = log_prefixes(program)
-        self.senders = senders(program)
+        self._senders = senders(program)
+        last = (name.removesuffix(DECLARED[-1]) for name in self._names)
+        self._declared = sorted(p for p in last if self._names >= {p + name for name in DECLARED})
+        self.sends_commands = bool(self._senders or self._declared)
         scopes = tuple(guard.scope for guard in program.guards if guard.regained)
         own = [one for one in program.collections if one.name.startswith(scopes)]
         self.tables = frozenset(one.name for one in own if one.durable)
         """The durable tables of the logs."""
         self.channels = frozenset(one.wire for one in own if one.kind == "channel")
-        self.heartbeats = {c.wire for c in program.collections if c.wire.endswith(HEARTBEATS)}
-        self._oldest: dict[str, tuple[int, float]] = {}
+        listing = {prefix + DECLARED[-1] for prefix in self._declared}
+        listed = {row[0] for one in program.facts if one.collection in listing for row in one.rows}
+        self.heartbeats = {
+            c.wire for c in program.collections if c.wire.endswith(HEARTBEATS) or c.name in listed
+        }
+        self._oldest: dict[str, tuple[float, float]] = {}
         """For each sender: its oldest undecided command, and since when that is the oldest."""
 
     def _rows(self, prefix: str, name: str) -> Sequence[tuple[Any, ...]]:
@@ -88,6 +99,7 @@ class Logs:
 
     def states(self) -> Iterator[LogState]:
         """Yield the state of each log."""
+        yield from map(self._declared_state, self._declared)
         for log in self.prefixes:
             slot = max(self._column(log, "current"), default=0)
             furthest = max(self._column(log, "heard", 1), default=slot)
@@ -111,31 +123,56 @@ class Logs:
                 max(self._column(log, "free", 1), default=0) if leading else 0,
             )
 
+    def _declared_state(self, log: str) -> LogState:
+        slot, furthest = max(self._rows(log, "position"), default=(0, 0))
+        leader, established = min(self._rows(log, "leader"), default=("", False))
+        members = set(self._column(log, "member"))
+        silent = {replica for replica, is_silent in self._rows(log, "member") if is_silent}
+        return LogState(
+            log.rstrip("."),
+            slot,
+            max(0, furthest - slot),
+            leader,
+            established and leader == self._evaluator.node,
+            tuple(sorted(members)),
+            2 * len(members - silent) > len(members),
+            tuple(sorted(silent)),
+            version="",
+            newest="",
+            demanded="",
+            votes=bool(self._rows(log, "voting")),
+        )
+
     # -- senders
+
+    def _lowest(self) -> Iterator[tuple[str, float]]:
+        """Yield each sender with its lowest undecided number: infinite if there is none."""
+        for sender in self._senders:
+            # If `oldest` has a row and `lowest` has none, the next tick knows more.
+            unknown = -inf if self._rows(sender, "oldest") else inf
+            yield sender, min(self._column(sender, "lowest"), default=unknown)
+        for log in self._declared:
+            yield log, min(self._column(log, "undecided"), default=inf)
 
     def next_numbers(self) -> list[int]:
         """Return the number that the next command of each sender will get."""
         return [
-            sum(self._column(one, "base") + self._column(one, "counted")) for one in self.senders
+            *(
+                sum(self._column(one, "base") + self._column(one, "counted"))
+                for one in self._senders
+            ),
+            *(max(self._column(log, "next_command"), default=0) for log in self._declared),
         ]
 
     def is_undecided(self, ends: Sequence[int]) -> bool:
-        """Return whether a command below one of these `next_numbers` is in no log yet.
-
-        This looks at the lowest one only, because there may be a million.
-        """
-        for sender, end in zip(self.senders, ends, strict=True):
-            lowest = self._column(sender, "lowest")
-            # Without a lowest one, the next tick knows more.
-            if lowest[0] < end if lowest else self._rows(sender, "oldest"):
-                return True
-        return False
+        """Return whether a command below one of these `next_numbers` is in no log yet."""
+        return any(lowest < end for (_, lowest), end in zip(self._lowest(), ends, strict=True))
 
     def waited(self, now: float) -> float:
         """Return for how many seconds no command has got through, as far as earlier calls show."""
         before, self._oldest = self._oldest, {}
-        for sender in self.senders:
-            for number in self._column(sender, "lowest"):
+        for sender, number in self._lowest():
+            if isfinite(number):
                 same = sender in before and before[sender][0] == number
                 self._oldest[sender] = before[sender] if same else (number, now)
         return max((now - since for _, since in self._oldest.values()), default=0.0)

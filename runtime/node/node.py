@@ -51,6 +51,7 @@ from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.membership import SWITCH, demanded_version, membership_inputs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
+from bloomish.runtime.node.service_status import service_status
 from bloomish.runtime.node.suspended import RETRY, SuspendedViews
 from bloomish.runtime.node.timers import Periodic, Resend
 from bloomish.runtime.store.errors import StoreError
@@ -716,6 +717,7 @@ class Node:
             "undecided_seconds": self.core.logs.waited(time.time()),
             "suspended": sorted(self.core.suspended.views),
             "certificate_days": credentials.days_left() if credentials else None,
+            "service": service_status(self.evaluator) if self.program.service else None,
             "identity": context.identity,
             "memory_bytes": psutil.Process().memory_info().rss,
             "store_bytes": self._store.size if self._store is not None else 0,

@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import resource
 import signal
 import socket
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from secrets import token_hex
@@ -25,6 +27,7 @@ from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.founding import Founding
+from bloomish.runtime.node.kept_plans import with_kept_plan
 from bloomish.runtime.node.membership import NEW_DISK, OFFERS, RUNS, membership_inputs
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.rosters import following_members
@@ -35,6 +38,9 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 from bloomish.targets.roles import roles
+
+DESCRIPTORS = 1 << 15
+"""How many open files the process of a node asks for."""
 
 
 @dataclass(frozen=True)
@@ -120,11 +126,15 @@ def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     return suspendable(following_members(with_sessions(program)))
 
 
-def node_program(file: ClusterFile, name: str) -> Loaded:
-    """Load the program of a node."""
+def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Loaded:
+    """Load the program of a node.  `data` is the folder of its store."""
     declared = roles(load_target(file.spec), tuple(file.nodes))
     role = declared.of(name)
-    return dict(declared.rosters), version_of(role.program, role.externals)
+    newest = version_of(role.program, role.externals)
+    try:
+        return dict(declared.rosters), with_kept_plan(newest, file, name, data)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
 
 
 def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Version, Store | None]:
@@ -176,10 +186,19 @@ async def serve(
     told_to_stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, told_to_stop.set)
+    _allow_many_clients()
     with open_listener() as listener:
         gc.disable()  # almost everything that is made here stays as long as the node
         reason = await keep_running(file, name, options, listener, told_to_stop, _spare_collector)
         return 1 if reason else 0
+
+
+def _allow_many_clients() -> None:
+    """Raise the limit of open files, which most systems set to 1,024, as far as is allowed."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):
+        most = DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, DESCRIPTORS)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, most), hard))
 
 
 def _spare_collector(node: Node) -> None:
@@ -201,7 +220,7 @@ async def keep_running(
     If the log demands another version of the program, the node starts again with it.  Each time,
     `starts` gets the node before it begins.
     """
-    loaded = node_program(file, name)  # once, because somebody may replace the files
+    loaded = node_program(file, name, options.data)  # once: somebody may replace the files
     while True:
         node = await _run(file, name, options, loaded, listener, told_to_stop, starts)
         if told_to_stop.is_set() or not node.next_version:

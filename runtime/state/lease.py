@@ -75,15 +75,19 @@ async def leased(
         pass
     thing, until = answer
     deadline = asyncio.timeout_at(until)
+    lost = LeaseLost(f"{what}: the lease of {ttl:g} s ended before it was renewed")
     try:
         async with deadline:
             renewing = asyncio.create_task(renew(thing))
             try:
                 yield thing
+                # Work that blocks the event loop keeps the deadline from interrupting the block.
+                if (end := deadline.when()) is not None and loop.time() >= end:
+                    raise lost
                 await asking.acquire()  # a renewal must not overtake what ends the lease
             finally:
                 renewing.cancel()
     except TimeoutError:
         if not deadline.expired():
             raise
-        raise LeaseLost(f"{what}: the lease of {ttl:g} s ended before it was renewed") from None
+        raise lost from None

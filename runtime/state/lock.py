@@ -83,8 +83,8 @@ class Lock:
         """Yield who holds it now, if anybody does, and then each new holder; None for nobody."""
         async with aclosing(watched(self._node, "lock.holder", self._prefix + self.name)) as found:
             async for changes in found:
-                owners = [str(one.row[2]) for one in changes if one.added]
-                yield owners[-1] if owners else None
+                last = changes[-1]  # within a tick, what is added comes after what is removed
+                yield str(last.row[2]) if last.added else None
 
 
 class Leader(Lock):

@@ -83,8 +83,8 @@ class Journal:
         self._end = 0
         self.contents.clear()
         if self._size > 2 * ROOM:  # after a very long commit
-            os.ftruncate(self._file, ROOM)
-            self._size = ROOM
+            os.ftruncate(self._file, STEP)
+            self._size = STEP
 
     def close(self) -> None:
         """Close the file.  Remove it if SQLite has all changes."""

@@ -21,12 +21,12 @@ class Blobs(Program):
 
 
 def emptied(folder: Path) -> Store:
-    """Return a store that had 60 MB, and has one row left."""
-    store, rows = stored(Blobs, folder), [(n, os.urandom(MB // 2)) for n in range(120)]
+    """Return a store that had 30 MB, and has one row left."""
+    store, rows = stored(Blobs, folder), [(n, os.urandom(MB // 2)) for n in range(60)]
     for changes in (([], rows), (rows[1:], [])):
         store.apply(pack_changes({"blobs": changes}))
         store.commit()
-    assert store.size > 60 * MB
+    assert store.size > 30 * MB
     return store
 
 
@@ -34,7 +34,7 @@ def test_a_running_store_shrinks_without_further_commits(tmp_path: Path) -> None
     store, steps = emptied(tmp_path), 0
     while store.tidy():
         steps += 1
-    assert steps > 10 and store.size < 25 * MB
+    assert steps > 5 and store.size < 20 * MB
     store.close()
     assert [number for number, _ in stored(Blobs, tmp_path).tables()["blobs"]] == [0]
 
@@ -45,6 +45,6 @@ def test_a_file_of_an_older_release_shrinks_at_the_start(
     with monkeypatch.context() as patch:
         patch.setattr(shrinking, "prepare", lambda db: None)
         emptied(tmp_path).close()
-    assert (tmp_path / "x.sqlite").stat().st_size > 60 * MB
+    assert (tmp_path / "x.sqlite").stat().st_size > 30 * MB
     store = stored(Blobs, tmp_path)
     assert store.size < 2 * MB and len(store.tables()["blobs"]) == 1

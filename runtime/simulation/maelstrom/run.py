@@ -36,6 +36,8 @@ class Clients:
     """What every node is asked in the end."""
     patience: float = 5.0
     """Seconds until a client leaves."""
+    topology: bool = False
+    """Whether each node is first told its neighbours.  Maelstrom ends if one does not answer."""
 
 
 @dataclass(frozen=True)
@@ -123,6 +125,8 @@ class _Runner:
     async def run(self) -> Run:
         settings, network, done = self._settings, self._network, self._done
         await network.start()
+        if self._clients.topology:
+            await self._tell_topology()
         using = [asyncio.create_task(self._use(node)) for node in range(settings.nodes)]
         await self._pass("whole")
         for kind in settings.cuts:
@@ -138,6 +142,14 @@ class _Runner:
         done.problems += [f"a node has failed: {reason}" for reason in network.stopped]
         done.problems += [f"{node} has answered a client that had left" for node in network.deaf]
         return done
+
+    async def _tell_topology(self) -> None:
+        nodes = self._network.nodes
+        others = {node: [other for other in nodes if other != node] for node in nodes}
+        request = {"type": "topology", "topology": others}
+        asked = (self._ask(self._network.client(), node, request) for node in nodes)
+        if any(outcome != "ok" for outcome, _ in await asyncio.gather(*asked)):
+            self._done.problems.append("a node does not answer `topology` with `topology_ok`")
 
     async def _pass(self, name: str) -> None:
         """Let a phase pass."""

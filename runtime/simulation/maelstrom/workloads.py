@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.maelstrom import checks
@@ -89,7 +89,8 @@ WORKLOADS = {
     "echo": Workload(Clients(_echo), checks.echoes),
     "unique-ids": Workload(Clients(_generate), checks.unique_ids),
     "broadcast": Workload(
-        _adding("broadcast", "message"), checks.keeps_elements("broadcast", "message", "messages")
+        replace(_adding("broadcast", "message"), topology=True),
+        checks.keeps_elements("broadcast", "message", "messages"),
     ),
     "g-set": Workload(_adding("add", "element"), checks.keeps_elements("add", "element", "value")),
     "g-counter": Workload(_adding("add", "delta", range(5)), checks.right_sum),

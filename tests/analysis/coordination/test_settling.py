@@ -181,9 +181,10 @@ def test_no_commit_has_half_of_a_command() -> None:
     made = coordinate(Cluster(replica=Passing * 2, client=Client), log="contract")
     run = World(cluster_of_target(Target(TargetSpec("settling"), (), made.deployed), ()), 1)
     run.insert("client-0", "say", [(key, 0) for key in range(300)])
-    disk, sizes = run.nodes["replica-1"].disk, set()
+    sizes = set()
     for _round in range(50):
         run.run(ticks=1)
+        disk = run.nodes["replica-1"].disk
         opened = len(disk.get("open_", ()))
         assert list(disk.get("order.applied", [(1,)])) == [(opened + 1,)]
         sizes.add(opened)

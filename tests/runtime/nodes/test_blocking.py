@@ -83,24 +83,20 @@ def test_what_is_not_open_says_so(tmp_path: Path) -> None:
         ask("draw")
 
 
-def test_a_fork_cannot_use_the_connection(tmp_path: Path) -> None:
-    """Nothing answers there, because a fork has only the thread that has called it."""
+def test_a_fork_becomes_a_client_of_the_node(tmp_path: Path) -> None:
+    """As under `gunicorn --preload`, the node was opened before."""
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
-    with join(cluster, name="desk-0", data=tmp_path) as node:
-        reader, writer = os.pipe()
-        child = os.fork()
-        if child == 0:
-            try:
-                node.ask("draw")
-            except NodeUnavailable as fault:
-                os.write(writer, str(fault).encode())
-            finally:
-                os._exit(0)
-        os.close(writer)
-        with os.fdopen(reader) as pipe:
-            assert "`connect` after the fork" in pipe.read()
-        os.waitpid(child, 0)
-        assert node.ask("draw").number == 1
+    with join(cluster, name="desk-0", data=tmp_path) as node, connect(cluster) as client:
+        for number, used in ((1, node), (3, client)):
+            child = os.fork()
+            if child == 0:
+                drawn = 0
+                try:
+                    drawn = used.ask("draw", timeout=50).number
+                finally:
+                    os._exit(drawn)
+            assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == number
+            assert used.ask("draw").number == number + 1
 
 
 def test_without_a_block_it_is_open_until_the_program_ends(tmp_path: Path) -> None:

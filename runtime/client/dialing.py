@@ -1,0 +1,148 @@
+"""Opens the connections of a client: to one node, or to any replica of a cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from pathlib import Path
+
+from bloomish.runtime.client.connection import NodeConnection, Receiver
+from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port
+from bloomish.runtime.network.reachability import unless_back
+from bloomish.runtime.network.tls import Credentials, CredentialsMissing
+
+MISTAKES = (ValueError, UnknownNode, CredentialsMissing)
+"""What does not get better by waiting."""
+ONE_OF_MANY = 2.0
+"""Seconds that a replica may take to answer, if there are others to try."""
+
+
+class Dialer:
+    """Opens one connection after the other.  The arguments are those of `connect`."""
+
+    def __init__(
+        self,
+        address: str,
+        cluster: Directory | str | Path | None,
+        tls: Credentials | str | Path | None,
+        timeout: float,
+    ) -> None:
+        self._address, self._cluster, self._tls, self._timeout = address, cluster, tls, timeout
+        self.hopeless = False
+        """Whether the last attempt has failed in a way that waiting does not change."""
+        self._last: NodeConnection | None = None
+
+    async def __call__(self, receiver: Receiver) -> NodeConnection:
+        """Return a connection that a node has welcomed, or raise NodeUnavailable."""
+        try:
+            directory = self._directory()
+            names = self._names(directory)
+        except MISTAKES as fault:
+            self.hopeless = True
+            raise _explained(self._address, fault) from fault
+        if directory is None or names == [self._address]:
+            return await self._open(directory, self._address, receiver, self._timeout)
+        self._last = await self._open_any(directory, names, receiver)
+        self._last.has_others = len(names) > 1
+        return self._last
+
+    def _directory(self) -> Directory | None:
+        if self._cluster is None or isinstance(self._cluster, Directory):
+            return self._cluster
+        file = ClusterFile.read(self._cluster)
+        self._tls = self._tls or file.tls
+        return file.directory
+
+    def _names(self, directory: Directory | None) -> list[str]:
+        """Return the nodes that the address stands for: itself, or those of a role."""
+        if directory is None or directory.knows(self._address):
+            return [self._address]
+        roles = sorted({_role(name) for name in directory.nodes})
+        if not self._address and len(roles) > 1:
+            raise UnknownNode(
+                f"this cluster has several roles: {', '.join(roles)}\n"
+                f"  help: name one, as in `connect({roles[0]!r}, cluster=...)`"
+            )
+        names = [name for name in directory.nodes if self._address in ("", _role(name))]
+        return names or [self._address]
+
+    async def _open_any(
+        self, directory: Directory, names: list[str], receiver: Receiver
+    ) -> NodeConnection:
+        """Connect to a replica that is ready, or else to one that answers.
+
+        The last one comes first unless it was given up, because it knows the session.
+        """
+        last = self._last.node if self._last else ""
+        random.shuffle(names)
+        names.sort(key=lambda name: (name == last) == bool(self._last and self._last.given_up))
+        unready: dict[str, NodeConnection] = {}
+        faults, hopeless = [], True
+        try:
+            for name in names:
+                try:
+                    seconds = min(self._timeout, ONE_OF_MANY) if names[1:] else self._timeout
+                    connection = await self._open(directory, name, receiver, seconds)
+                except NodeUnavailable as fault:
+                    faults.append(str(fault))
+                    hopeless &= self.hopeless
+                    continue
+                if not connection.welcome.result().get("why_not_ready"):
+                    return connection
+                unready[name] = connection
+            if unready:
+                return unready.pop(last if last in unready else next(iter(unready)))
+        finally:
+            for connection in unready.values():
+                connection.close()
+        self.hopeless = hopeless
+        raise NodeUnavailable(", and ".join(sorted(set(faults))))
+
+    async def _open(
+        self, directory: Directory | None, address: str, receiver: Receiver, seconds: float
+    ) -> NodeConnection:
+        connection: NodeConnection | None = None
+        cluster, name = (directory.cluster, address) if directory is not None else ("", "")
+        try:
+            host, port = parse_host_port(address) if directory is None else directory.find(address)
+            credentials = self._tls
+            if credentials is not None and not isinstance(credentials, Credentials):
+                credentials = Credentials.of(credentials, "client")
+            tls = credentials.client() if credentials is not None else None
+            async with asyncio.timeout(seconds):
+                connecting = asyncio.get_running_loop().create_connection(
+                    lambda: NodeConnection(cluster, name, tls is not None, receiver),
+                    host,
+                    port,
+                    ssl=tls,
+                )
+                _, connection = await unless_back(connecting, host, port)
+                await connection.welcome
+                return connection
+        except BaseException as fault:
+            self.hopeless = isinstance(fault, MISTAKES)
+            if connection is not None:
+                self.hopeless = connection.refused
+                connection.abort()
+            raise _explained(address, fault) from fault
+
+
+def _role(node: str) -> str:
+    return node.rpartition("-")[0]
+
+
+def _explained(address: str, fault: BaseException) -> BaseException:
+    """Return the error that the caller sees when connecting has failed."""
+    if isinstance(fault, TimeoutError):
+        return NodeUnavailable(f"{address} does not answer")
+    if isinstance(fault, (UnknownNode, CredentialsMissing)):
+        return NodeUnavailable(str(fault))
+    if isinstance(fault, OSError):
+        return NodeUnavailable(f"cannot reach {address}: {fault}")
+    if isinstance(fault, ValueError):
+        return NodeUnavailable(
+            f"{fault}\n  help: pass host:port, or a node's name and cluster=FILE"
+        )
+    return fault

@@ -1,0 +1,52 @@
+"""Notices that the node of a client has died without a word, or cannot do its work."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+from bloomish.runtime.client.connection import NodeConnection
+from bloomish.runtime.network.reachability import accepts
+
+CHECK = 1.0
+"""Seconds between two looks at a connection."""
+SUSPECT, MOVE = 3, 5
+"""After so many looks without a sign of life, the machine is probed, or another replica tried."""
+PROBE = 2.0
+"""Seconds that the machine may take to accept a connection."""
+
+
+async def keep_watch(
+    connection: NodeConnection,
+    ping: Callable[[], asyncio.Future[Any]],
+    is_waiting: Callable[[], bool],
+) -> None:
+    """Give up a connection that is of no use.
+
+    A node that is only busy keeps its client, unless other replicas could answer instead.  `ping`
+    asks for an answer; if there are others, that is why the node is not ready.  `is_waiting` says
+    whether some request has no answer yet.
+    """
+    silent = 0
+    pinged: asyncio.Future[Any] | None = None
+    while True:
+        connection.heard = False
+        await asyncio.sleep(CHECK)  # counting looks is right even if this process was blocked
+        if not connection.open:
+            return
+        silent = 0 if connection.heard else silent + 1
+        if pinged is not None and pinged.done():
+            why = None if pinged.cancelled() or pinged.exception() else pinged.result()
+            pinged = None
+            if why and is_waiting():
+                return connection.give_up(str(why))
+        if pinged is None and (silent or (connection.has_others and is_waiting())):
+            pinged = ping()
+        if connection.has_others and silent >= MOVE:
+            return connection.give_up("the node does not answer")
+        if not connection.has_others and silent >= SUSPECT:
+            silent, place = 0, connection.transport.get_extra_info("peername")
+            is_there = not isinstance(place, tuple) or await accepts(place[0], place[1], PROBE)
+            if not (is_there or connection.heard):
+                return connection.give_up("the machine of the node does not answer")

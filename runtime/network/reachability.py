@@ -1,0 +1,79 @@
+"""Tells a machine that is cut off from one that is only busy, and notices when it is back.
+
+A machine's kernel accepts a connection even while the node on it works on a long tick.  TCP itself
+is slow to notice a change: after a partition, it waits as long again before it tries anew.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Awaitable
+from contextlib import suppress
+from typing import Any, TypeVar
+
+UNACKNOWLEDGED = 2.0
+"""A connection between nodes is given up if its data has no acknowledgement for so many seconds."""
+SLOW_CONNECT, PROBE = 1.0, 0.5
+"""Seconds after which an attempt to connect is accompanied by probes, and that each probe takes."""
+IDLE, INTERVAL, PROBES = 4, 2, 3
+"""The keepalives of the kernel: seconds until the first, seconds between two, and their number."""
+
+Result = TypeVar("Result")
+
+
+async def accepts(host: str, port: int, seconds: float) -> bool:
+    """Return whether a machine accepts a connection in time."""
+    try:
+        async with asyncio.timeout(seconds):
+            loop = asyncio.get_running_loop()
+            transport, _ = await loop.create_connection(asyncio.Protocol, host, port)
+    except OSError:
+        return False
+    transport.close()
+    return True
+
+
+async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Result:
+    """Wait for an attempt to connect.  Raise ConnectionError when a new one would be faster."""
+    loop = asyncio.get_running_loop()
+
+    async def probe() -> None:
+        await asyncio.sleep(SLOW_CONNECT)
+        failures = 0
+        while not await accepts(host, port, PROBE):
+            failures += 1
+            await asyncio.sleep(PROBE / 5)
+        if failures:
+            attempt.reschedule(loop.time())
+
+    try:
+        async with asyncio.timeout(None) as attempt:
+            probing = loop.create_task(probe())
+            try:
+                return await connecting
+            finally:
+                probing.cancel()
+    except TimeoutError:
+        if attempt.expired():
+            raise ConnectionError("it was cut off until now") from None
+        raise
+
+
+def give_up_early(connection: Any) -> None:
+    """Let a socket fail when its data does not get through, where the system can do that."""
+    _set(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
+
+
+def keep_alive(connection: socket.socket) -> None:
+    """Let a socket fail within ten seconds after the other machine has died."""
+    with suppress(OSError):
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for option, value in (("KEEPIDLE", IDLE), ("KEEPINTVL", INTERVAL), ("KEEPCNT", PROBES)):
+        _set(connection, f"TCP_{option}", value)
+
+
+def _set(connection: Any, option: str, value: int) -> None:
+    if connection is not None and hasattr(socket, option):
+        with suppress(OSError):
+            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)

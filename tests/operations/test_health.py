@@ -1,0 +1,47 @@
+"""What `bloomish status` makes of the statuses of nodes."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from types import SimpleNamespace
+
+from bloomish.runtime.node.health import health
+from bloomish.runtime.node.logs import LogState
+from bloomish.runtime.node.service_status import service_status
+
+A, B, C, D = (f"replica-{number}" for number in range(4))
+
+
+def status(name: str, members: tuple[str, ...] = (A, B, C), silent: tuple[str, ...] = (), **more):
+    log = LogState("", 1, 0, A, name == A, members, True, silent, "", "", "", name in members, 1)
+    return {
+        "rejected_rows": 0, "counters": {"violations": 0}, "disk_free_bytes": None,
+        "unreachable": [], "why_not_ready": "", "logs": [asdict(log)], **more,
+    }  # fmt: skip
+
+
+def test_a_node_that_is_no_member_is_a_problem_only_if_it_is_needed() -> None:
+    three = {name: status(name) for name in (A, B, C)}
+    for spare in (status(D), "cannot reach it"):
+        found = health(three | {D: spare})
+        assert found.problems == [] and found.warnings[0].startswith(f"{D}: no member")
+    (problem,) = health({name: status(name, (A, B)) for name in (A, B, C)}).problems
+    assert problem.startswith(f"{C}: no member")
+
+
+def test_a_member_must_be_in_the_file_and_be_reached_by_the_others() -> None:
+    (problem,) = health({name: status(name) for name in (A, B)}).problems
+    assert problem.startswith(f"{C}: a member, but not in the cluster file")
+    cut = {A: status(A, silent=(C,), unreachable=[C]), B: status(B), C: status(C)}
+    assert health(cut).problems == [f"{A}: cannot reach {C}"]
+
+
+def test_a_service_warns_of_work_that_gets_nowhere() -> None:
+    rows = {"serving.tries": [("mail", ("x",), 2, 0, 0), ("mail", ("y",), 5, 0, 0)]}
+    service = service_status(SimpleNamespace(contents=lambda name: rows.get(name, [()])))
+    leader = status(A, silent=(C,), service=service, why_not_ready="it is stuck")
+    assert health({A: leader, B: status(B), C: "down"}).warnings == [
+        f"{A}: mail: 2 rows still due after up to 5 calls",
+        f"{A}: 1 free call only on this replica's disk",
+        f"{A}: cannot forget the ids of some calls until {C} is back or removed",
+    ]
