@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.ir.once import once_per_program
 
 
+@once_per_program
 def regained_tables(program: ir.Program) -> frozenset[str]:
     """Return the durable tables whose rows follow from what `protocol(regained=...)` names."""
     named = {name for guard in program.guards for name in (*guard.ordered, *guard.regained)}

@@ -11,6 +11,7 @@ from typing import Any, Literal
 import click
 
 from bloomish.analysis.load import load_target
+from bloomish.cli.explore_services import explore_services
 from bloomish.cli.options import (
     CONVERGED,
     EVALUATOR,
@@ -160,6 +161,9 @@ def explore(
     Several outcomes are fine if the program says what must converge, by `converged(...)` or
     --converged. Then all replicas must hold the same rows in each outcome.
 
+    A service gets invented calls, --rows for each operation. One machine runs them in each order.
+    In each state, each free call must give the same result before and after any other call.
+
     Exit status: 0 if all schedules end alike (with an inserted log: all that decide the same log)
     and no invariant is violated, 1 if not, 3 if --states was reached first, or if nothing put the
     program or one of its invariants to the test.
@@ -169,6 +173,13 @@ def explore(
     if unreduced and trust_verdicts:
         raise BloomishError("--unreduced leaves no order out, but --trust-verdicts does")
     loaded = load_target(target, "paxos" if protocol else "contract")
+    if any(one.program.service for one in loaded.programs):
+        if feeds or crashes or losses or protocol or trust_verdicts or converged:
+            raise BloomishError(
+                "on a service, `explore` tries the orders of invented calls, without the protocol\n"
+                "  help: leave out the option; `bloomish sim` runs the protocol under faults"
+            )
+        return explore_services(loaded, rows, seed or 0, states, form)
     cluster = with_converged(cluster_of_target(loaded, nodes, several=2), converged)
     inserts = _inserts(cluster, rows, seed, feeds)
     trusted = _trusted(loaded, cluster) if trust_verdicts else frozenset()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from textwrap import indent
 from typing import Any
@@ -26,7 +27,7 @@ from bloomish.cli.options import (
 )
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
-from bloomish.runtime.simulation.coverage import Coverage, Fired, coverage
+from bloomish.runtime.simulation.coverage import Coverage, Fired, coverage, with_operations
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import (
@@ -119,6 +120,9 @@ def sim(
     should have converged. The command then prints the seed, the fewest faults that still break the
     program, and a command that replays the run.
 
+    A service gets invented calls, --rows for each operation. A run fails if one machine could not
+    have given its answers. An operation that never succeeded is not tested.
+
     Exit status: 0 if no run failed, 1 if one did, 3 if some property was never put to the test.
     """
     cluster = cluster_of_target(load_target(target), nodes, several=3)
@@ -139,7 +143,7 @@ def sim(
         shrunk, last = _shrunk(settings, last)
     tried = _tried(cluster, outcomes)
     report = _report(settings, outcomes, last, shrunk, seconds)
-    status = 1 if last.violations else 0 if tried.complete else 3
+    status = 1 if last.violations else 0 if tried.complete and not report["undecided"] else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
         click.echo(json.dumps(report, ensure_ascii=False, indent=2))
@@ -185,6 +189,7 @@ def _report(
         "rejected": sum(one.rejected_rows for one in outcomes),
         "why_rejected": next((one.why_rejected for one in outcomes if one.rejected_rows), ""),
         "not_quiet": not_quiet,
+        "undecided": [one.seed for one in outcomes if not all(v.decided for v in one.services)],
         "busy_rules": rules_that_never_rest(settings, not_quiet[0]) if not_quiet else [],
         "seconds": round(seconds, 3),
         "virtual_seconds": round(virtual, 3),
@@ -195,6 +200,7 @@ def _report(
         report["seed"] = last.seed
         report["schedule"] = [str(fault) for fault in shrunk]
         report["inserts"] = [_insert_text(one) for one in inserts_of_seed(settings, last.seed)]
+        report["calls"] = [call for verdict in last.services for call in verdict.calls]
         report["replay"] = replay(
             seed=last.seed,
             schedule=format_schedule(shrunk),
@@ -210,7 +216,12 @@ def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> C
     """Return what all runs together have tried."""
     fired = Fired().union(*(one.fired for one in outcomes))
     compared = frozenset[str]().union(*(one.compared for one in outcomes))
-    return coverage(cluster, fired, any(one.kept_promise for one in outcomes), compared)
+    programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))
+    tried = coverage(programs, fired, any(one.kept_promise for one in outcomes), compared)
+    for verdicts in zip(*(one.services for one in outcomes), strict=True):
+        succeeded = frozenset[str]().union(*(one.succeeded for one in verdicts))
+        tried = with_operations(tried, verdicts[0].operations, succeeded)
+    return tried
 
 
 def _insert_text(insert: Insert) -> str:
@@ -238,6 +249,10 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         click.echo(f"  {runs} not at rest after the last tick")
         for line in busy_lines(report["busy_rules"]):
             click.echo(line)
+    if report["undecided"]:
+        runs = counted(len(report["undecided"]), "run")
+        click.echo(f"  NOT DECIDED: in {runs}, the search for a linearization reached its limit")
+        click.echo("  help: try fewer --rows")
     if not report["violations"]:
         if tried.complete:
             click.echo("  no property was violated")
@@ -253,8 +268,8 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
     click.echo("\nfaults (the fewest that break it):")
     for text in report["schedule"] or ["none"]:
         click.echo(f"  {text}")
-    click.echo("\nrows inserted by clients:")
-    for text in report["inserts"][:20] or ["none"]:
+    click.echo("\ncalls of clients:" if report["calls"] else "\nrows inserted by clients:")
+    for text in [*report["calls"], *report["inserts"][:20]] or ["none"]:
         click.echo(f"  {text}")
     click.echo(f"\nreplay: {report['replay']}")
 

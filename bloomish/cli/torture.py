@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +16,7 @@ from bloomish.cli.options import EVALUATOR, FORMAT, TARGET, Number, Seconds, coo
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
 from bloomish.runtime.simulation.torture import process_faults
-from bloomish.runtime.simulation.torture.operations import read_operations
+from bloomish.runtime.simulation.torture.operations import OperationsSection, read_operations
 from bloomish.runtime.simulation.torture.run import (
     TortureResult,
     TortureSettings,
@@ -128,7 +128,8 @@ def torture(
         bloomish torture programs/register.py --coordinate
         bloomish torture programs/multipaxos.py --size replica=5 --size client=2 --runs 20
 
-    The history of the clients' operations is then checked for linearizability.
+    The history of the clients' operations is then checked for linearizability. A service needs no
+    file of operations: its calls are invented, and one machine judges their answers.
 
     Exit status: 0 if every history is linearizable and every client got an answer after the last
     fault, 1 if not, 3 if a check reached its limit first, or if an operation was never answered.
@@ -139,9 +140,15 @@ def torture(
     if schedule is not None:
         wanted = parse_schedule(schedule, declared.nodes)
         process_faults.check_schedule(wanted)
+    run: Callable[[TortureSettings, int], Coroutine[Any, Any, TortureResult]] = run_torture
+    sections: tuple[OperationsSection, ...] = ()
+    if operations is None and any(role.program.service for role in declared.roles):
+        from bloomish.runtime.simulation.services.on_processes import torture_services as run
+    else:
+        sections = read_operations(operations or _operations_beside(declared), declared)
     settings = TortureSettings(
         declared,
-        read_operations(operations or _operations_beside(declared), declared),
+        sections,
         seconds,
         _kinds(faults),
         wanted,
@@ -156,7 +163,7 @@ def torture(
     for one in range(seed, seed + runs):
         if form == "text":
             click.echo(f"seed {one}: {format_schedule(planned(settings, one)) or 'no faults'}")
-        outcome = asyncio.run(run_torture(settings, one))
+        outcome = asyncio.run(run(settings, one))
         again = again_with(one, format_schedule(outcome.schedule))
         if form == "json":
             click.echo(json.dumps(_data(outcome, again), ensure_ascii=False))
@@ -225,7 +232,11 @@ def _lines(outcome: TortureResult, again: str) -> Iterator[str]:
         yield summary_line(judgement, judgement.verdict, "linearizable", name)
         yield from report_lines(judgement)
     for operation in outcome.untested:
-        yield f"NOT TESTED: {operation}, because no client got an answer to one"
+        why = "no client got an answer to one" if outcome.judgements else "no call of it succeeded"
+        yield f"NOT TESTED: {operation}, because {why}"
+    yield from (f"NOT DECIDED: {why}" for why in outcome.undecided)
+    if not outcome.judgements and not outcome.problems and not outcome.undecided:
+        yield "one machine gives the same answers and the same tables"
     yield from outcome.problems
     if outcome.status:
         for path in outcome.histories.values():
@@ -247,6 +258,7 @@ def _data(outcome: TortureResult, again: str) -> dict[str, Any]:
         ],
         "files": {name: str(path) for name, path in outcome.histories.items()},
         "untested": outcome.untested,
+        "undecided": outcome.undecided,
         "problems": outcome.problems,
         "again": again,
     }

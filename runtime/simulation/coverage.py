@@ -6,7 +6,7 @@ see `world/probes.py`.  A rule that never fired may be rare, mistyped, or in nee
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -66,6 +66,8 @@ class UntestedProperty:
     why: str
     derived: bool = True
     """Does a rule say when the property is violated?"""
+    called: bool = False
+    """Is it an operation of a service?"""
 
     def __str__(self) -> str:
         return f"{self.collection}, because {self.why}"
@@ -116,6 +118,17 @@ def coverage(
                 why = "no two nodes had it at rest, with rows in it"
                 untested.append(UntestedProperty(name, why))
     return Coverage(properties, tuple(untested), tuple(idle_rules(_programs(cluster), fired)))
+
+
+def with_operations(
+    tried: Coverage, operations: Sequence[str], succeeded: Container[str]
+) -> Coverage:
+    """Add the operations of a service as properties.  One that never succeeded was not tested."""
+    why = "no call of it succeeded"
+    untested = (
+        UntestedProperty(name, why, called=True) for name in operations if name not in succeeded
+    )
+    return Coverage((*tried.properties, *operations), (*tried.untested, *untested), tried.idle)
 
 
 def _programs(cluster: SimulatedCluster) -> Sequence[ir.Program]:

@@ -42,7 +42,9 @@ def coverage_lines(tried: Coverage) -> Iterator[str]:
         yield f"  NOT TESTED: {untested}"
     if underived := [one.collection for one in tried.untested if not one.derived]:
         yield f"  help: write the rule that says when {' and '.join(underived)} is violated"
-    if any(one.derived for one in tried.untested):
+    if any(one.called for one in tried.untested):
+        yield "  help: try more --rows, or make the calls that it needs in a test with `@simulate`"
+    elif any(one.derived for one in tried.untested):
         yield "  help: insert other rows with --feed, or try more --rows"
     yield from idle_lines(tried.idle)
 

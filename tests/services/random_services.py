@@ -92,7 +92,8 @@ def source(seed):
     """Return the text of a random service."""
     chance = random.Random(f"service/{seed}")
     names = sorted(chance.sample(sorted(TABLES), chance.choice((1, 2, 2, 3))))
-    lines = [f"{name} = {TABLES[name][0]}" for name in names]
+    lines = ["remember(hours=1 / 3600)"] * (seed % 2)
+    lines += [f"{name} = {TABLES[name][0]}" for name in names]
     lines += [f"rows_{name} = scratch(j=int, n=int)" for name in names]
     lines += [f"rows_{name}(j, n) <= {TABLES[name][3]}" for name in names]
     lines += _invariant(chance, names) if chance.random() < 0.4 else []

@@ -17,7 +17,7 @@ APPLICATIONS = [tickets.Tickets, shop.Shop, feed.Feed, bank.Bank, scheduler.Sche
 def test_every_operation_succeeds_within_a_few_calls(service):
     machine = machine_of(service)
     inventor, state, answered = Inventor(machine, random.Random(0)), machine.first, set()
-    for number in range(60):
+    for number in range(100):
         call = replace(inventor.call(state, number / 10), id=f"call {number}")
         outcome = machine.run(state, call)
         assert outcome.kind != "failed" and outcome.reason != "inconsistent"

@@ -17,6 +17,8 @@ from bloomish.runtime.simulation.random.properties import (
     unmet_at_end,
 )
 from bloomish.runtime.simulation.restless import busy_rules, restless_collections
+from bloomish.runtime.simulation.services.judge import Verdict
+from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, FaultSchedule, ScheduledFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
@@ -67,6 +69,8 @@ class SimulationResult:
     """Did `pre` and `post` have a row in common at the end?"""
     compared: frozenset[str]
     """The collections whose replicas were compared at rest, because they should converge."""
+    services: Sequence[Verdict] = ()
+    """What one machine says about the run of each service."""
 
 
 def inserts_of_seed(settings: SimulationSettings, seed: int) -> Sequence[Insert]:
@@ -83,7 +87,7 @@ def run_seed(
     recorder: TraceRecorder | None = None,
 ) -> SimulationResult:
     """Run one seed.  With a schedule, exactly these faults happen, and none are drawn."""
-    world, quiet = _played(settings, seed, schedule, recorder)
+    world, quiet, verdicts = _played(settings, seed, schedule, recorder)
     promised = promised_rows(world)
     unmet = unmet_at_end(world, promised)
     replicas = compare_replicas(world, settings.ticks)
@@ -105,12 +109,13 @@ def run_seed(
         fired=fired_rules(world.nodes.values()),
         kept_promise=promised.kept,
         compared=replicas.tested,
+        services=verdicts,
     )
 
 
 def rules_that_never_rest(settings: SimulationSettings, seed: int) -> list[str]:
     """Repeat a run, and return the rules that keep it busy; nothing if it comes to rest."""
-    world, quiet = _played(settings, seed)
+    world, quiet, _ = _played(settings, seed)
     return [] if quiet else busy_rules(settings.cluster, restless_collections(world))
 
 
@@ -119,8 +124,8 @@ def _played(
     seed: int,
     schedule: FaultSchedule | None = None,
     recorder: TraceRecorder | None = None,
-) -> tuple[World, bool]:
-    """Return the world at the end of a run, and whether it came to rest."""
+) -> tuple[World, bool, Sequence[Verdict]]:
+    """Return the world at the end of a run, whether it came to rest, and verdicts on services."""
     cluster = settings.cluster
     if schedule is None:
         drawn = draw_faults(settings.rates, cluster.nodes, FAULTY_TIME, seed)
@@ -128,9 +133,13 @@ def _played(
         rates = settings.rates
     else:
         planned, rates = schedule, FaultRates()
-    world = World(cluster, seed, rates, planned, settings.evaluator, recorder)
+    world = ServiceWorld(cluster, seed, rates, planned, settings.evaluator, recorder)
     for insert in inserts_of_seed(settings, seed):
         world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)
+    if world.services:  # their clients set the limits, because heartbeats never end
+        world.invent(settings.rows, FAULTY_TIME / SECOND * 0.8)
+        world.run(FAULTY_TIME)
+        return world, True, world.verdicts()
     world.run(FAULTY_TIME, settings.ticks)
     world.heal()
-    return world, run_until_quiet(world, settings.ticks)
+    return world, run_until_quiet(world, settings.ticks), ()

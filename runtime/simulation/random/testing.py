@@ -10,8 +10,9 @@
         assert run.rows("server-0", "store") == [("k", "v")]
 
 The test also fails if an `invariant` gets a row, or if an `eventually` is still empty after
-`run.quiet()`.  When a run fails, the decorator looks for the fewest faults that still cause
-the same failure, and says how to repeat them.
+`run.quiet()`, or if one machine could not have given the answers of a service.  When a run fails,
+the decorator looks for the fewest faults that still cause the same failure, and says how to repeat
+them.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ import functools
 import inspect
 import traceback
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.load import load_coordinated
 from bloomish.notation.cluster import Cluster
@@ -36,6 +37,7 @@ from bloomish.runtime.simulation.random.properties import (
 )
 from bloomish.runtime.simulation.random.runs import FAULTY_TIME, TICKS
 from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.agreement import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -53,13 +55,18 @@ from bloomish.runtime.simulation.world.world import Violation, World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
+if TYPE_CHECKING:
+    from bloomish.runtime.service.answers import Ok
+    from bloomish.runtime.simulation.services.clients import SimulatedCall
+
 
 class SimulatedRun:
     """One run of a test: insert rows, let time pass, and look at the nodes."""
 
-    def __init__(self, world: World, ticks: int) -> None:
+    def __init__(self, world: ServiceWorld, ticks: int) -> None:
         self.world = world
         self._ticks = ticks
+        self._limit = None if world.services else ticks  # the heartbeats of a service never end
         self._healed = False
 
     @property
@@ -71,17 +78,37 @@ class SimulatedRun:
         """Insert rows into a node now, as a client would."""
         self.world.insert(node, collection, rows)
 
+    def call(
+        self, node: str, name: str, /, *values: object, session: str | None = None, **named: Any
+    ) -> SimulatedCall:
+        """Begin a call of a service.  Calls with the same `session`, any name, share their token.
+
+        The call may go on at other replicas.  Its `result()` lets time pass until it has ended.
+        """
+        return self.world.clients_of(node).call(session, node, name, values, named)
+
+    def ask(self, node: str, name: str, /, *values: object, **named: Any) -> Ok[Any]:
+        """Call a service, and return or raise what a real client would."""
+        return self.call(node, name, *values, **{"session": "test"} | named).result()
+
+    def invent(self, each: int = 3) -> None:
+        """Let other clients make invented calls from now on, `each` for every operation."""
+        self.world.invent(each, FAULTY_TIME / SECOND)
+
     def go(self, seconds: float) -> None:
         """Let virtual time pass; faults may happen."""
-        self.world.run(self.world.now + round(seconds * SECOND), self._ticks)
+        self.world.run(self.world.now + round(seconds * SECOND), self._limit)
 
     def quiet(self) -> None:
         """Let the planned faults happen, end them all, and run until nothing changes any more."""
         if not self._healed:
-            self.world.run(max(FAULTY_TIME, self.world.now), self._ticks)
+            self.world.run(max(FAULTY_TIME, self.world.now), self._limit)
             self.world.heal()
             self._healed = True
-        run_until_quiet(self.world, self._ticks)
+        for clients in self.world.services:
+            self.world.settle(clients)
+        if not self.world.services:
+            run_until_quiet(self.world, self._ticks)
 
     def rows(self, node: str, collection: str) -> list[Row]:
         """Return the rows that a collection holds."""
@@ -94,6 +121,8 @@ class SimulatedRun:
     def check(self) -> None:
         """Raise AssertionError if something does not hold that the program states."""
         unmet = unmet_at_end(self.world, promised_rows(self.world)) if self._healed else []
+        if self.world.services and not all(one.decided for one in self.world.verdicts()):
+            raise AssertionError("the run has too many calls at once to be judged")
         if self._healed:
             unmet += compare_replicas(self.world, self._ticks).violations
         violations = [*self.world.violations, *unmet]
@@ -151,9 +180,9 @@ def simulate(
             ) -> tuple[Exception | None, World]:
                 if repeated is None:
                     drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
-                    world = World(simulated, seed, rates, drawn, evaluator)
+                    world = ServiceWorld(simulated, seed, rates, drawn, evaluator)
                 else:
-                    world = World(simulated, seed, FaultRates(), repeated, evaluator)
+                    world = ServiceWorld(simulated, seed, FaultRates(), repeated, evaluator)
                 run = SimulatedRun(world, ticks)
                 try:
                     test(*args[:before], run, *args[before:], **kwargs)

@@ -37,7 +37,7 @@ class Answer:
 class Exchange:
     """A call of a client with all its attempts.  `begin` and `end` count the events of the run."""
 
-    session: int
+    session: str
     call: Call
     begin: int
     node: str
@@ -48,15 +48,16 @@ class Exchange:
     """None while the outcome is unknown."""
     sight: Sight | None = None
     """None if the log gave the answer, or if it was remembered."""
-    attempts: int = 0
     lost_session: bool = False
     """Whether its session has given up calls that only an unreachable replica has."""
     logged: float = float("inf")
     """The agreed time when the client stopped trying."""
+    abandoned: bool = False
+    """Whether an attempt had no reply by then."""
 
     def __str__(self) -> str:
         call = f"{self.call}{' latest' * self.latest}"
-        return f"client {self.session} at {self.node}: {call} -> {self.answer or 'unknown'}"
+        return f"{self.session} at {self.node}: {call} -> {self.answer or 'unknown'}"
 
 
 @dataclass(frozen=True)
@@ -83,3 +84,5 @@ class ServiceHistory:
     """The tables that replicas had after some positions."""
     lost: dict[str, Call] = field(default_factory=dict)
     """By id, the calls that were pending on a disk that is gone."""
+    free: frozenset[str] = frozenset()
+    """The operations that replicas may answer early."""

@@ -54,11 +54,12 @@ class Inventor:
         if not blindly:  # an operation that waited for the right rows gets its turn at once
             names.sort(key=lambda name: self._invented[name] + 2 * self._chance.random())
         known = set(_plain_values(tuple(map(tuple, state.tables.values()))))
+        known.add(max((one for one in known if type(one) is int), default=0) + 1)  # a new one
         call = None
         for name in names:
-            for _ in range(TRIES):
+            for left in reversed(range(TRIES)):
                 call = self._candidate(name, state, known, time) or call
-                if call is not None and (blindly or self._succeeds(state, call)):
+                if call is not None and (blindly or self._succeeds(state, call, left > TRIES // 2)):
                     self._invented[call.operation] += not blindly
                     self.remember([call.args])
                     return call
@@ -86,9 +87,10 @@ class Inventor:
     def _named(self, kinds: list[str]) -> list[str]:
         return [name for name, one in self._machine.operations.items() if one.kind in kinds]
 
-    def _succeeds(self, state: State, call: Call) -> bool:
+    def _succeeds(self, state: State, call: Call, must_change: bool) -> bool:
         outcome = self._machine.run(state, call)
-        return outcome.kind == "ok" and bool(outcome.rows or outcome.writes)
+        wrote = outcome.writes and not (must_change and outcome.state == state)
+        return outcome.kind == "ok" and bool(outcome.rows or wrote)
 
     def _candidate(self, name: str, state: State, known: set[object], time: float) -> Call | None:
         chance, schema = self._chance, self._machine.schemas[name]

@@ -3,7 +3,7 @@
 - The log, replayed call by call, gives each answer and the tables of each replica.
 - A query equals the replay up to its replica's position, followed by the pending calls there.
 - A session sees all that it has done or seen.  A `latest` query sees all that was answered.
-- The successes are linearizable.  This check takes only the times and the timers from the log.
+- The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome,
 
 MADE_UP_SECONDS = 120.0
 """How long a service remembers the id of a call without a given key."""
+ATTEMPT_SECONDS = 60.0
+"""How long a replica may go on with an attempt that its client has abandoned."""
 NEVER = 1 << 60
 STATES = 20_000
 """The limit of the search for a linearization."""
@@ -47,10 +49,13 @@ class Verdict:
     """The judgement on one history."""
 
     findings: tuple[Finding, ...]
+    operations: tuple[str, ...]
     succeeded: frozenset[str]
     """The operations, timers and tasks that succeeded, and the queries that were answered."""
     decided: bool
     """Whether the search for a linearization ended within its limit."""
+    calls: tuple[str, ...]
+    """The calls of clients with their answers, as text."""
 
 
 class _Run(NamedTuple):
@@ -76,7 +81,13 @@ def judge(machine: Machine, history: ServiceHistory) -> Verdict:
     answered = (one for one in history.exchanges if one.answer and one.answer.kind == "ok")
     succeeded = {one.call.operation for one in answered}
     succeeded |= {runs[0].entry.call.operation for runs in replay.done.values()}
-    return Verdict(tuple(findings), frozenset(succeeded), decided)
+    return Verdict(
+        tuple(findings),
+        tuple(machine.operations),
+        frozenset(succeeded),
+        decided,
+        tuple(map(str, history.exchanges)),
+    )
 
 
 def service_model(machine: Machine) -> ObjectModel:
@@ -135,6 +146,7 @@ class _Replay:
                     self._found("time went back", f"for {entry.call} at position {position}")
                 agreed = entry.agreed
                 self._run(position, entry)
+        self.lost = {id: call for id, call in history.lost.items() if id not in self.done}
 
     def _found(self, promise: str, text: str) -> None:
         self.findings.append(Finding(promise, text))
@@ -161,7 +173,8 @@ class _Replay:
         service = self.machine.program.service
         assert service is not None
         end = entry.agreed + min(service.hours * 3600, MADE_UP_SECONDS)
-        return any(one.logged >= end for one in self.by_id.get(entry.call.id, ()))
+        asked = self.by_id.get(entry.call.id, ())
+        return any(one.logged + ATTEMPT_SECONDS * one.abandoned >= end for one in asked)
 
     def _state(self, position: int) -> State:
         return self._states[bisect_right(self._positions, position)]
@@ -195,7 +208,7 @@ class _Replay:
                 outcomes = [self._in_view(exchange.call, exchange.sight)]
             else:
                 outcomes = [run.outcome for run in runs]
-            is_lost = id in self.history.lost and exchange.sight is None
+            is_lost = id in self.lost and exchange.sight is None
             if not (any(_explains(outcome, answer) for outcome in outcomes) or is_lost):
                 said = "; ".join(map(str, outcomes)) or "nothing, because the log never ran it"
                 yield Finding("a wrong answer", f"{exchange}, but one machine says {said}")
@@ -207,9 +220,14 @@ class _Replay:
         id = exchange.call.id
         done = self.done.get(id, [])
         if answer.kind != "ok":
-            if done and len(self.by_id[id]) == 1:
+            is_kept = answer.kind == "refused" and exchange.call.operation not in self.history.free
+            if done and (
+                len(self.by_id[id]) == 1
+                or is_kept
+                and not self._may_be_forgotten(self.runs[id][0].entry)
+            ):
                 yield Finding("a refusal was not final", f"{exchange}, but it took effect")
-        elif id not in self.history.lost and not any(_explains(r.outcome, answer) for r in done):
+        elif id not in self.lost and not any(_explains(r.outcome, answer) for r in done):
             said = f"the log says {done[0].outcome}" if done else "it is not in the log"
             yield Finding("a success was not final", f"{exchange}, but {said}")
 
@@ -227,6 +245,7 @@ class _Replay:
         if exchange.sight is not None:
             return self._logged(exchange.sight.position) | {c.id for c in exchange.sight.pending}
         runs = self.runs.get(exchange.call.id, [])
+        runs = [run for run in runs if self.history.reached[run.position] < (exchange.end or NEVER)]
         if len(self.by_id[exchange.call.id]) > 1 or not runs or runs[-1].entry.bundled:
             return None
         return self._logged(runs[-1].position)
@@ -237,14 +256,14 @@ class _Replay:
         calls = {one.call.id: one.call for one in exchanges}
         calls |= {id: runs[0].entry.call for id, runs in self.runs.items()}
         writes = [one for one in exchanges if self._is_write(one)]
-        known: dict[int, set[str]] = {}
+        known: dict[str, set[str]] = {}
         for exchange in exchanges:
             own = known.setdefault(exchange.session, set())
             if exchange.lost_session:
                 own -= {id for id in own if id not in self.done or self.done[id][0].entry.bundled}
             seen = self._seen_by(exchange) if exchange.answer is not None else None
             if seen is not None:
-                if missed := sorted(own - seen - self.history.lost.keys()):
+                if missed := sorted(own - seen - self.lost.keys()):
                     text = f"{exchange} missed {calls[missed[0]]}"
                     yield Finding("a session went back", text)
                 own |= seen
@@ -261,32 +280,34 @@ class _Replay:
         read = self.machine.tables_read(query.call.operation)
         for write in writes:
             id = write.call.id
-            if (
-                (write.end or NEVER) < query.begin
-                and id not in seen
-                and id not in self.history.lost
-            ):
+            if (write.end or NEVER) < query.begin and id not in seen and id not in self.lost:
                 if any(t in read for run in self.done.get(id, ()) for t, _ in run.outcome.writes):
                     yield Finding("a latest query was stale", f"{query} missed {write.call}")
 
     def successes(self) -> Iterator[ClientOperation]:
         """Yield the calls that have succeeded, or may have, with their spans of time."""
-        for id in sorted(self.done.keys() | self.history.lost.keys()):
+        ordered = [
+            (runs[0].position, self.by_id[id][0].begin)
+            for id, runs in self.done.items()
+            if id in self.by_id and not runs[0].entry.bundled
+        ]
+        for id in sorted(self.done.keys() | self.lost.keys()):
             done, asked = self.done.get(id, []), self.by_id.get(id, [])
-            calls = [run.entry.call for run in done] or [self.history.lost[id]]
+            calls = [run.entry.call for run in done] or [self.lost[id]]
             told = [one for one in asked if self._is_write(one)]
             first = min(told, key=lambda one: one.end or NEVER, default=None)
             for call, run in zip(calls, done or [None], strict=True):
                 end: int | None = None
                 if run is not None and not asked:  # a timer
-                    begin = 2 * self.history.reached[run.position]
-                    end = begin + 1
+                    begin = 2 * max((b for p, b in ordered if p < run.position), default=0)
+                    end = 2 * self.history.reached[run.position] + 1
                 else:
                     begin = 2 * min(one.begin for one in asked)
                 rows = None
-                if first and first.answer and len(done) == 1 and id not in self.history.lost:
-                    is_late = self.machine.operations[call.operation].late
-                    rows, end = first.answer.rows, NEVER if is_late else 2 * (first.end or 0)
+                if first and first.answer and len(done) == 1:
+                    rows, end = first.answer.rows, 2 * (first.end or 0)
+                    if self.machine.operations[call.operation].late:  # until it is in the log
+                        end = max(end, 2 * self.history.reached.get(done[0].position, NEVER))
                 outcome: OperationOutcome = "open" if end is None else "ok"
                 yield ClientOperation(
                     0, call.operation, None, (call, rows), None, outcome, begin, end

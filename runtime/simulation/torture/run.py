@@ -14,8 +14,9 @@ import random
 import shutil
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from bloomish.runtime.cluster.cluster import RunningCluster, launch
@@ -90,6 +91,8 @@ class TortureResult:
     """The number of operations that ended with ok, fail and info."""
     untested: list[str] = field(default_factory=list)
     """The operations that no client has completed, so the history says nothing about them."""
+    undecided: list[str] = field(default_factory=list)
+    """Why a service could not be judged in full."""
     problems: list[str] = field(default_factory=list)
     """Everything else that went wrong."""
     histories: dict[str, Path] = field(default_factory=dict)
@@ -103,7 +106,7 @@ class TortureResult:
         verdicts = {one.verdict for one in self.judgements.values()}
         if "no" in verdicts or self.problems:
             return 1
-        return 3 if "unknown" in verdicts or self.untested else 0
+        return 3 if "unknown" in verdicts or self.untested or self.undecided else 0
 
 
 def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
@@ -143,8 +146,17 @@ def planned(settings: TortureSettings, seed: int) -> FaultSchedule:
     )
 
 
-async def run_torture(settings: TortureSettings, seed: int) -> TortureResult:
-    """Run the cluster under faults, and judge what its clients saw."""
+Work = Callable[[TortureResult, RunningCluster, ProxyNetwork], Awaitable[None]]
+"""Lets clients work while it injects the faults."""
+
+
+async def run_torture(
+    settings: TortureSettings, seed: int, work: Work | None = None
+) -> TortureResult:
+    """Run the cluster under faults, and judge what its clients saw.
+
+    `work` replaces the clients of the sections.
+    """
     outcome = TortureResult(seed, planned(settings, seed))
     recorders = [HistoryRecorder() for _ in settings.sections]
     kept = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
@@ -152,7 +164,8 @@ async def run_torture(settings: TortureSettings, seed: int) -> TortureResult:
     log = os.open(_file(kept, settings, seed, "nodes", "log"), os.O_WRONLY | os.O_CREAT)
     try:
         with tempfile.TemporaryDirectory(prefix="bloomish-data-", dir=settings.data) as data:
-            await _run(settings, seed, outcome, recorders, data, log)
+            work = work or partial(_run_clients, settings, seed, recorders)
+            await _run(settings, seed, outcome, work, data, log)
     except BaseException:  # the run was interrupted, so its files are of no use
         if settings.folder is None:
             shutil.rmtree(kept)
@@ -171,7 +184,7 @@ async def _run(
     settings: TortureSettings,
     seed: int,
     outcome: TortureResult,
-    recorders: Sequence[HistoryRecorder],
+    work: Work,
     data: str,
     log: int,
 ) -> None:
@@ -189,7 +202,7 @@ async def _run(
                 launcher=LocalProcesses(log),
                 routes=network.seen,
             ) as cluster:
-                await _run_clients(settings, seed, outcome, recorders, cluster, network)
+                await work(outcome, cluster, network)
                 await _check_nodes(outcome, cluster)
         except* StartFailed as fault:
             outcome.problems.append(str(fault.exceptions[0]))
@@ -198,8 +211,8 @@ async def _run(
 async def _run_clients(
     settings: TortureSettings,
     seed: int,
-    outcome: TortureResult,
     recorders: Sequence[HistoryRecorder],
+    outcome: TortureResult,
     cluster: RunningCluster,
     network: ProxyNetwork,
 ) -> None:

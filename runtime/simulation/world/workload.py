@@ -176,14 +176,14 @@ def external_collections(
     """Yield the collections that get rows from outside the cluster, each with its member.
 
     Some inputs are left out: those that say "there is no more input", those that the node fills
-    itself, and those with which an operator changes the cluster.
+    itself, and those with which an operator changes the cluster.  A service gets calls instead.
     """
     internal = cluster.internal_channels()
     for member, collection in cluster.collections("input", "channel"):
         left_out = {ending.collection.name for ending in end_inputs(member.program)}
         left_out.update(skip_inputs(member.program))
         left_out.update(membership_inputs(member.program, *INPUTS))
-        if member.program.notation == "dedalus":
+        if member.program.notation == "dedalus" or member.program.service is not None:
             continue
         if collection.name in left_out:
             continue

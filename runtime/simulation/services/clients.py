@@ -1,0 +1,312 @@
+"""The clients of a service in a simulation, and the runners of its tasks.
+
+A call is made of the same attempts as over a real connection.  But a client that gets no reply
+tries another replica, and a task returns an invented result without running its function.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import count
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.service import REPLY, SERVING, result_input
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.service.tokens import NEW, Token
+from bloomish.runtime.service.wire import Attempts, Signature, callable_inputs
+from bloomish.runtime.simulation.services.history import Answer, Exchange
+from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.judge import Finding
+from bloomish.runtime.simulation.services.machine import Call, Machine
+from bloomish.runtime.simulation.services.replicas import Replicas
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.world import World
+
+TIMEOUT = 10 * SECOND
+"""For how long a client tries one call."""
+PATIENCE = (SECOND // 4, SECOND // 2, SECOND, 6 * SECOND)
+"""How long it may wait for a reply.  Only the longest wait can show that a session is lost."""
+PAUSE = SECOND // 10
+SESSIONS = 4
+
+
+@dataclass
+class SimulatedCall:
+    """A call that is under way, or has ended."""
+
+    world: World
+    exchange: Exchange
+    attempts: Attempts
+    deadline: int
+    ended: Callable[[], None]
+    outcome: Ok[Any] | RequestFailed | None = None
+    request: str = ""
+    """The name of the attempt that waits for a reply."""
+
+    def result(self) -> Ok[Any]:
+        """Let time pass until the call has ended.  Return its answer, or raise its error."""
+        while self.outcome is None:
+            self.world.run(self.world.now + SECOND // 200)
+        if isinstance(self.outcome, RequestFailed):
+            raise self.outcome
+        return self.outcome
+
+
+def answer_of(machine: Machine, call: Call, outcome: object) -> Answer | None:
+    """Return what a client was told, given what its call returned or raised."""
+    match outcome:
+        case Ok(_, rows, token):
+            conformed = (machine.schemas[f"{call.operation}.answer"].row(row) for row in rows)
+            return Answer("ok", tuple(conformed), token=token)
+        case Refused(reason=reason, token=token):
+            return Answer("refused", reason=reason, token=token)
+        case Failed(message=message, token=token):
+            return Answer("failed", reason=message, token=token)
+    return None
+
+
+def _carried(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> ir.Type:
+    """Return a type as a client knows it: a user's lattice is the type that carries it."""
+    match type_:
+        case ir.TupleOf(items):
+            return replace(type_, items=tuple(_carried(item, carriers) for item in items))
+        case ir.Lattice(name) if name in carriers:
+            return _carried(carriers[name], carriers)
+        case ir.Lattice(name, args):
+            return ir.Lattice(name, tuple(_carried(arg, carriers) for arg in args))
+    return type_
+
+
+class Clients:
+    """All clients of one service."""
+
+    def __init__(self, replicas: Replicas) -> None:
+        self.replicas, self._world, self._machine = replicas, replicas.world, replicas.machine
+        self._chance = random.Random(f"clients/{self._world.seed}")
+        self._inventor = Inventor(self._machine, self._chance)
+        program = self._world.cluster.member(replicas.nodes[0]).program
+        carriers = {one.name: one.carrier for one in program.lattices}
+        self._collections = {
+            one.name: CollectionInfo(
+                one.kind, tuple(replace(c, type=_carried(c.type, carriers)) for c in one.columns)
+            )
+            for one in program.collections
+            if one.kind == "input" or one.name.startswith(f"{SERVING}.returns.")
+        }
+        self.names = callable_inputs(self._collections)
+        self._signatures: dict[str, Signature] = {}
+        self._tokens: dict[str, Token] = {}
+        self._has_lost: set[str] = set()
+        self._numbers = count(1)
+        self._waiting: dict[str, SimulatedCall] = {}
+        self._owed: dict[str, tuple[str, int, Call]] = {}
+        """The requests without a reply, each with its node and the incarnation of that node."""
+        self._read: dict[tuple[str, str], int] = {}
+        self._repeatable: list[tuple[Call, str]] = []
+        self.last_call = 0
+        """When a client began the last call."""
+        self.under_way = 0
+        """The number of calls of clients that have not ended, or have not begun."""
+
+    def _signature(self, name: str) -> Signature:
+        if name not in self._signatures:
+            self._signatures[name] = Signature(name, self._collections)
+        return self._signatures[name]
+
+    # ---------------------------------------------------------------- one call
+
+    def call(
+        self,
+        session: str | None,
+        node: str,
+        name: str,
+        values: Sequence[object],
+        named: dict[str, Any],
+        ended: Callable[[], None] = lambda: None,
+    ) -> SimulatedCall:
+        """Begin a call.  `named` has arguments, and perhaps `idempotency_key` and `latest`."""
+        if name not in self.names:
+            known = ", ".join(self.names)
+            raise RequestFailed(f"{name!r} is no operation or query; clients can call: {known}")
+        signature = self._signature(name)
+        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
+        arguments = signature.arguments(values, named)
+        made_up = f"made up {next(self._numbers)}"
+        id = made_up if signature.is_query else signature.id_of(key or made_up, arguments)
+        session = session or f"caller {next(self._numbers)}"
+        if any(
+            one.session == session and one.end is None for one in self.replicas.history.exchanges
+        ):
+            raise RequestFailed(
+                f"the session {session!r} has a call under way\n  help: use another"
+            )
+        token = self._tokens.get(session, NEW)
+        sent = "" if signature.is_query else id
+        attempts = Attempts(signature, arguments, token, sent, key is not None, latest)
+        call = Call(name, self._machine.schemas[name].row(arguments), id)
+        self.under_way, self.last_call = self.under_way + 1, self._world.now
+
+        def end() -> None:
+            self.under_way -= 1
+            ended()
+
+        return self._begin(Exchange(session, call, 0, node, latest), attempts, end)
+
+    def _begin(self, asked: Exchange, attempts: Attempts, end: Callable[[], None]) -> SimulatedCall:
+        asked.begin, asked.lost_session = self.replicas.event(), asked.session in self._has_lost
+        self._has_lost.discard(asked.session)
+        self.replicas.asked[asked.call.id] = asked.call
+        self.replicas.history.exchanges.append(asked)
+        call = SimulatedCall(self._world, asked, attempts, self._world.now + TIMEOUT, end)
+        self._attempt(call, asked.node)
+        return call
+
+    def _attempt(self, call: SimulatedCall, node: str) -> None:
+        world, exchange = self._world, call.exchange
+        if world.now >= call.deadline:
+            error = OutcomeUnknown if call.attempts.unanswered else NodeUnavailable
+            self._end(call, error(f"{exchange.call} has no answer"))
+        elif not world.nodes[node].up:
+            world.at(
+                world.now + PAUSE, self._attempt, call, self._chance.choice(self.replicas.nodes)
+            )
+        else:
+            exchange.node, call.request = node, f"request {next(self._numbers)}"
+            self._waiting[call.request] = call
+            self._owed[call.request] = node, world.nodes[node].incarnation, exchange.call
+            row = tuple(call.attempts.row(call.request))
+            world.insert(node, call.attempts.signature.name, [row])
+            world.at(world.now + self._chance.choice(PATIENCE), self._no_reply, call.request)
+
+    def _no_reply(self, request: str) -> None:
+        if (call := self._waiting.pop(request, None)) is not None:
+            call.attempts.no_reply()
+            self._attempt(call, self._chance.choice(self.replicas.nodes))
+
+    def _end(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
+        exchange, call.outcome = call.exchange, outcome
+        exchange.end, exchange.logged = self.replicas.event(), self.replicas.agreed
+        exchange.abandoned = call.attempts.unanswered
+        exchange.answer = answer_of(self._machine, exchange.call, outcome)
+        if isinstance(outcome, (Ok, Refused, Failed, SessionLost)):
+            self._tokens[exchange.session] = outcome.token
+        if isinstance(outcome, SessionLost):
+            self._has_lost.add(exchange.session)
+        if exchange.answer is not None:
+            self._inventor.remember(exchange.answer.rows)
+        call.ended()
+
+    # ---------------------------------------------------------------- what a node has output
+
+    def _new_rows(self, node: str, output: str) -> list[Any]:
+        rows = self._world.outputs(node, output)
+        start, self._read[node, output] = self._read.get((node, output), 0), len(rows)
+        return rows[start:]
+
+    def ticked(self, node: str) -> None:
+        """Take what the last tick of a node has done."""
+        self.replicas.ticked(node)
+        replies = self._new_rows(node, REPLY)
+        early = self.replicas.answered_early(node) if replies else set()
+        for reply in replies:
+            if self._owed.pop(reply[0], None) is None:
+                self.replicas.findings.append(Finding("a second reply", f"{node} gave {reply}"))
+            if (call := self._waiting.pop(reply[0], None)) is not None:
+                self._replied(call, reply, early)
+        for key, task, row in self._new_rows(node, f"{SERVING}.work"):
+            done = self._world.now + self._chance.randrange(SECOND // 5)
+            self._world.at(done, self._worked, node, key, task, row)
+
+    def unsettled(self) -> str:
+        """Return a call that has not ended, or a request to which a running node owes a reply."""
+        for name, incarnation, call in self._owed.values():
+            node = self._world.nodes[name]
+            if node.up and node.incarnation == incarnation:
+                return f"{name} has not replied to {call}"
+        return "a call has not ended" if self.under_way else ""
+
+    def _replied(self, call: SimulatedCall, reply: Sequence[Any], early: set[str]) -> None:
+        exchange = call.exchange
+        try:
+            outcome: Ok[Any] | RequestFailed | None = call.attempts.answer(reply)
+        except RequestFailed as error:
+            outcome = error
+        if outcome is None:
+            self._world.at(self._world.now + PAUSE, self._attempt, call, exchange.node)
+            return
+        if call.attempts.signature.is_query or exchange.call.id in early:
+            exchange.sight = self.replicas.sight(exchange.node)
+        self._end(call, outcome)
+
+    def _worked(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:
+        """Return the result of a task, unless its function is to raise this time."""
+        schema = self._machine.schemas[task]
+
+        def end() -> None:
+            self._world.insert(node, f"{SERVING}.worked", [(key,)])
+
+        try:
+            args = schema.row((*row, self._inventor.value(schema.types[-1])))
+        except Misfit:
+            args = None
+        if args is None or self._chance.random() < 0.2:
+            return end()
+        signature = self._signature(result_input(task))
+        attempts = Attempts(signature, signature.arguments(args, {}), NEW, key, True)
+        self._begin(
+            Exchange(f"task {next(self._numbers)}", Call(task, args, key), 0, node), attempts, end
+        )
+
+    # ---------------------------------------------------------------- invented calls
+
+    def invent(self, calls: int, seconds: float) -> None:
+        """Let several sessions make this many calls, within about this time if all goes well."""
+        for number in range(SESSIONS):
+            if own := len(range(number, calls, SESSIONS)):
+                self.under_way += 1
+                session = f"client {next(self._numbers)}"
+                node = self.replicas.nodes[number % len(self.replicas.nodes)]
+                self._think(session, node, own, round(seconds * SECOND / own))
+
+    def _think(self, session: str, node: str, left: int, pause: int) -> None:
+        if not left:
+            self.under_way -= 1
+            return
+        # Sessions often act at the same moment, so that their calls race.
+        time = (self._world.now + self._chance.randrange(2 * pause + 1)) // PAUSE * PAUSE
+        self._world.at(max(time, self._world.now), self._act, session, node, left, pause)
+
+    def _act(self, session: str, node: str, left: int, pause: int) -> None:
+        chance, replicas = self._chance, self.replicas
+        node = chance.choice(replicas.nodes) if chance.random() < 0.4 else node
+        call = self._inventor.call(
+            replicas.view(node), self._world.nodes[node].clock(self._world.now)
+        )
+        named: dict[str, Any] = {}
+        racing = [
+            one.exchange.call
+            for one in self._waiting.values()
+            if one.exchange.call.operation in self.names
+        ]
+        if racing and chance.random() < 0.3:
+            call = chance.choice(racing)
+        if call is None:
+            return self._think(session, node, 0, pause)
+        if self._machine.operations[call.operation].kind == "query":
+            named["latest"] = chance.random() < 0.3
+        elif self._repeatable and chance.random() < 0.15:
+            call, named["idempotency_key"] = chance.choice(self._repeatable[-2:])
+        elif chance.random() < 0.4:
+            named["idempotency_key"] = f"key {next(self._numbers)}"
+            self._repeatable.append((call, named["idempotency_key"]))
+
+        def ended() -> None:
+            self._think(session, node, left - 1, pause)
+
+        self.call(session, node, call.operation, call.args, named, ended)

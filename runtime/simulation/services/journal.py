@@ -1,0 +1,91 @@
+"""Lets real replicas of a service say what they run, so that one machine can judge it.
+
+A journal is a table in memory, shown as an output.  It changes nothing that is stored or sent to
+other replicas.  Tasks return an invented result, because their arguments are invented, too.
+"""
+
+from __future__ import annotations
+
+import random
+import types
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from bloomish import ir
+from bloomish.analysis.load import load_target
+from bloomish.ir.service import RUN, SERVING, part
+from bloomish.notation.cluster import Cluster
+from bloomish.notation.elaborate import Compiled
+from bloomish.notation.program import Program
+from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.machine import Machine
+from bloomish.targets.roles import Role, roles
+from bloomish.targets.spec import TargetSpec
+
+JOURNAL, _KEPT = "torture.journal", "torture.kept"
+TURN, RAN, SKIPPED, BUNDLED = "turn", "ran", "skipped", "bundled"
+"""What the log has done at a position."""
+VIEWED, PENDING = "viewed", "pending"
+"""A query or an early call has read the view, in which these calls were pending."""
+
+_POSITION, _TIME, _KIND, _ROW, _ID = map(ir.Var, ("position", "time", "kind", "row", "id"))
+_ANY = ir.Wild()
+
+
+def journaled(target: str) -> Cluster:
+    """Return the cluster of a target, in which each service keeps a journal."""
+    declared = roles(load_target(TargetSpec(target)))
+    return Cluster(**{role.name: _class_of(role) * len(role.nodes) for role in declared.roles})
+
+
+def _class_of(role: Role) -> Any:
+    compiled = Compiled(role.program, role.externals)
+    if role.program.service is not None:
+        functions = {**role.externals.functions, **_tasks(Machine(role.program, role.externals))}
+        compiled = Compiled(
+            _with_journal(role.program), replace(role.externals, functions=functions)
+        )
+    cls = types.new_class(role.program.name, (Program,))
+    type.__setattr__(cls, "_bloomish_compiled", compiled)
+    return cls
+
+
+def _tasks(machine: Machine) -> dict[str, Callable[..., object]]:
+    def returning(name: str) -> Callable[..., object]:
+        result = Inventor(machine, random.Random(0)).value(machine.schemas[name].types[-1])
+        return lambda *arguments: result
+
+    tasks = (one.name for one in machine.operations.values() if one.kind == "task")
+    return {part(name, RUN): returning(name) for name in tasks}
+
+
+def _with_journal(program: ir.Program) -> ir.Program:
+    def read(name: str, *args: ir.Expr) -> ir.Atom:
+        return ir.Atom(f"{SERVING}.{name}", args)
+
+    turn = (read("after", _POSITION), read("logged.now", _TIME))
+    view = (
+        read("local.call", _ID, _ANY, _ANY),
+        read("order.log.applied", _POSITION),
+        read("local.now", _TIME),
+        ir.Atom(f"{SERVING}.scheduled", (_ID, _ANY), negated=True),
+    )
+    noted: dict[str, tuple[ir.Expr, tuple[ir.Atom, ...]]] = {
+        TURN: (ir.Const(()), turn),
+        RAN: (_ROW, (*turn, read("running", _ROW))),
+        SKIPPED: (_ROW, (*turn, read("delivered", _ANY, _ANY, _ROW, _ANY, _ANY, ir.Const(False)))),
+        BUNDLED: (_ROW, (*turn, read("admitted", _ROW))),
+        VIEWED: (_ID, view),
+        PENDING: (ir.TupleExpr((_ID, _ROW)), (*view, read("live", *[_ANY] * 4, _ROW))),
+    }
+    rules = [
+        ir.Rule(f"{_KEPT}_{kind}", _KEPT, (_POSITION, _TIME, ir.Const(kind), row), "<+", body)
+        for kind, (row, body) in noted.items()
+    ]
+    whole = (_POSITION, _TIME, _KIND, _ROW)
+    rules.append(ir.Rule(f"{JOURNAL}_1", JOURNAL, whole, "<=", (ir.Atom(_KEPT, whole),)))
+    kinds: tuple[ir.PlainName, ...] = ("int", "float", "str", "Any")
+    columns = tuple(ir.Column(v.name, ir.Plain(kind)) for v, kind in zip(whole, kinds, strict=True))
+    added = (ir.Collection(_KEPT, "table", columns), ir.Collection(JOURNAL, "output", columns))
+    return replace(program, collections=program.collections + added, rules=(*program.rules, *rules))

@@ -1,0 +1,164 @@
+"""Watches the replicas of a service in a simulation, and writes what they do into a history.
+
+It also plays the operator, who replaces lost disks and removes dead replicas.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from bloomish.ir.service import SERVING
+from bloomish.programs.serving import records
+from bloomish.runtime.node.membership import ADD, REMOVE
+from bloomish.runtime.simulation.services.history import Entry, ServiceHistory, Sight
+from bloomish.runtime.simulation.services.judge import Finding
+from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.world.world import World
+
+LOG = "order.log"
+
+
+def pending_call(asked: Mapping[str, Call], row: Sequence[Any]) -> Call:
+    """Return the call of a client that a replica has answered early, with the time that it saw."""
+    pending = records.Pending(*row)
+    return replace(asked[pending.id], time=pending.time)
+
+
+def entries_of(
+    machine: Machine,
+    asked: Mapping[str, Call],
+    agreed: float,
+    bundled: Sequence[Any],
+    ran: Sequence[Any],
+    skipped: Sequence[Any],
+) -> tuple[Entry, ...]:
+    """Return the entries of a turn, from the records of its calls."""
+    entries = [Entry(pending_call(asked, row), agreed, bundled=True) for row in bundled]
+    for row in (*ran, *skipped):
+        id, name, arguments, *_ = records.Call(*row)
+        if name in machine.operations:
+            call = Call(name, machine.schemas[name].row(arguments), id, agreed)
+            entries.append(Entry(call, agreed, failed=row in skipped))
+    return tuple(entries)
+
+
+class Replicas:
+    """The nodes of one service."""
+
+    def __init__(self, world: World, nodes: Sequence[str], machine: Machine) -> None:
+        self.world, self.nodes, self.machine = world, nodes, machine
+        service = world.cluster.member(nodes[0]).program.service
+        free = service.free if service else ()
+        self.history = ServiceHistory(free=frozenset(free))
+        self.findings: list[Finding] = []
+        self.asked: dict[str, Call] = {}
+        """The calls of clients, by id."""
+        self.agreed = 0.0
+        """The latest agreed time at any replica."""
+        self._events = 0
+        self._early: dict[tuple[str, str], dict[str, Call]] = {}
+        """The calls that were answered early, by node and disk."""
+
+    def event(self) -> int:
+        """Return the number of an event that happens now."""
+        self._events += 1
+        return self._events
+
+    def rows(self, node: str, name: str) -> list[Any]:
+        """Return the rows of a collection of the protocol."""
+        return self.world.rows(node, f"{SERVING}.{name}")
+
+    def _value(self, node: str, name: str, otherwise: Any) -> Any:
+        return next((row[0] for row in self.rows(node, name)), otherwise)
+
+    def _position(self, node: str) -> int:
+        return int(self._value(node, f"{LOG}.applied", 0))
+
+    def _tables(self, node: str) -> dict[str, list[Any]]:
+        return {name: self.world.rows(node, name) for name in self.machine.first.tables}
+
+    def _running(self) -> list[str]:
+        return [node for node in self.nodes if self.world.nodes[node].up]
+
+    def _members(self) -> list[str]:
+        return [node for node in self._running() if self.rows(node, f"{LOG}.voting")]
+
+    def sight(self, node: str) -> Sight:
+        """Return what the last tick of a node has read outside the log."""
+        pending = tuple(pending_call(self.asked, row[-1]) for row in self.rows(node, "live"))
+        return Sight(self._position(node), pending, self._value(node, "local.now", 0.0))
+
+    def view(self, node: str) -> State:
+        """Return the state in which a node would run a query."""
+        state = self.machine.state(self._tables(node))
+        for call in self.sight(node).pending:
+            state = self.machine.run(state, call).state
+        return state
+
+    # ---------------------------------------------------------------- after each tick
+
+    def answered_early(self, node: str) -> set[str]:
+        """Note the calls that the last tick of a node has made pending, and return their ids."""
+        ids = {row[0] for row in self.rows(node, "accepted")}
+        for id in sorted(ids):
+            disk = self._early.setdefault((node, self._value(node, f"{LOG}.disk", "")), {})
+            disk[id] = replace(self.asked[id], time=self._value(node, "local.now", 0.0))
+        return ids
+
+    def ticked(self, node: str) -> None:
+        """Note the turn of the log that the last tick of a node has run, if any."""
+        for (position,) in self.rows(node, "after"):
+            agreed = self._value(node, "logged.now", 0.0)
+            self.agreed = max(self.agreed, agreed)
+            entries = entries_of(
+                self.machine,
+                self.asked,
+                agreed,
+                [row[0] for row in self.rows(node, "admitted")],
+                [row[0] for row in self.rows(node, "running")],
+                [row[2] for row in self.rows(node, "delivered") if not row[-1]],
+            )
+            if self.history.log.setdefault(position, entries) != entries:
+                both = (self.history.log[position], entries)
+                text = " and ".join(str([str(entry.call) for entry in one]) for one in both)
+                self.findings.append(Finding("logs differ", f"position {position} has {text}"))
+            self.history.reached.setdefault(position, self.event())
+            self.history.bases.append((node, position - 1, self._tables(node)))
+
+    # ---------------------------------------------------------------- the operator, and the end
+
+    def operate(self) -> None:
+        """Ask a member to add each replica with a new disk, and to remove the dead ones."""
+        members = self._members()
+        for node in self.nodes if members else ():
+            state = self.world.nodes[node]
+            if state.never_returns and (node,) in self.rows(members[0], f"{LOG}.members"):
+                self.world.insert(members[0], f"{SERVING}.{LOG}.{REMOVE}", [(node,)])
+            elif (
+                state.up and node not in members and (disk := self._value(node, f"{LOG}.disk", ""))
+            ):
+                self.world.insert(members[0], f"{SERVING}.{LOG}.{ADD}", [(node, disk)])
+
+    def unsettled(self, position: int) -> str:
+        """Return what a running replica lacks to be at rest, with the log up to this position."""
+        for node in self._running():
+            if not self.rows(node, f"{LOG}.voting"):
+                return f"{node} is no member"
+            if self.rows(node, "ahead"):
+                return f"the log lacks free calls of {node}"
+            if self._position(node) < position:
+                return f"{node} has not reached position {position}"
+        return ""
+
+    def finish(self, at_rest: bool) -> ServiceHistory:
+        """Return the history.  Unless the run came to rest, any pending call may be missing."""
+        disks = {(node, self._value(node, f"{LOG}.disk", "")) for node in self._running()}
+        for disk, calls in self._early.items():
+            if disk not in disks or not at_rest:
+                self.history.lost |= calls
+        for node in self._members():
+            if not self.rows(node, "order.installed"):
+                self.history.bases.append((node, self._position(node), self._tables(node)))
+        return self.history

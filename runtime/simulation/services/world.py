@@ -1,0 +1,120 @@
+"""A simulated cluster with services: their clients act in it, and one machine judges the run."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.simulation.services.judge import Finding, Verdict, judge
+from bloomish.runtime.simulation.services.machine import Machine
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
+from bloomish.runtime.simulation.world.world import Violation, World
+
+if TYPE_CHECKING:
+    from bloomish.runtime.simulation.services.clients import Clients
+    from bloomish.runtime.simulation.services.replicas import Replicas
+
+STEP = SECOND // 4
+"""How often the operator looks at the replicas."""
+FEWEST = 8
+"""A service with fewer operations gets as many calls as one with this many."""
+RECOVERY = 40 * SECOND
+"""How long a service may take to come to rest after the last fault."""
+
+
+def services_of(cluster: SimulatedCluster) -> list[tuple[str, ...]]:
+    """Return the nodes of each service in a cluster."""
+    found: dict[int, list[str]] = {}
+    for member in cluster.members:
+        if member.program.service is not None:
+            found.setdefault(id(member.program), []).append(member.node)
+    return [tuple(nodes) for nodes in found.values()]
+
+
+@dataclass
+class ServiceWorld(World):
+    """A world whose services have clients, and an operator."""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.services: list[Clients] = []
+        self._healed_at = 0
+        self._clients: dict[str, Clients] = {}
+        for nodes in services_of(self.cluster):
+            # These load the protocol of services, which other simulations need not wait for.
+            from bloomish.runtime.simulation.services.clients import Clients
+            from bloomish.runtime.simulation.services.replicas import Replicas
+
+            member = self.cluster.member(nodes[0])
+            clients = Clients(Replicas(self, nodes, Machine(member.program, member.externals)))
+            self.services.append(clients)
+            self._clients |= dict.fromkeys(nodes, clients)
+            self.at(STEP, self._operate, clients.replicas)
+
+    def invent(self, each: int, seconds: float) -> None:
+        """Let clients call for about this long: on average `each` times for each operation."""
+        for clients in self.services:
+            clients.invent(each * max(len(clients.names), FEWEST), seconds)
+
+    def clients_of(self, node: str) -> Clients:
+        """Return the clients of the service that a node runs."""
+        if self.cluster.member(node).node not in self._clients:
+            raise BloomishError(f"{node} runs no service\n  help: give it rows with `insert`")
+        return self._clients[node]
+
+    def _take_tick(self, node: SimulatedNode) -> bool:
+        ticks = self.ticks
+        again = super()._take_tick(node)
+        if self.ticks > ticks and node.name in self._clients:
+            self._clients[node.name].ticked(node.name)
+        return again
+
+    def _operate(self, replicas: Replicas) -> None:
+        replicas.operate()
+        self.at(self.now + STEP, self._operate, replicas)
+
+    def _must_recover(self, replicas: Replicas) -> bool:
+        """Return whether a majority of the replicas has kept its disks."""
+        faults = (one for one in self.planned if isinstance(one, NodeFault))
+        gone = {one.node for one in faults if one.kind in ("crash", "losedisk")}
+        return 2 * len(gone.intersection(replicas.nodes)) < len(replicas.nodes)
+
+    def heal(self) -> None:
+        if not self.network.healed:
+            self._healed_at = self.now
+        super().heal()
+
+    def settle(self, clients: Clients) -> str:
+        """Run a healed world until all calls have ended and are logged.  Return what is left."""
+        replicas = clients.replicas
+        may_recover, position = self._must_recover(replicas), 0
+        while True:
+            left = clients.unsettled() or replicas.unsettled(position)
+            if not left and not position and replicas.history.log:
+                position = max(replicas.history.log)  # timers may keep the log growing
+                continue
+            end = max(self._healed_at, clients.last_call) + RECOVERY if may_recover else 0
+            if not left or self.now >= end or self.violations:
+                return left
+            self.run(self.now + STEP)
+
+    def verdicts(self) -> list[Verdict]:
+        """End all faults, let the services come to rest, and judge each of them."""
+        self.heal()
+        return [self._verdict(clients) for clients in self.services]
+
+    def _verdict(self, clients: Clients) -> Verdict:
+        replicas = clients.replicas
+        left = self.settle(clients)
+        history = replicas.finish(at_rest=not left)
+        verdict = judge(replicas.machine, history)
+        findings = [*replicas.findings, *verdict.findings]
+        if self._must_recover(replicas) and not self.violations:
+            findings += [Finding("never came to rest", left)] if left else []
+        found = [Violation(f"{one.promise}:", "", "", None, self.now, one.text) for one in findings]
+        self.violations += found
+        self.record_violations(found)
+        return verdict

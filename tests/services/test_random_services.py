@@ -1,0 +1,58 @@
+"""Random small services keep their promises under all faults, and their plans are never refuted.
+
+pytest -m campaign tests/services/test_random_services.py     20,000 runs
+"""
+
+import pytest
+
+from bloomish import compile
+from bloomish.analysis.services.plan import free_operations
+from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.world.fault_schedule import format_schedule
+from tests.services.programs.traps import Traps
+from tests.services.random_services import machine_of, refutations, service, source
+from tests.services.simulated import cluster_of, under_all_faults
+
+
+def judged_runs(number, runs):
+    settings = under_all_faults(cluster_of(service(number)))
+    for seed in range(100 * number, 100 * number + runs):
+        result = run_seed(settings, seed)
+        assert not result.violations, (
+            f"{result.violations[0]}\nseed {seed}: {format_schedule(result.schedule)}\n"
+            + source(number)
+        )
+        assert result.services[0].decided
+        yield result
+
+
+def frees_by_brute_force(number, states):
+    free = free_operations(compile(cls := service(number)))
+    assert not refutations(machine_of(cls), sorted(free), states), source(number)
+    return len(free)
+
+
+@pytest.mark.parametrize("number", range(12))
+def test_runs_under_all_faults(number):
+    assert len(list(judged_runs(number, 3))) == 3
+
+
+def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
+    settings = under_all_faults(cluster_of(Traps))
+    results = [run_seed(settings, seed) for seed in range(4)]
+    assert not [one for result in results for one in result.violations]
+    fired = {rule for result in results for _, rule in result.fired}
+    for what in ("order.installed_1", "order.log.wishes_1", "accepted_1", "forgotten_2"):
+        assert f"serving.{what}" in fired
+
+
+@pytest.mark.parametrize("first", [0, 10, 20])
+def test_brute_force_never_refutes_free(first):
+    assert sum(frees_by_brute_force(number, 12) for number in range(first, first + 10)) > 0
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("number", range(2_000))
+def test_campaign(number):
+    frees_by_brute_force(number, 10_000)
+    assert len(list(judged_runs(number, 10))) == 10
