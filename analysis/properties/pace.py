@@ -97,12 +97,21 @@ class Pace:
         system = self.system
         role = system.nodes[log].role
         added, removed = self._shown(log)
+        # A slow write of one command may overtake, or meet, a fast write of the next.
+        racing = {
+            id
+            for id, node in system.nodes.items()
+            if node.role == role
+            and node.persisted
+            and (node.plain_values or any(u.op in ("<-", "<+-") for u in system.producers[id]))
+            and len({max(1, tick) for tick in added.get(id, NONE) | removed.get(id, NONE)}) > 1
+        }
         return frozenset(
             unit.id
             for unit in self.effects(role)
             if (unit.op == "<~" or system.nodes[unit.head].kind in ("table", "output"))
             and not system.is_live(unit.head)
-            and not _Seen(self, log, unit, added, removed).in_step
+            and (unit.head in racing or not _Seen(self, log, unit, added, removed).in_step)
         )
 
     def effects(self, role: str) -> list[Unit]:
@@ -161,8 +170,9 @@ class Pace:
         nodes = self.system.nodes
         return all(nodes[use.node].kind in ("const", "roster") for use in unit.positives) and all(
             nodes[use.node].persisted
+            and not nodes[use.node].lattices
             and all(
-                producer.op != "<-" or self._replaces_all_rows(producer)
+                producer.op not in ("<-", "<+-") or self._replaces_all_rows(producer)
                 for producer in self.system.producers[use.node]
             )
             for use in unit.negatives

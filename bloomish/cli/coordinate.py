@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from bloomish import ir
+from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordinate import coordinate as insert
+from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.load import missing_coordination, replicated
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
@@ -16,6 +19,7 @@ from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
+from bloomish.runtime.simulation.explore.checking import without_refuted
 from bloomish.targets.load import Target, load
 
 ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
@@ -84,6 +88,7 @@ def coordinate(
             "  help: to keep the coordination of a program, write it to a file with -o"
         )
     coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
+    coordinated = _without_refuted(coordinated, loaded)
     only_plan = plan or form == "json"
     if form == "json":
         click.echo(json.dumps(as_data(coordinated), ensure_ascii=False, indent=2))
@@ -100,6 +105,23 @@ def coordinate(
     elif not only_plan:
         click.echo(printed(coordinated.deployed.deployment), nl=False)
     return 0
+
+
+def _without_refuted(coordinated: Coordinated, target: Target) -> Coordinated:
+    """Refuse what the schedules of `check` refute, so that the two commands never disagree."""
+    if coordinated.after.status:
+        return coordinated
+    result = coordinated.deployed.deployment if coordinated.plan.insertions else target
+    after = without_refuted(coordinated.after, result)
+    why = "no rule is flagged, so nothing is inserted, but {}: see `bloomish check --coordinate`"
+    refusals = tuple(
+        Refusal("", one.collection, one.span, why.format(one.advice))
+        for one in after.verdicts
+        if one.counterexample is not None
+    )
+    before = coordinated.before if coordinated.plan.insertions else after
+    plan = replace(coordinated.plan, refusals=refusals)
+    return replace(coordinated, plan=plan, before=before, after=after)
 
 
 def _services(

@@ -36,7 +36,7 @@ from bloomish.analysis.coordination.log.senders import (
 )
 from bloomish.analysis.coordination.log.settle import settled
 from bloomish.analysis.coordination.log.sharing import sharing
-from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
+from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance, sources
 from bloomish.analysis.coordination.plan import (
     Inserted,
     Insertion,
@@ -215,10 +215,8 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
 def _breaks_a_join(inference: Inference, role: str, entries: Sequence[str]) -> str:
     """Return why a log for these entries would silence another rule of the role, or ""."""
     system = inference.system
-    ordered = {system.nodes[node].collection.name for node in entries}
-    for unit in (unit for node in entries for unit in system.readers[node] if unit.role == role):
-        apart = kept_apart(inference, unit)
-        if apart and ordered.issuperset(apart):
+    for unit in (unit for unit in system.units if unit.role == role):
+        if sources(system, unit) <= {*entries} and (apart := kept_apart(inference, unit)):
             return f"its log would silence `{unit.rule.name}`, because {only_by_chance(apart)}"
     return ""
 
@@ -246,13 +244,19 @@ def _order(
         deployed, sending = _carry_out(before, system, role, entries, log, paths, key)
         after = infer(System(deployed.deployment))
         waiting = settled(deployed, after, role, paths, ORIGIN)
-        if waiting is not deployed:
+        if waits := waiting is not deployed:
             deployed, after = waiting, infer(System(waiting.deployment))
         more = {at[1]: why for at, why in still_open(after, [role]).items() if at[1] not in entries}
         if not more:
             break
         entries += more
         reasons += more.values()
+    if not waits and _is_flagged(after, role):
+        waiting = settled(deployed, after, role, paths, ORIGIN, unproved=True)
+        if waiting is not deployed and not _is_flagged(
+            later := infer(System(waiting.deployment)), role
+        ):
+            deployed, after = waiting, later
     if why := _breaks_a_join(inference, role, entries):
         return Inserted(before, (), tuple(Refusal(p.id, p.rule, p.span, why) for p in points))
     apart = _apart(after, role, paths[0], sending, entries)
@@ -278,6 +282,10 @@ def _order(
         tuple(reasons),
     )
     return Inserted(deployed, (insertion,))
+
+
+def _is_flagged(after: Inference, role: str) -> bool:
+    return any(point.role == role for point in conclude(after, after.system.sizes).unguarded)
 
 
 def _apart(

@@ -20,15 +20,21 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 def settled(
-    deployed: CompiledCluster, after: Inference, role: str, paths: Sequence[str], origin: str
+    deployed: CompiledCluster,
+    after: Inference,
+    role: str,
+    paths: Sequence[str],
+    origin: str,
+    unproved: bool = False,
 ) -> CompiledCluster:
     """Return the deployment with logs that wait for the rules of a role, if they have to.
 
-    Nothing changes if some rule may go on for ever.  Then its log would never deliver again.
+    With `unproved`, rules of the role are still flagged, which the wait may settle.  Nothing
+    changes if some rule may go on for ever.  Then its log would never deliver again.
     """
     pace, system = after.known.pace, after.system
     rules = pace.goes_on(role)
-    late = any(system.units[id].role == role for id in pace.late)
+    late = (unproved and bool(rules)) or any(system.units[id].role == role for id in pace.late)
     if not late or any(_may_not_end(after, unit) for unit in rules):
         return deployed
     for path in paths:

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.seal.partitions import WHOLE, ending_columns
+from bloomish.analysis.coordination.seal.partitions import WHOLE, ending_columns, is_whole
 from bloomish.analysis.coordination.seal.streams import End, Question, Stream, Survey
 from bloomish.analysis.coordination.splice import (
     free_path,
@@ -127,7 +127,7 @@ class Splice:
         columns = columns or {}
         program = filled(template, path, names, columns, roles=roles)
         (rule,) = program.rules
-        if columns.get("part") == (WHOLE,):
+        if any(column is WHOLE for column in columns.get("part", ())):  # a user's may be equal
             rule = with_value(rule, WHOLE.name, YES)
         self.collections.setdefault(role, []).extend(program.collections)
         self.rules.setdefault(role, []).append(rule)
@@ -145,13 +145,22 @@ class Splice:
         if not stream.part:
             chosen.insert(0, WHOLE)
         name = ("Terminating" if stream.is_cycle else "Both") if channel else "Keeper"
-        columns = free_names(chosen, module(f"{MODULE}:{name}").program)
         width = len(stream.part) or 1
+        if stream.part and is_whole(tuple(chosen[:width])):  # later seals must see the difference
+            chosen[0] = replace(chosen[0], name=f"{WHOLE.name}_")
+        columns = free_names(chosen, module(f"{MODULE}:{name}").program)
         name = declared.collection.name.replace(".", "_")
         path = free_path(self.deployed, f"{self.path}_{name}")
         while any(other.path == path for other in self.streams.values()):
             path += "_"
-        return SealedStream(stream, channel, path, columns[:width], columns[width:], order)
+        return SealedStream(
+            stream,
+            channel,
+            path,
+            columns[:width] if stream.part else (WHOLE,),
+            columns[width:],
+            order,
+        )
 
     def _embed(self, node: str, sealed: SealedStream) -> None:
         """Embed a stream's module in all roles that have the stream."""

@@ -1,0 +1,67 @@
+"""Can a rule hold in a tick that has only one message?  The solver decides.
+
+Two players are matched if `seek(game, a) & seek(game, b) & (a < b)`.  Both atoms read one channel,
+but no single message satisfies them.  So a log would silence this rule.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, Relation
+from bloomish.analysis.logic.formulas import TRUE
+from bloomish.analysis.logic.solver import solve
+from bloomish.analysis.logic.values import Unsupported
+from bloomish.checks.types import RuleChecker
+
+RLIMIT = 100_000
+
+
+def needs_two(system: System, unit: Unit, sources: frozenset[str]) -> bool:
+    """Return whether a rule is proved to need two rows of its sources in one tick."""
+    try:
+        alone = (_Tick(system, unit.role, source).never(unit) for source in sorted(sources))
+        return all(alone) and not _Tick(system, unit.role, None).never(unit)
+    except Unsupported:
+        return False
+
+
+class _Tick:
+    """A tick in any state, with one row of `source` and no other message; or with any messages."""
+
+    def __init__(self, system: System, role: str, source: str | None) -> None:
+        self.system, self.role, self.source = system, role, source
+        self.encoder = Encoder(integers=True)
+        checker = RuleChecker(system.program(role))
+        self.moment = Moment(checker, self._read, self.encoder.theory.constant(), 0)
+        self._relations: dict[str, Relation] = {}
+
+    def never(self, unit: Unit) -> bool:
+        """Return whether a rule is proved to have no match."""
+        goal = self.encoder.clause(unit.rule, self.moment).some()
+        return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
+
+    def _read(self, atom: ir.Atom) -> Relation:
+        id = self.system.id(self.role, atom.collection)
+        if id not in self._relations:
+            self._relations[id] = self._relation(id)
+        return self._relations[id]
+
+    def _relation(self, id: str) -> Relation:
+        system, encoder = self.system, self.encoder
+        node, makers = system.nodes[id], system.producers[id]
+        collection = node.collection
+        if node.kind in ("channel", "input", "periodic") and self.source is not None:
+            row = [encoder.values.of_type(c.type, encoder.theory.constant) for c in node.columns]
+            return (
+                encoder.union(collection, [Clause((), TRUE, row)]) if id == self.source else EMPTY
+            )
+        is_view = (
+            node.kind in ("scratch", "output") and not node.persisted and id not in system.facts
+        )
+        if is_view and all(
+            unit.op == "<=" and not any(system.recursive(unit, use) for use in unit.uses)
+            for unit in makers
+        ):
+            return encoder.union(collection, [encoder.clause(u.rule, self.moment) for u in makers])
+        return Relation(encoder.theory.function(encoder.sorts(collection), "Bool"))
