@@ -9,7 +9,6 @@ from __future__ import annotations
 import fcntl
 import json
 import logging
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
@@ -19,6 +18,7 @@ from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from bloomish import ir
+from bloomish.analysis.cache_folder import cache_folder
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.cluster import CompiledCluster
@@ -44,8 +44,7 @@ def file_for(plain: Target, spec: TargetSpec, log: LogKind) -> Path:
 
 def _file_named(*question: str) -> Path:
     text = "\n".join([_our_version(), *question])
-    folder = Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser())
-    return folder / "bloomish" / f"{blake2b(text.encode(), digest_size=16).hexdigest()}.json"
+    return cache_folder() / f"{blake2b(text.encode(), digest_size=16).hexdigest()}.json"
 
 
 @cache

@@ -2,7 +2,7 @@
 
 Each point of order is a result of level "warning", or "note" if a protocol guards it. Each kind of
 point is a rule of the tool. The path from the channel is a code flow, and the message lists the
-fixes.
+fixes. The notes of bloomish's own modules are left out.
 
 Source: OASIS, Static Analysis Results Interchange Format 2.1.0.
 """
@@ -10,6 +10,7 @@ Source: OASIS, Static Analysis Results Interchange Format 2.1.0.
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import Any
 
 from bloomish import ir
@@ -18,6 +19,8 @@ from bloomish.analysis.report.sarif_log import log, uri
 from bloomish.analysis.report.text import gate, judged, render_verdict, way
 from bloomish.analysis.result import Point, Report, Verdict
 
+OURS = Path(__file__).resolve().parents[2] / "programs"
+"""The folder of the modules that come with bloomish."""
 KINDS: dict[PointKind, str] = {
     PointKind.LATCH: "A table stores rows that may still change.",
     PointKind.EXPORT: "A message contains rows that may still change.",
@@ -51,6 +54,7 @@ def as_data(report: Report) -> dict[str, Any]:
     results = [
         _result(report, point, kinds.index(PointKind(point.kind)))
         for point in (*report.points, *report.notes)
+        if not (_is_ours(point.span) and (point.guards or point in report.notes))
     ]
     results += [_refuted(one, len(kinds)) for one in report.verdicts if one.counterexample]
     return log(
@@ -87,7 +91,7 @@ def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
         "ruleIndex": index,
         "level": "note" if point.guards or point in report.notes else "warning",
         "message": {"text": "\n".join(lines)},
-        "locations": [location(point.span, point.rule)],
+        "locations": [location(_place(report, point), point.rule)],
         "partialFingerprints": {"bloomish/v1": f"{point.role}/{point.rule}/{point.kind}"},
         "properties": {"gate": list(point.gate), "role": point.role},
     }
@@ -96,6 +100,18 @@ def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
     flows = flows or [_flow(report, point.entry)]
     result["codeFlows"] = [{"threadFlows": [{"locations": flow}]} for flow in flows]
     return result
+
+
+def _is_ours(span: ir.Span) -> bool:
+    """Return whether a place is in a module of bloomish, which a user's review cannot change."""
+    return bool(span.file) and Path(span.file).resolve().is_relative_to(OURS)
+
+
+def _place(report: Report, point: Point) -> ir.Span:
+    """Return the place of a point, or of the user's collection that a module's point affects."""
+    affected = (verdict.span for verdict in report.verdicts if point in verdict.points)
+    spans = (span for span in (point.span, *affected) if span.file and not _is_ours(span))
+    return next(spans, point.span) if _is_ours(point.span) else point.span
 
 
 def _refuted(verdict: Verdict, index: int) -> dict[str, Any]:
