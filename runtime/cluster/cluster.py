@@ -242,12 +242,16 @@ class RunningCluster:
             self._tell_clients()
         if self._closing.is_set():  # `stop` did not see this process
             member.process.signal(signal.SIGKILL)
-        try:
-            async with self._news(lambda: _still_starting(member)):
-                member.client = await self.connect(member.name, math.inf, wait=False)
-        except RequestFailed as fault:
-            reason = await _why_ended(member.process) or fault
-            raise StartFailed(f"{member.name} did not start: {reason}") from fault
+        # A replica that switches to another version just now closes its connections, once.
+        for may_switch in (True, False):
+            try:
+                async with self._news(lambda: _still_starting(member)):
+                    member.client = await self.connect(member.name, math.inf, wait=False)
+                break
+            except RequestFailed as fault:
+                reason = await _why_ended(member.process)
+                if reason or not may_switch:
+                    raise StartFailed(f"{member.name} did not start: {reason or fault}") from fault
         member.process.ready()
         member.started = time.monotonic()
         member.returning = False
