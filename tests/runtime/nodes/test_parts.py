@@ -126,6 +126,7 @@ def test_a_replica_is_ready_if_its_log_goes_on_and_it_keeps_up() -> None:
     program = compile(Replica).program
     alive: dict[str, list[tuple[object, ...]]] = {
         "current": [(9,)],
+        "voting": [(1,)],
         "members": [("a",), ("b",), ("c",), ("d",)],
         "detector.suspect": [("b",)],
         "heard": [("c", 9 + LAGS)],
@@ -148,10 +149,11 @@ def test_what_operators_see_of_a_log() -> None:
     held: dict[str, list[tuple[object, ...]]] = {}
     evaluator: Any = SimpleNamespace(contents=lambda name: held.get(name, []))
     program = compile(Replica).program
-    new = LogState("", 0, 0, "", False, (), False, (), "", "", "")
+    new = LogState("", 0, 0, "", False, (), False, (), "", "", "", votes=False)
     assert list(log_states(program, evaluator)) == [new]
     held |= {
         "current": [(9, 20)],
+        "voting": [(1,)],
         "heard": [("a", 7), ("b", 12)],
         "members": [("c",), ("a",), ("b",)],
         "detector.suspect": [("c",), ("gone",)],
