@@ -4,7 +4,20 @@ from typing import Any
 
 import pytest
 
-from bloomish import Key, Max, Program, _, check, count, input, output, scratch, table, variables
+from bloomish import (
+    Key,
+    Max,
+    Program,
+    _,
+    check,
+    count,
+    input,
+    notin,
+    output,
+    scratch,
+    table,
+    variables,
+)
 from bloomish.checks.endless import endless_rules
 from bloomish.cli.main import run
 from bloomish.ir import limits
@@ -13,7 +26,7 @@ from bloomish.lattices.values import DEPTH, Values
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, TickFailed
-from bloomish.runtime.node.rejected_rows import RejectedRows, recover
+from bloomish.runtime.node.rejected_rows import RejectedRows, UnrecoverableTick, recover
 from bloomish.runtime.store.store import Store
 from tests.pages import ROOT
 
@@ -88,6 +101,24 @@ def test_a_cross_product_fails_its_tick_and_the_node_goes_on(make, monkeypatch):
     recovery = recover(node, RejectedRows(), failed.value, 0.0, 1)
     assert (len(recovery.rejected), len(recovery.failures)) == (100, 1)
     assert len(ticked(node, put=range(10)).contents("triples")) == 1000
+
+
+def test_a_log_skips_no_command_for_its_size(make, monkeypatch):
+    class Logged(Program):
+        put = input(v=int)
+        skip = input(start=int, end=int)
+        due = table(v=int)
+        due(a) < +put(a)
+        later = scratch(a=int, b=int, c=int)
+        later(a, b, c) <= due(a) & due(b) & due(c) & notin(skip(_, _))
+
+    monkeypatch.setenv(limits.TICK_VARIABLE, "40000")
+    node = ticked(make(Logged), put=range(100))
+    with pytest.raises(TickFailed, match="derives too much") as failed:
+        node.tick()
+    assert node.probe(0.0, [("skip", (0, 1))]) is None
+    with pytest.raises(UnrecoverableTick):
+        recover(node, RejectedRows(), failed.value, 0.0, 2, ["skip"])
 
 
 def test_fault_injection_refuses_a_cross_product(tmp_path, monkeypatch, capsys):
