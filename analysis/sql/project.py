@@ -153,7 +153,7 @@ class Project:
                 if name not in self._filled and name != "dual":
                     self.assumed.setdefault(name, builder.places.of(node))
             found = table(declared, builder, self._changing.get(name))
-            keys = self._keys.get(name) or self._keys.get(written, ())
+            keys = self._keys.get(name) or self._keys.get(written, [])
             self._relations[name] = reduce(builder.keyed, keys, found)
             if name not in self._sources:
                 self.schema.names.add(name)

@@ -157,7 +157,10 @@ def checked(
         rivalries = [(key, made.key, made.rivals)]
         if denied:  # such a row is stored once, and never computed again
             same = made.how == "append" or all(map(determined(key, row.body, builder.keys), denied))
-            rivalries = [(denied, builder.shown(denied), "key race"), *(() if same else rivalries)]
+            rivalries = [
+                (denied, (*builder.shown(denied),), "key race"),
+                *(() if same else rivalries),
+            ]
             how = "append" if how == "replace" else how
         for values, columns, kind in rivalries:
             names = ", ".join(columns or made.key or ("key",))

@@ -23,6 +23,8 @@ _VERSIONED = r"/\*M?!\d*+(?P<code>(?:'(?:[^'\\]|\\.)*+'|(?!\*/)(?s:.))*+)\*/"
 _UNDO = re.compile(
     r"^--\s*(?:\+goose down|\+migrate down|migrate:down|//@UNDO)\b(?s:.*)", _FLAGS
 )  # the half of a migration that takes it back
+_RETURN = re.compile(r'^CREATE RULE "_RETURN" AS(\s+)ON SELECT TO (\S+) DO INSTEAD', re.M)
+"""How older versions of pg_dump turn a table into a view."""
 _GO = r"^[ \t]*GO(?:[ \t]+\d+)?[ \t]*;?[ \t]*(?:--[^\n]*)?$"
 _SLASH = r"^[ \t]*/[ \t]*$"
 _SPACE = re.compile(r"(?:\s++|(?:--|\#)[^\n]*+|/\*(?s:.*?)(?:\*/|\Z))*+")
@@ -39,7 +41,7 @@ _COMMAND = re.compile(
 """A line for the client, or a statement that needs no semicolon."""
 _ROUTINE = re.compile(
     r"(?:CREATE|ALTER)\s+(?:(?:OR\s+\w+|DEFINER\s*=\s*\S+|(?:NON)?EDITIONABLE|TEMP\w*)\s+)*"
-    r"(?:FUNCTION|PROC|PROCEDURE|TRIGGER|PACKAGE|TYPE\s+BODY|EVENT)\b",
+    r"(?:FUNCTION|PROC|PROCEDURE|TRIGGER|PACKAGE|TYPE\s+BODY|EVENT|RULE)\b",
     re.I,
 )
 _BLOCK = re.compile(r"DECLARE\b|BEGIN\s+(?!TRAN|WORK|STATEMENT)\w", re.I)
@@ -72,6 +74,7 @@ def guessed(text: str) -> str:
 def statements_only(text: str, dialect: str, with_rows: bool) -> str:
     """Return a script without all that is not a statement; and without rows, if none are wanted."""
     text = _UNDO.sub("", text)
+    text = _RETURN.sub(lambda found: f"CREATE OR REPLACE VIEW {found[2]} AS{blank(found[1])}", text)
     if dialect == "mysql":
         text = re.sub(f"{_VERSIONED}|{not_code(dialect)}", _unwrapped, text)
     return _Splitter(text, dialect, with_rows).run()
@@ -92,6 +95,7 @@ class _Splitter:
         self.at = 0
         self.parts: list[str] = []
         self.delimiter = ";"
+        self.filled: set[str] = set()
         self.batches = dialect in ("tsql", "fabric") or bool(re.search(_GO, text, _FLAGS))
         self.slashes = dialect == "oracle"
 
@@ -141,8 +145,11 @@ class _Splitter:
             self._put("\n" * text.count("\n", following, data.end()), data.end())
 
     def _is_data(self, body: str) -> bool:
-        """Return whether a statement only inserts many constant rows, which no verdict needs."""
-        if self.with_rows or len(body) < 2000 or not _ROWS.match(body):
+        """Return whether a statement inserts many or further constant rows, which no check needs."""
+        if self.with_rows or not (head := _ROWS.match(body)):
+            return False
+        if len(body) < 2000 and head[0] not in self.filled:
+            self.filled.add(head[0])
             return False
         return not re.search(r"\b(SELECT|ON)\b", re.sub(not_code(self.dialect), "", body), re.I)
 
@@ -156,8 +163,8 @@ class _Splitter:
         if self.batches and not routine:
             parts += [f"(?P<next>{following})", r"(?P<open>\()", r"(?P<close>\))"]
         elif routine and not whole and not own:
-            parts += [r"\bEND\s+(?:IF|LOOP|WHILE|REPEAT)\b", r"(?P<open>\b(?:BEGIN|CASE)\b)"]
-            parts += [r"(?P<close>\bEND(?:\s+CASE)?\b)"]
+            parts += [r"\bEND\s+(?:IF|LOOP|WHILE|REPEAT)\b", r"(?P<open>\b(?:BEGIN|CASE)\b|\()"]
+            parts += [r"(?P<close>\bEND(?:\s+CASE)?\b|\))"]
         depth, first = 0, None
         for found in re.compile("|".join(parts), _FLAGS).finditer(self.text, start):
             kind = found.lastgroup

@@ -96,6 +96,8 @@ def _forms(
     begins = query_at(found)
 
     def whole(tree: exp.Expr) -> exp.Expr | None:
+        if isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Values):
+            tree.set("expression", exp.select("*").from_(tree.expression))
         if begins is not None:
             return tree if isinstance(tree, exp.Create) and tree.expression is not None else None
         return None if isinstance(tree, exp.Command | exp.Condition | exp.Alias) else tree

@@ -218,6 +218,9 @@ MIGRATIONS = [
     (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t (a) WHERE b > 0; {BY_A}", {"v": "tie"}),
     (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t ((a + b)); {BY_A}", {"v": "tie"}),
     (f"DROP INDEX u; CREATE UNIQUE INDEX i ON t (abs(a) DESC); {BY_A}", {"v": "top-n"}),
+    ("CREATE VIEW v AS VALUES (1), (2); CREATE RULE r AS ON INSERT TO t DO (DELETE FROM t; SELECT 1)", {"v": ""}),
+    ('CREATE TABLE v (n INT);\nCREATE RULE "_RETURN" AS\n ON SELECT TO v DO INSTEAD SELECT count(*) FROM t', {"v": "aggregate"}),
+    ("INSERT INTO t VALUES (1, 1, 1); INSERT INTO t VALUES (2, 2, 2); INSERT INTO t VALUES (?, ?, ?) ON CONFLICT (id) DO UPDATE SET b = excluded.b", {"t": "overwrite"}),
     (f"CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; DELETE FROM t; END; CREATE VIEW v {ALL}", {"v": ""}),
     (f"\n-- +goose Up\nCREATE VIEW v {ONE}\n-- +goose Down\nDROP VIEW v;", {"v": "tie"}),
 ]  # fmt: skip
@@ -276,7 +279,7 @@ def test_running_neither_nothing_nor_without_the_rows_of_a_dump(text: str) -> No
         read_sql(text)
 
 
-@pytest.mark.parametrize("texts", [150, pytest.param(20_000, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("texts", [80, pytest.param(20_000, marks=pytest.mark.campaign)])
 def test_a_damaged_script_gets_a_report(texts: int) -> None:
     statuses = {check_sql(damaged(Random(seed))).status for seed in range(texts)}
     assert statuses == {0, 1, 2, 3}

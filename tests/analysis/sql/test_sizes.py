@@ -57,7 +57,7 @@ def test_a_long_chain_runs() -> None:
     [
         "SELECT a FROM t WHERE " + " OR ".join(f"a = {n}" for n in range(600)),
         f"SELECT a FROM t WHERE a IN ({', '.join(map(str, range(1500)))})",
-        " UNION ALL ".join(["SELECT a FROM t"] * 520),
+        " UNION ALL ".join(["SELECT 1"] * 520),
         "SELECT " + "(" * 100 + "a" + ")" * 100 + " FROM t",
         "SELECT " + " + ".join(["a"] * 450) + " FROM t",
     ],

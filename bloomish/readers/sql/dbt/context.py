@@ -75,7 +75,7 @@ class Config(dict[str, Any]):
             configure(self, settings)
         return ""
 
-    def get(self, name: str, default: Any = None, **_: Any) -> Any:  # type: ignore[override]
+    def get(self, name: str, default: Any = None, **_: Any) -> Any:
         """Return a setting."""
         return super().get(name, default)
 
@@ -109,7 +109,8 @@ class Context:
         if not isinstance(setting, str) or not re.search(r"\{[{%]", setting):
             return setting
         whole = _EXPRESSION.fullmatch(setting)
-        self.sandbox.postponed = marks = []
+        marks: list[str] = []
+        self.sandbox.postponed = marks
         try:
             source = f"{{{{ return({whole[1].strip('-')}) }}}}" if whole else setting
             found = self.sandbox.template(source).render()

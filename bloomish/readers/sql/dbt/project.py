@@ -49,11 +49,11 @@ class Package:
         """Return what `dbt_project.yml` sets for a model: in a package, its folders, its name."""
         found: dict[str, Any] = {}
         level = mapping(self.layout.settings.get(section))
-        for step in (*place, None):
+        for step in (*place, ""):
             for name, value in level.items():
                 if str(name).startswith("+") or name in _MAPPINGS or not isinstance(value, dict):
                     configure(found, {str(name).lstrip("+ "): value})
-            level = mapping(level.get(step))
+            level = mapping({str(name): one for name, one in level.items()}.get(step))
         return found
 
     def variables(self, package: str) -> dict[str, Any]:

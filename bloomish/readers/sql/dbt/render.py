@@ -253,11 +253,12 @@ class _Rendering:
 
 def _origins(sql: str, template: str) -> list[int]:
     """Return for each line of some SQL the line of the template that it most likely comes from."""
-    source = [one.strip() for one in template.split("\n")]
-    made = [one.strip() for one in sql.split("\n")]
-    starts = [[re.split(r"\{[{%#]", one)[0][:8] for one in lines] for lines in (source, made)]
+    source, made = (
+        [re.split(r"\{[{%#]", line.strip())[0][:8] for line in text.split("\n")]
+        for text in (template, sql)
+    )
     found: list[int] = []
-    for _, first, end, begin, stop in SequenceMatcher(None, *starts).get_opcodes():
+    for _, first, end, begin, stop in SequenceMatcher(None, source, made).get_opcodes():
         last = min(max(end, first + 1), len(source))
         found += [min(first + 1 + step, last) for step in range(stop - begin)]
     return found

@@ -16,8 +16,9 @@ from functools import partial, wraps
 from typing import Any, NoReturn
 
 from jinja2 import Template, Undefined, nodes
+from jinja2.exceptions import SecurityError
 from jinja2.runtime import Context, Macro
-from jinja2.sandbox import SandboxedEnvironment, SecurityError
+from jinja2.sandbox import SandboxedEnvironment
 from jinja2.utils import missing
 
 from bloomish.readers.sql.dbt.model import Unreadable
@@ -157,7 +158,7 @@ class Sandbox(SandboxedEnvironment):
 
         return passing
 
-    def _refusing_marks(self, test: Callable[..., Any]) -> Callable[..., Any]:
+    def _refusing_marks(self, test: Any) -> Callable[..., Any]:
         @wraps(test)
         def refusing(*args: Any, **named: Any) -> Any:
             return test(*map(self.known, args), **named)
@@ -185,7 +186,7 @@ class Sandbox(SandboxedEnvironment):
         fix = "check the whole dbt project, after `dbt deps` has installed its packages"
         return self.mark(Kind.CODE, f"the macro {name}", fix)
 
-    def call(self, context: Context, obj: Any, /, *args: Any, **named: Any) -> Any:  # type: ignore[override]
+    def call(self, context: Context, obj: Any, /, *args: Any, **named: Any) -> Any:
         given = (*args, *named.values())
         if isinstance(obj, Undefined):
             return self.macro_mark(str(obj._undefined_name))
