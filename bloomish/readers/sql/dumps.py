@@ -145,7 +145,7 @@ class _Splitter:
             self._put("\n" * text.count("\n", following, data.end()), data.end())
 
     def _is_data(self, body: str) -> bool:
-        """Return whether a statement inserts many or further constant rows, which no check needs."""
+        """Return whether a statement inserts many or further rows, which no check needs."""
         if self.with_rows or not (head := _ROWS.match(body)):
             return False
         if len(body) < 2000 and head[0] not in self.filled:
@@ -175,4 +175,4 @@ class _Splitter:
                     return found.span()
             elif kind == "next" and depth <= 0 and found.start() > self.at:
                 return found.start(), found.start()
-        return first or (len(self.text), len(self.text))
+        return first if first and depth > 0 else (len(self.text), len(self.text))

@@ -77,7 +77,8 @@ class Relation:
     def named(self, names: Iterable[str]) -> Relation:
         """Return a copy with other names for the first columns."""
         names = tuple(names)[: len(self.names)]
-        return replace(self, names=(*names, *self.names[len(names) :]))
+        keys = () if names else self.keys
+        return replace(self, names=(*names, *self.names[len(names) :]), keys=keys)
 
 
 @dataclass
