@@ -118,7 +118,9 @@ class Small:
             bottom, inner = self._term(value.bottom), self._value(value, plain)
             return lambda: None if bottom() else inner()
         if plain in (INT, FLOAT, BOOL):
-            convert: Callable[[Any], Any] = {INT: int, FLOAT: _float, BOOL: bool}[plain]
+            convert: Callable[[Any], Any] = (
+                int if plain == INT else bool if plain == BOOL else _float
+            )
             number = self._term(value.term)
             return lambda: convert(number())
         if isinstance(plain, ir.Plain):
@@ -157,4 +159,4 @@ class Small:
 
 
 def _float(number: Fraction) -> float:
-    return float(max(-(10**300), min(number, 10**300)))
+    return float(number) if abs(number) < 10**300 else 1e300 if number > 0 else -1e300

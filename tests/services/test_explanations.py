@@ -157,7 +157,8 @@ def test_ordered_true_is_obeyed(bank):
 def test_coordinate_writes_the_program_that_the_replicas_run(bank):
     written = bank.with_name("replicas.py")
     assert run("coordinate", bank, "-o", written).exit_code == 0
-    assert "serving = use(Serving" in written.read_text()
+    names = {c.name for one in load(str(written)).programs for c in one.program.collections}
+    assert {"balance", "deposit", "serving.reply"} <= names
     (role,) = coordinate(str(bank), nodes=3).deployed.deployment.roles
     assert role.program.service.free == ("deposit",) and role.size == 3
 

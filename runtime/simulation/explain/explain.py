@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 from itertools import islice
 
 from bloomish import ir
@@ -37,7 +38,7 @@ class _Explainer:
         self.machine = Machine(service.program, service.externals)
         self.elements = Elements(self.machine.values)
         self.timed = frozenset(filter(self._reads_the_time, prover.calls))
-        self._witnesses: dict[Question, Witness | None] = {}
+        self._witness = cache(self._sought)
 
     def _reads_the_time(self, name: str) -> bool:
         """Return whether the rules of an operation do more with the time than to store it."""
@@ -63,15 +64,15 @@ class _Explainer:
         rules = (rule for rule, _, _ in self.prover.stamps.faults(name))
         return replace(found, rule=next(rules, None))
 
-    def _witness(self, question: Question) -> Witness | None:
-        if question not in self._witnesses:
-            replay = Replay(self.machine, question.condition, self.timed)
-            example = self.prover.example(question, lambda type_: self.elements.small(type_)[-1])
-            found = confirmed(self.machine, *question[1:], example, replay.story)
-            self._witnesses[question] = found and Witness(
-                question.condition,
-                tuple(replay.rows(self.machine.state(found.state))),
-                (replay.call_text(found.g), replay.call_text(found.f)),
-                replay.story(found),
-            )
-        return self._witnesses[question]
+    def _sought(self, question: Question) -> Witness | None:
+        replay = Replay(self.machine, question.condition, self.timed)
+        example = self.prover.example(question, lambda type_: self.elements.small(type_)[-1])
+        found = confirmed(self.machine, question.operation, question.other, example, replay.story)
+        if found is None:
+            return None
+        return Witness(
+            question.condition,
+            tuple(replay.rows(self.machine.state(found.state))),
+            (replay.call_text(found.g), replay.call_text(found.f)),
+            replay.story(found),
+        )

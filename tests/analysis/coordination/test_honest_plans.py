@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from bloomish import Cluster, coordinate
@@ -9,6 +11,8 @@ from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordinate import deployed_of
 from bloomish.analysis.graph import System
 from bloomish.analysis.report.plan import as_data, render
+from bloomish.analysis.result import Counterexample
+from bloomish.cli.main import run
 from bloomish.runtime.simulation.world.agreement import replicated, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.trace.tables import replicas
@@ -88,6 +92,18 @@ def test_the_plan_says_why_each_entry_is_in_the_log():
     plan = " ".join(render(coordinate(cluster(text), log="contract")).split())
     assert "because a: value_1 depends on its order" in plan
     assert "because b: done_2 reads it together with value, which depends on the log" in plan
+
+
+def test_coordinate_refuses_what_the_schedules_of_check_refute(monkeypatch, capsys):
+    def refuted(report, target):
+        first = replace(
+            report.verdicts[0], word="needs coordination", counterexample=Counterexample(())
+        )
+        return replace(report, verdicts=(first,))
+
+    command = ["coordinate", "bloomish.programs.cart:lattice", "--plan"]
+    monkeypatch.setattr("bloomish.cli.coordinate.without_refuted", refuted)
+    assert run(command) == 1 and "no rule is flagged" in capsys.readouterr().out
 
 
 def test_converged_compares_the_nodes_of_one_role(tmp_path):
