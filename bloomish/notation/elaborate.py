@@ -146,23 +146,15 @@ class _Builder:
         self.classes_used(declared._lattices, data.span)
 
     def embed(self, embedding: Embedding, owner: type[Any]) -> None:
-        program = ir.Program("", (), ())
         if not embedding._programs:  # a name for collections of this class
             self.modules.append(ir.Module(embedding._name, "", span=embedding._span))
         for cls in embedding._programs:
             inner = compiled(cls)
-            module = ir.Module(
-                embedding._name,
-                source_of(cls),
-                tuple(embedding._roles.items()),
-                tuple(embedding._columns.items()),
-                embedding._span,
-            )
-            program = merged(program, embedded(inner.program, module))
             for decl in inner.program.functions:
                 self.function(decl, inner.externals.functions[decl.name], embedding._span)
             for lattice in inner.program.lattices:
                 self.lattice(lattice, inner.externals.lattices[lattice.name], embedding._span)
+        program = _contents(embedding)
         for collection in program.collections:
             self.add(collection)
         self.rules += program.rules
@@ -245,6 +237,18 @@ class _Builder:
         collection = self.collections[given.collection.name]
         rows = tuple(_row(collection, row, values, given.span) for row in given.rows)
         return ir.Facts(collection.name, rows, given.at, given.span)
+
+
+def _contents(embedding: Embedding) -> ir.Program:
+    """Return what an embedding brings.  Each subclass of its owner asks again."""
+    if embedding._contents is None:
+        program = ir.Program("", (), ())
+        roles, columns = tuple(embedding._roles.items()), tuple(embedding._columns.items())
+        for cls in embedding._programs:
+            module = ir.Module(embedding._name, source_of(cls), roles, columns, embedding._span)
+            program = merged(program, embedded(compiled(cls).program, module))
+        embedding._contents = program
+    return embedding._contents
 
 
 def _lifted(expr: ir.Expr, type_: ir.Type) -> ir.Expr:

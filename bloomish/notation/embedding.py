@@ -23,7 +23,10 @@ class Embedding:
     `inner.mine = table(...)` declares one more collection under that path.
     """
 
-    __slots__ = ("_added", "_columns", "_name", "_outer", "_programs", "_roles", "_root", "_span")
+    __slots__ = (
+        "_added", "_columns", "_contents", "_name", "_outer", "_programs", "_roles", "_root",
+        "_span",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -37,6 +40,7 @@ class Embedding:
         self._roles = roles
         self._columns = columns
         self._name = ""
+        self._contents: ir.Program | None = None
         self._outer: Embedding | None = None
         self._root: scope.Scope | None = None
         self._added: dict[str, Collection] = {}
