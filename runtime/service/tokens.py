@@ -54,8 +54,12 @@ class Token(str):
         return cls.of(*first, needs)
 
     def __or__(self, text: str | None) -> Token:
+        if text == self:
+            return self
         other = Token.read(text)
         later, earlier = (self, other) if self.position >= other.position else (other, self)
+        if not earlier.needs:
+            return later
         newer = {n: last for n, last in earlier.needs.items() if last > later.needs.get(n, 0)}
         if not newer or later.cluster != earlier.cluster:
             return later

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from hashlib import blake2b
 from typing import Any
 
@@ -18,8 +19,14 @@ from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 
 DECIDE = f"{SERVING}.decide"
+_SIMPLE = frozenset({str, int, float, bool, bytes})
 OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
+
+
+@lru_cache(16)  # the replies of one tick have the same token
+def _token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
+    return Token.of(*parts)
 
 
 class Signature:
@@ -30,29 +37,30 @@ class Signature:
         self._input = collections[name]
         self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
+        self._names = self._input.names[OWN_COLUMNS:]
         self._forms = [Values().conform(one.type) for one in self.parameters]
         self._returns = collections.get(f"{SERVING}.returns.{name}")
 
     def arguments(self, values: Sequence[object], named: Mapping[str, object]) -> tuple[Any, ...]:
         """Return the arguments of a call in their one form, or raise RequestFailed."""
-        rest = [one.name for one in self.parameters[len(values) :]]
-        if len(values) > len(self.parameters) or set(rest) != set(named):
-            names = ", ".join(one.name for one in self.parameters)
-            raise RequestFailed(f"{self.name} takes {names or 'no arguments'}")
-        given = (*values, *(named[name] for name in rest))
+        if named or len(values) != len(self._names):
+            rest = self._names[len(values) :]
+            if len(values) > len(self._names) or set(rest) != set(named):
+                raise RequestFailed(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
+            values = (*values, *(named[name] for name in rest))
         found = []
-        for one, form, value in zip(self.parameters, self._forms, given, strict=True):
+        for name, form, value in zip(self._names, self._forms, values, strict=True):
             try:
-                found.append(_plain(form(_plain(value))))
+                found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
             except Misfit as misfit:
-                raise RequestFailed(f"{self.name}: the argument `{one.name}`: {misfit}") from None
+                raise RequestFailed(f"{self.name}: the argument `{name}`: {misfit}") from None
             except RecursionError:
-                raise RequestFailed(f"{self.name}: `{one.name}` is nested too deeply") from None
+                raise RequestFailed(f"{self.name}: `{name}` is nested too deeply") from None
         return tuple(found)
 
     def id_of(self, key: str, arguments: Sequence[object]) -> str:
         """Return the id of a call: a hash of its idempotency key, operation and named arguments."""
-        named = sorted(zip((one.name for one in self.parameters), arguments, strict=True))
+        named = sorted(zip(self._names, arguments, strict=True))
         try:
             return blake2b(pack([key, self.name, named]), digest_size=16).hexdigest()
         except (TypeError, ValueError) as fault:
@@ -128,7 +136,7 @@ class Attempts:
             if outcome == records.UNKNOWN:
                 self.no_reply()
             return None
-        token = Token.of(*parts) | self._token
+        token = _token_of(parts) | self._token
         if outcome == records.OK:
             return Ok(self._id, self.signature.rows(rows), token)
         if outcome == records.REFUSED:
