@@ -49,7 +49,7 @@ async def _replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]
     """Run a service, and yield connections to its replicas, the leader first."""
     with TemporaryDirectory() as folder:
         async with launch(f"{PROGRAMS}:{name}", data=folder, **options) as cluster:
-            nodes = [await cluster.connect(node) for node in cluster.running()]
+            nodes = [await cluster.connect(node) for node in cluster.running]
             await nodes[0].decided()
             yield nodes
             for node in nodes:
