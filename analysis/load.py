@@ -40,7 +40,7 @@ def replicated(target: Target) -> Target:
     """Return a target in which each service is compiled to the program that its replicas run."""
     if not any(is_source(one.program) for one in target.programs):
         return target
-    from bloomish.analysis.services.compiler import compile_service
+    from bloomish.analysis.services.compiler.service import compile_service
     from bloomish.analysis.services.plan import free_operations
 
     if target.spec.coordinate and not all(one.program.service for one in target.programs):

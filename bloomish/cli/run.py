@@ -190,7 +190,7 @@ def _watched(watches: Sequence[str], no_watch: bool, declared: Roles) -> list[tu
     for role in declared.roles:
         for_runtime = membership_inputs(role.program, SWITCH)
         for one in role.program.collections:
-            if one.kind in kinds and one.name not in for_runtime:
+            if one.kind in kinds and one.name not in for_runtime and not role.program.service:
                 places.append(Selection(one.name, role.nodes))
     return list(dict.fromkeys((node, one.collection) for one in places for node in one.nodes))
 

@@ -15,13 +15,7 @@ rules that run the operations.
 | `requests.py` | the way of a request to its answer |
 | `reads.py` | queries that must see all earlier calls |
 | `scheduling.py` | timers and tasks |
+| `replica.py` | `Serving`, which has all of these |
 
 Source: Burckhardt, Leijen, Protzenko, Faehndrich, "Global Sequence Protocol" (ECOOP 2015).
 """
-
-from bloomish.programs.serving.reads import LatestReads
-from bloomish.programs.serving.scheduling import Scheduling
-
-
-class Serving(LatestReads, Scheduling):
-    """A replica of a service, without the rules of its operations."""

@@ -40,6 +40,9 @@ PATIENCE = 60.0
 """After this many seconds, no client waits for an answer any more."""
 SESSION_PATIENCE = 5.0
 """For how many seconds a request waits for the free calls of another replica."""
+AWAKE, DROWSY = 10.0, 2.0
+"""Every how many seconds a replica notes the time; for how long it turns requests away after a
+stall."""
 MOST_PENDING = 100_000
 
 
@@ -62,6 +65,25 @@ class Requests(Draining):
 
     asked(request, Call(request, DECIDED, (), False, False), token) <= decide(request, token, _)
 
+    # --- a request may have lain unread while this process stood still. Meanwhile its client may
+    # --- have retried it elsewhere, and the log may have forgotten the id
+
+    awake = table(one=Key(int), time=float)         # about when the last beat was
+    woken = table(one=Key(int), time=float)         # when the last stall ended
+    stalled = scratch(yes=bool)
+    heard_in_time = scratch(request=str, call=Call, token=Token)
+
+    awake(0, now()) <+- Base.order.log.detector.beat(_) & notin(awake(_, _))
+    awake(0, now()) <+- Base.order.log.detector.beat(_) & awake(_, time) & (now() - time > AWAKE)
+    woken(0, now()) <+- Base.order.log.detector.beat(_) & awake(_, time) & (now() - time > PATIENCE)
+    woken(0, time) <- (
+        Base.order.log.detector.beat(_) & woken(0, time)
+        & either(now() > time + DROWSY, now() < time)
+    )
+    stalled(True) <= asked(_, _, _) & awake(_, time) & (now() - time > PATIENCE)
+    stalled(True) <= asked(_, _, _) & woken(_, _)
+    heard_in_time(request, call, token) <= asked(request, call, token) & notin(stalled(_))
+
     # --- 1. wait for the token
 
     staged = scratch(request=str, call=Call, cluster=str, position=int, since=float)
@@ -79,18 +101,18 @@ class Requests(Draining):
     dropped = scratch(request=str, result=Result)
 
     looking(request, call, token.cluster, token.position, now()) <= (
-        asked(request, call, token) & Base.operations(call.operation, kind, False)
+        heard_in_time(request, call, token) & Base.operations(call.operation, kind, False)
         & (kind != "query")
     )
     staged(request, call, token.cluster, token.position, now()) <+ (
-        asked(request, call, token) & Base.operations(call.operation, kind, given)
+        heard_in_time(request, call, token) & Base.operations(call.operation, kind, given)
         & either(given == True, kind == "query")
     )
     looking <= staged
     looking <= held
 
     need(request, sender, as_record(entry, Need).number) <= (
-        asked(request, call, token) & each(entry, token.needs) & Base.order.sender(me)
+        heard_in_time(request, call, token) & each(entry, token.needs) & Base.order.sender(me)
         & (sender == as_record(entry, Need).sender)
         & either(sender != me, call.operation == DECIDED)
     )
@@ -304,6 +326,9 @@ class Requests(Draining):
     replying = scratch(request=str, result=Result, position=int, needs=Any)
     internal = scratch(request=str)                 # no client gets the answer
 
+    viewed(request, Result(RETRY, "this replica has stood still", ())) <= (
+        stalled(_) & asked(request, _, _)
+    )
     viewed <= dropped
     viewed <= known
     viewed <= remembered

@@ -36,6 +36,10 @@ REACH = 2.0
 """Seconds that a node which is to be added may take to answer a member."""
 EXPLAIN = 5.0
 """Seconds after which the log says which replicas are missing, again and again."""
+SAME_FILES = (
+    "\n  help: give all replicas the same program; for a service, also ship the file that "
+    "`bloomish coordinate TARGET --save-plan` writes"
+)
 
 
 class Founding:
@@ -116,7 +120,8 @@ class Founding:
             else one
             for one, version in self._missing.items()
         )
-        return f"a new log begins when all its replicas have been started; missing: {missing}"
+        text = f"a new log begins when all its replicas have been started; missing: {missing}"
+        return text + SAME_FILES * any(self._missing.values())
 
     async def _introduce_to(self, other: str) -> tuple[bool, str]:
         """Exchange the names of disks with another replica, however often it takes.

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from bloomish import compile
-from bloomish.analysis.services.compiler import compile_service
+from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import free_operations
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings

@@ -14,10 +14,18 @@ from bloomish import (
     NodeUnavailable,
     Refused,
     RequestFailed,
+    Service,
     SessionLost,
     Token,
     join,
+    now,
+    query,
+    table,
+    timer,
+    variables,
 )
+from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.ir.service import Written
 from bloomish.runtime.client.methods import methods
 from bloomish.runtime.plan.planner import plan
 from tests.services.programs import desk as program
@@ -144,7 +152,7 @@ def test_first_rows_are_those_of_a_full_sort(desk):
 
 def test_first_and_due_read_an_ordered_index():
     from bloomish import compile
-    from bloomish.analysis.services.compiler import compile_service
+    from bloomish.analysis.services.compiler.service import compile_service
 
     made = compile_service(compile(program.Desk), {"note"})
     orders = {
@@ -159,6 +167,21 @@ def test_first_and_due_read_an_ordered_index():
         "go_off": 0,
     }
     assert orders["newest"].most and orders["go_off"].most
+
+
+def test_the_plan_warns_if_no_index_fits():
+    x, t = variables("x t")
+
+    class Slow(Service):
+        rows = table(x=int, at=float)
+        best = query().returns(x=int).first(3, by="x")
+        drop = timer(x=int)
+        best.answer(x * x) <= rows(x, t)
+        drop.due(x) <= rows(x, t) & (2 * t < now())
+
+    slow, quick = Written(Slow.ir), Written(program.Desk.ir)
+    assert [len([*scans(slow, one)]) for one in slow.operations.values()] == [1, 1]
+    assert not [warning for one in quick.operations.values() for warning in scans(quick, one)]
 
 
 def test_a_timer_acts_when_its_row_is_due(desk):

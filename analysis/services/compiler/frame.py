@@ -23,9 +23,9 @@ from bloomish.ir.json import to_json
 from bloomish.ir.service import ANSWER, SERVING, Written, part, result_input
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import source_of
-from bloomish.programs.serving import Serving
 from bloomish.programs.serving.base import TABLES
 from bloomish.programs.serving.records import BARRIER, DECIDED, Attempt, Token
+from bloomish.programs.serving.replica import Serving
 
 _REQUEST, _ATTEMPT, _TOKEN, _LATEST = map(ir.Var, ("request", "attempt", "token", "latest"))
 _BOOL = ir.Plain("bool")

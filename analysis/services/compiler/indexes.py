@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.builder import CALL, NOW, test
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir.binding import is_positive
-from bloomish.ir.service import Written
+from bloomish.ir.service import ANSWER, DUE, Written, part
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 _SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address")))  # type: ignore[arg-type]
@@ -52,6 +52,24 @@ def for_due(service: Written, rule: ir.Rule) -> ir.Rule:
             if found is not None:
                 return replace(found, body=(*found.body, *implied))
     return rule
+
+
+def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
+    """Yield a warning for each rule of an operation that wants an ordered index, and gets none."""
+    views = Views(service)
+    for rule in service.rules_of(operation.name):
+        wants = operation.first and rule.head == part(operation.name, ANSWER)
+        if wants and for_first(service, views, operation, rule) is rule:
+            yield (
+                f"no index fits `first`, so each call sorts all matches of line {rule.span.line}; "
+                f"an index needs `{operation.by}` to be a column of a table that the rule reads"
+            )
+    for rule in views.rules(part(operation.name, DUE)):
+        if mentions(rule, ir.Now) and for_due(service, rule) is rule:
+            yield (
+                f"no index fits line {rule.span.line}, so the leader tests all its rows ten times "
+                "a second; an index needs a column of a table in a test such as `until <= now()`"
+            )
 
 
 def _deadlines(comparison: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:

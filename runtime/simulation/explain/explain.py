@@ -7,6 +7,7 @@ from functools import cache
 from itertools import islice
 
 from bloomish import ir
+from bloomish.analysis.services.compiler.indexes import scans
 from bloomish.analysis.services.explanation import Explained, Explanation, Witness
 from bloomish.analysis.services.fixes import Fixes
 from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
@@ -28,7 +29,10 @@ def explain(service: Compiled) -> Explained:
     prover = Prover(Written(service.program))
     plan = plan_of(service, prover)
     explainer = _Explainer(service, prover, plan)
-    operations = map(explainer.explanation, prover.written.operations.values())
+    operations = (
+        replace(one, notes=(*one.notes, *scans(prover.written, one.operation)))
+        for one in map(explainer.explanation, prover.written.operations.values())
+    )
     return Explained(service.program, tuple(operations), plan.file)
 
 

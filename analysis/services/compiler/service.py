@@ -1,0 +1,115 @@
+"""Compiles a whole service: each operation for the log, and for the view if it runs there."""
+
+from __future__ import annotations
+
+from collections.abc import Set as AbstractSet
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler import frame
+from bloomish.analysis.services.compiler.builder import (
+    CALL,
+    WILD,
+    Builder,
+    atom,
+    fresh,
+    serving,
+)
+from bloomish.analysis.services.compiler.calls import Calls
+from bloomish.analysis.services.compiler.footprints import Footprint, add_keys
+from bloomish.analysis.services.compiler.reading import Reader
+from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
+from bloomish.analysis.services.compiler.views import Views, atoms_of
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import DUE, Write, Written, part
+from bloomish.lattices.values import Values
+from bloomish.notation.elaborate import Compiled, compiled
+from bloomish.programs.serving.records import AUDIT
+from bloomish.programs.serving.replica import Serving
+
+LOGGED, LOCAL = serving("logged"), serving("local")
+
+
+def compile_service(source: Compiled, free: AbstractSet[str], role: str = "") -> Compiled:
+    """Return the Program that the replicas of a service run.
+
+    `free` names the operations that a replica may answer at once.  `role` is the role of the
+    replicas in their cluster; by default it is the name of the service in lower case.
+    """
+    service, protocol = Written(source.program), compiled(Serving)
+    externals = Externals(
+        {**protocol.externals.functions, **source.externals.functions}, source.externals.lattices
+    )
+    start = frame.start(service, protocol.program, free, role or source.program.name.lower())
+    out = Builder(start, Values(start.lattices, externals.lattices))
+    _Compiler(out, service, free).run()
+    frame.add_inputs(out, service)
+    frame.add_facts(out, service, free)
+    frame.add_snapshots(out, service)
+    return Compiled(out.program(), externals)
+
+
+class _Compiler:
+    def __init__(self, out: Builder, service: Written, free: AbstractSet[str]) -> None:
+        self.out, self.service, self.free = out, service, free
+        self.views = Views(service)
+        self.pending: dict[str, set[Write]] = {}
+        for name in sorted(free):
+            for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
+                self.pending.setdefault(table, set()).add(kind)
+        self.base = State(out, service, self.views, {})
+        self.view = State(out, service, self.views, self.pending, self.base)
+
+    def reader(self, state: State, path: str, evaluation: str) -> Reader:
+        return Reader(self.out, self.service, self.views, state, serving(path), f"{evaluation}.now")
+
+    def run(self) -> None:
+        out, service = self.out, self.service
+        footprints = {}
+        for name, operation in service.operations.items():
+            if operation.kind != "query":
+                first = len(out.rules)
+                calls = Calls(
+                    self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
+                )
+                rules = out.rules[first:]
+                footprints[name] = Footprint(service, self.views, name, calls.arrived, rules)
+            if operation.kind == "query" or name in self.free:
+                Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
+            if operation.kind == "query" and self.reads_pending(name):
+                out.state("reads_free_writes", (name,))
+            if operation.kind in ("timer", "task"):
+                self.scan(name)
+        add_keys(out, service, footprints)
+        for table, kinds in self.pending.items():
+            path = serving(f"admitting.{table}")
+            changes = folded(out, service, table, kinds, serving("bundled"), path)
+            apply(out, service, table, changes, ALL)
+        for name in service.invariants if self.free else ():
+            self.audit(name)
+
+    def reads_pending(self, query: str) -> bool:
+        return any(
+            not self.service.tables_below(one.collection).isdisjoint(self.pending)
+            for rule in self.service.rules_of(query)
+            for one in atoms_of(rule)
+        )
+
+    def all_rows(self, reader: Reader, call: str, name: str) -> tuple[ir.Expr, list[ir.Literal]]:
+        """Return a row of a view, and a body that binds it for a call of the protocol."""
+        row = fresh("v", len(self.service.collections[name].columns))
+        start = atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
+        return ir.TupleExpr(row), reader.body(ir.Rule("", "", (), "<=", (atom(name, *row),)), start)
+
+    def scan(self, name: str) -> None:
+        """Let the leader find the rows of a timer or a task that are due in the base."""
+        due = part(name, DUE)
+        row, body = self.all_rows(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
+        self.out.rule(atom(serving("due"), ir.Const(name), row), *body)
+        self.out.state("scheduled", (due, name))
+
+    def audit(self, invariant: str) -> None:
+        """Let the audit of a replica fail if an invariant has rows."""
+        reader = replace(self.reader(self.base, "audit", LOCAL), keeps=False)
+        _, body = self.all_rows(reader, AUDIT, invariant)
+        self.out.rule(atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body)

@@ -1,0 +1,25 @@
+"""A replica that has stood still does not run a request that may have lain unread."""
+
+from bloomish.programs.services.bank import Bank
+from bloomish.runtime.evaluators import make_evaluator
+from tests.services.simulated import cluster_of
+
+
+def test_requests_are_turned_away_for_a_moment_after_a_stall():
+    member = cluster_of(Bank, free=frozenset()).members[0]
+    replica = make_evaluator(member.program, member.externals, node="a", rosters={"replica": ["a"]})
+    beats = iter(range(1, 1000))
+
+    def outcomes(now, request=""):
+        replica.insert("serving.order.log.detector.beat", [(next(beats),)])
+        if request:
+            replica.insert("total", [(request, ("", 0, ()), False)])
+        ticks = [replica.tick(now) for _ in range(8)]
+        return [row[1][0] for tick in ticks for row in tick.events.get("serving.reply", ())]
+
+    outcomes(0.0)
+    assert outcomes(50.0, "after a short pause") == ["ok"]
+    assert outcomes(200.0, "after a stall") == ["retry"]
+    assert outcomes(201.0, "still in the buffer") == ["retry"]
+    outcomes(203.0)
+    assert outcomes(203.1, "new") == ["ok"]
