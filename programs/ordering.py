@@ -104,6 +104,8 @@ class Submitting(Ordering):
 
     sender(session) <= disk_session(session)
     sender(here) <= notin(disk_session(_))
+    # This changes no row. It ties the table to the numbers, so it is synced and guarded like them.
+    disk_session(session) <+ disk_session(session) & reserved(_)
 
     # --- after a start: take numbers that were never used, and send kept commands again
 

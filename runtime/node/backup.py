@@ -183,7 +183,7 @@ def read_backup(backup: Path, version: Version) -> tuple[str, Tables]:
     """
     with TemporaryDirectory() as folder, _without_warnings(), backup.open("rb") as content:
         copy = Path(folder) / "copy.sqlite"
-        if content.read(len(SQLITE)) == SQLITE:
+        if is_store := content.read(len(SQLITE)) == SQLITE:
             if backup.with_suffix(".mark").exists():
                 saved_note(backup, "node")  # refuses the store of a node that runs
             shutil.copyfile(backup, copy)
@@ -199,7 +199,7 @@ def read_backup(backup: Path, version: Version) -> tuple[str, Tables]:
         except StoreError as fault:
             raise StoreError(str(fault).replace(str(copy), str(backup))) from fault
         try:
-            return source, store.tables() or {}
+            return source if is_store else "", store.tables() or {}
         finally:
             store.close()
 

@@ -52,7 +52,7 @@ def restored(
 ) -> Iterator[tuple[str, Tables]]:
     """Yield each new replica with its tables.
 
-    `tables` are those of the replica `source`.  `disks` has a new name for each new replica's disk.
+    `tables` are those of the replica `source`, if that is known.  `disks` names each new disk.
     """
     shared = {**tables, **{table.name: [] for table in TABLES}}
     for table in program.collections:
@@ -106,6 +106,8 @@ def _undecided(program: ir.Program, sender: str, source: str, tables: Tables) ->
     One new replica sends these.  The others must not, and nobody may send the rest again.
     """
     ((session,),) = tables.get(sender + SESSION) or [(source,)]
+    if not session:
+        return set()  # an old export does not say whose it is, and most commands are decided
     numbers = {number for _, number, _ in tables.get(f"{sender}kept", ())}
     for log in log_prefixes(program):
         ordering = log.removesuffix("log.")

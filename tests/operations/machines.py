@@ -116,7 +116,8 @@ class Machines:
             if "MultiPaxos." in wire and wire.rpartition(".")[2] in VOTES:
                 for _, (epoch, _, _), *_ in rows:
                     is_member = (sender.name, sender.disk_name) in self.epochs.get(epoch, ())
-                    assert is_member or epoch not in self.epochs, f"{sender.name} votes unasked"
+                    is_unknown = epoch > 0 and epoch not in self.epochs
+                    assert is_member or is_unknown, f"{sender.name} votes, and is no member"
 
 
 class Machine:
