@@ -128,6 +128,11 @@ def sim(
     cluster = cluster_of_target(load_target(target), nodes, several=3)
     cluster = with_converged(cluster, converged)
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
+    if any(cluster.member(one.node).program.service for one in inserts or ()):
+        raise BloomishError(
+            "--feed cannot give rows to a service, which takes calls\n"
+            "  help: leave it out for invented calls, or make your own in a test with `@simulate`"
+        )
     settings = SimulationSettings(cluster, parse_rates(faults), ticks, rows, inserts, evaluator)
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)
     started = time.perf_counter()

@@ -6,7 +6,8 @@ and `payment` answers no balance.
 
 The invariants are conditions 1 to 10 of the specification, by number. Condition 7 cannot be broken
 here, because an order and its lines share one row of `delivered`. Conditions 11 and 12 are about
-the benchmark's first rows, and about a column that is left out.
+the benchmark's first rows, and about a column that is left out. Nothing proves that `payment` keeps
+the sums equal, so it is ordered, and each check adds up the rows of its group.
 
 Source: Transaction Processing Performance Council, "TPC Benchmark C", revision 5.11, clauses 2.4 to
 2.8 and 3.3.2.

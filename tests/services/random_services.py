@@ -76,6 +76,41 @@ TABLES = {
         ],
         "p(_, j, _) & (n == 1)",
     ),
+    "s": (
+        "table(k=Key(int), v=SetUnion(int))",
+        ["s(k, x) & x.contains(v)", "s(k, x) & (size(x) > 1)", "notin(s(k, _))"],
+        ["s(k, {v}) <+ @", "s(k, {k, v}) <+ @", "s(k, {v}) <+- @", "s(k, n) <- @ & s(k, n)"],
+        "s(j, t) & each(n, t)",
+    ),
+    "z": (
+        "counter()",
+        ["z(x) & (x > 1)", "notin(z(_))", "z(v)"],
+        [
+            "z.add(1) <+ @",
+            "z.add(k - v) <+ @",
+            "z.add(j) <+ @ & each(j, (k, v))",
+            "z(n) <- @ & z(n)",
+        ],
+        "z(n) & (j == 0)",
+    ),
+    "r": (  # its rows are the paths of a graph
+        "table(k=int, v=int)",
+        ["rows_r(v, k)", "notin(rows_r(k, v))", "r(k, _)", "rows_r(x, x)"],
+        ["r(k, v) <+ @", "r(k, v) <+ @", "r(k, v) <- @", "r(k, n) <- @ & r(k, n)"],
+        "r(j, n); rows_r(j, n) <= rows_r(j, t) & r(t, n)",
+    ),
+    "d": (  # its rows cannot always be computed
+        "table(k=Key(int), v=int)",
+        ["rows_d(k, x) & (x > 1)", "notin(rows_d(k, _))", "d(k, v)"],
+        ["d(k, v) <+- @", "d(k, v + 1) <+ @", "d(k, n) <- @ & d(k, n)"],
+        "d(j, t) & (n == 2 // t)",
+    ),
+    "q": (  # its rows are the least of each group
+        "table(k=int, v=int)",
+        ["rows_q(k, v)", "notin(rows_q(_, v))", "rows_q(k, x) & (x < v)"],
+        ["q(k, v) <+ @", "q(k, n) <- @ & rows_q(k, n)", "q(v, max_(n)) <+ @ & q(_, n)"],
+        "least(j, n); least(j, min_(n)) <= q(j, n)",
+    ),
 }
 ROWS = {
     "a": [[None, (k,)] for k in KEYS],
@@ -84,6 +119,11 @@ ROWS = {
     "c": [[None, *((k, n) for n in (-1, 0, 1, 2))] for k in KEYS],
     "h": [[None, (k, 0), (k, 1)] for k in KEYS],
     "p": [[None, (f"old {k}", k, 0.0)] for k in KEYS],
+    "s": [[None, (k, {0}), (k, {1}), (k, {0, 1})] for k in KEYS],
+    "z": [[None, *((n,) for n in (-1, 0, 1, 2))]],
+    "r": [[None, (k, v)] for k in KEYS for v in KEYS],
+    "d": [[None, (k, 0), (k, 1), (k, 2)] for k in KEYS],
+    "q": [[None, (k, v)] for k in KEYS for v in KEYS],
 }
 """For each key of a table, the rows that brute force tries."""
 
@@ -95,7 +135,9 @@ def source(seed):
     lines = ["remember(hours=1 / 3600)"] * (seed % 2)
     lines += [f"{name} = {TABLES[name][0]}" for name in names]
     lines += [f"rows_{name} = scratch(j=int, n=int)" for name in names]
-    lines += [f"rows_{name}(j, n) <= {TABLES[name][3]}" for name in names]
+    lines += ["least = scratch(j=Key(int), n=int)"] * ("q" in names)
+    for name in names:
+        lines += f"rows_{name}(j, n) <= {TABLES[name][3]}".split("; ")
     lines += _invariant(chance, names) if chance.random() < 0.4 else []
     for name in ("f", "g", "e")[: chance.choice((2, 3))]:
         lines += ["", *_operation(chance, name, names)]
@@ -129,11 +171,16 @@ def _invariant(chance, names):
 def _operation(chance, name, names):
     def body(chance_of_test):
         tested = chance.random() < chance_of_test
-        return f"{name}(k, v)" + (f" & {chance.choice(TABLES[chance.choice(names)][1])}" * tested)
+        return call + (f" & {chance.choice(TABLES[chance.choice(names)][1])}" * tested)
 
     late = ", late=True" * (chance.random() < 0.3)
     answers = chance.random() < 0.3
     lines = [f"{name} = operation(k=int, v=int{late})" + ".returns(n=int)" * answers]
+    call = f"{name}(k, v)"
+    if chance.random() < 0.2:  # the rules read the call through a scratch, in one or two rows
+        call = f"{name}_rows(k, v)"
+        lines += [f"{name}_rows = scratch(k=int, v=int)", f"{call} <= {name}(k, v)"]
+        lines.append(f"{call} <= {name}(v, k) & {chance.choice(TABLES[names[0]][1])}")
     for reason in ("no", "never")[: chance.choice((0, 0, 1, 1, 2))]:
         lines.append(f'{name}.refuse("{reason}") <= {body(1)}')
     for _ in range(chance.choice((1, 1, 2))):
@@ -151,6 +198,8 @@ def _timer(chance, names):
     name = chance.choice(names)
     if name == "p":
         due, drop = "p(_, k, t) & (t + 0.5 <= now())", "p(x, k, t) <- tidy(k) & p(x, k, t)"
+    elif name not in "abmch":
+        return []
     elif name in "ab":
         due, drop = f"{name}(k) & (k == 0)", f"{name}(k) <- tidy(k)"
     else:
