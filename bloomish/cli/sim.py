@@ -25,6 +25,7 @@ from bloomish.cli.options import (
     replay,
     rows,
 )
+from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage import Coverage, Fired, coverage, with_operations
@@ -151,7 +152,7 @@ def sim(
     status = 1 if last.violations else 0 if tried.complete and not report["undecided"] else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
-        click.echo(json.dumps(report, ensure_ascii=False, indent=2))
+        click.echo(json.dumps(json_keys.of_sim(report), ensure_ascii=False, indent=2))
     else:
         _print(report, tried)
     if trace is not None:

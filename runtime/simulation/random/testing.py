@@ -24,6 +24,8 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.load import load_coordinated
+from bloomish.deprecated import former_name
+from bloomish.deprecated.running import former_simulate
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
@@ -118,6 +120,8 @@ class SimulatedRun:
         """Return all rows that an output has handed over so far."""
         return list(self.world.outputs(node, output))
 
+    shown = former_name("shown", "outputs")
+
     def check(self) -> None:
         """Raise AssertionError if something does not hold that the program states."""
         unmet = unmet_at_end(self.world, promised_rows(self.world)) if self._healed else []
@@ -142,6 +146,7 @@ Attempt = Callable[[int, FaultSchedule | None], tuple[Exception | None, World]]
 """Runs the test with a seed and a schedule; returns what it raised, and the world."""
 
 
+@former_simulate
 def simulate(
     target: Any,
     *,
