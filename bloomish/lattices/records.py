@@ -29,7 +29,7 @@ def _class_of(type_: ir.TupleOf, near: Mapping[str, Any]) -> type[Any]:
     if isinstance(own, type) and getattr(own, "_fields", None) == type_.fields:
         return own
     if (type_.record, type_.fields) not in _classes:
-        declare(namedtuple(type_.record, type_.fields))  # type: ignore[misc]
+        declare(namedtuple(type_.record, type_.fields))
     return _classes[type_.record, type_.fields]
 
 

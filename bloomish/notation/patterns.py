@@ -105,9 +105,9 @@ def _pattern(
         return None
     except UnboundVariables as stuck:
         waiting, bound = stuck.waiting, stuck.bound
-    for literal in filter(is_positive, waiting):
-        declared = collections[literal.collection]
-        for arg, column in zip(literal.args, declared.columns, strict=True):
+    for atom in filter(is_positive, waiting):
+        declared = collections[atom.collection]
+        for arg, column in zip(atom.args, declared.columns, strict=True):
             if isinstance(arg, ir.TupleExpr) and not variables_of(arg) <= bound:
                 if arg in records:
                     return arg, _type_in(column, records[arg], rule.span)

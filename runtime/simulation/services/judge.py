@@ -11,6 +11,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import zip_longest
 from typing import NamedTuple
 
 from bloomish.ir.order import order_key
@@ -296,7 +297,7 @@ class _Replay:
             calls = [run.entry.call for run in done] or [self.lost[id]]
             told = [one for one in asked if self._is_write(one)]
             first = min(told, key=lambda one: one.end or NEVER, default=None)
-            for call, run in zip(calls, done or [None], strict=True):
+            for call, run in zip_longest(calls, done):
                 end: int | None = None
                 if run is not None and not asked:  # a timer
                     begin = 2 * max((b for p, b in ordered if p < run.position), default=0)
