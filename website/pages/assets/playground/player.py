@@ -97,11 +97,9 @@ def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> s
 
     Others differ for a good reason: each node has inputs of its own.
     """
-    from bloomish.analysis.convergence.own import own
-    from bloomish.analysis.convergence.told import find_told
+    from bloomish.analysis.verdicts.evidence import differ_by_node
 
-    told = find_told(inference.known, inference.modes, report.replicas)
-    each = own(inference.system, told.all | told.broadcasts, report.replicas)
+    each = differ_by_node(inference.system, report.replicas)
     diverging = {one.collection for one in report.verdicts if one.label == "Diverge"} - each
     return set(differ) & {id.rpartition(".")[2] for id in diverging}
 
