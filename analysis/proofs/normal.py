@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import cell_places, plain_places
@@ -54,6 +55,7 @@ class Place:
     """Whether it may have rows that last for one tick.  Its end is then all rows ever made."""
     sudden: bool = False
     """Whether it has rows only in ticks in which something arrives."""
+    _reads: dict[tuple[str, ...], list[Place]] = field(default_factory=dict)
 
     def __repr__(self) -> str:
         return self.name
@@ -68,24 +70,27 @@ class Place:
         key = [i for i, column in enumerate(self.collection.columns) if column.key]
         return key if key or cell_places(self.collection) else plain_places(self.collection)
 
-    @property
+    @cached_property
     def mixes(self) -> bool:
         """Whether it has a set of `Any`, which is a lattice unless it gets both 1 and 1.0."""
         return any(_mixes(column.type) for column in self.collection.columns)
 
-    @property
+    @cached_property
     def loses_rows(self) -> bool:
         return any(rule.op in REMOVING for rule in self.rules)
 
-    @property
+    @cached_property
     def is_view(self) -> bool:
         """Whether its rows follow from those of other collections in the same tick."""
         own = self.table or self.arrives or self.passing or self.opaque
         return not own and all(rule.op == "<=" for rule in self.rules)
 
     def reads(self, *ops: str) -> list[Place]:
-        rules = (rule for rule in self.rules if not ops or rule.op in ops)
-        return [place for rule in rules for place in self.role.read(rule)]
+        """Return what its rules read; with `ops`, only the rules with these operators."""
+        if ops not in self._reads:
+            rules = (rule for rule in self.rules if not ops or rule.op in ops)
+            self._reads[ops] = [*dict.fromkeys(p for rule in rules for p in self.role.read(rule))]
+        return self._reads[ops]
 
 
 class Role:

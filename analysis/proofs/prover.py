@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property, wraps
+from itertools import chain
 from typing import Any, NamedTuple, TypeVar
 
 from bloomish import ir
@@ -387,26 +388,30 @@ class Prover:
     def accepts(self, places: Iterable[Place]) -> Proof:
         """Prove that no key conflict rejects a row for these places, or stops their nodes."""
         wanted = dict.fromkeys(places)
+        keyed = dict.fromkeys(one for place in wanted for one in self._rejecting.get(place, ()))
+        firsts = {place.role: next(iter(place.role.places.values())) for place in wanted}
+        return every(chain(map(self._key, keyed), map(self._never_stops, firsts.values())))
 
-        def steps() -> Iterator[Proof]:
-            for role in dict.fromkeys(place.role for place in wanted):
-                for place in self._keyed[role]:
-                    # A message that only deletes rows causes no conflict.
-                    asked = (one for one in place.reads("<-") if not one.arrives or one.rules)
-                    negated = (
-                        role.places[a.collection]
-                        for r in place.rules
-                        for a in atoms(r)
-                        if a.negated
-                    )
-                    causes = in_one_tick([place, *place.reads("<+", "<+-"), *asked, *negated])
-                    sources = (one for one in causes if one.arrives)
-                    if place in wanted or any(one in wanted for one in sources):
-                        yield self._key(place)
-                    else:
-                        yield self._goes_on(place)
+    @_once("ACCEPTS")
+    def _never_stops(self, place: Place) -> Proof:
+        """Prove that no conflict stops a node of the role that has this place."""
+        return every(map(self._goes_on, self._keyed[place.role]))
 
-        return every(steps())
+    @cached_property
+    def _rejecting(self) -> dict[Place, list[Place]]:
+        """For each place, those in which a conflict would reject its rows."""
+        found: dict[Place, list[Place]] = {}
+        for role, keyed in self._keyed.items():
+            for place in keyed:
+                # A message that only deletes rows causes no conflict.
+                asked = (one for one in place.reads("<-") if not one.arrives or one.rules)
+                negated = (
+                    role.places[a.collection] for r in place.rules for a in atoms(r) if a.negated
+                )
+                causes = in_one_tick([place, *place.reads("<+", "<+-"), *asked, *negated])
+                for cause in (one for one in causes if one.arrives or one is place):
+                    found.setdefault(cause, []).append(place)
+        return found
 
     @cached_property
     def _keyed(self) -> dict[Role, list[Place]]:

@@ -35,7 +35,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain, is_ordered, parts
 from bloomish.analysis.proofs.core import to_all
-from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, reach
+from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, atoms, reach
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import STR
 from bloomish.ir.binding import is_positive
@@ -334,10 +334,24 @@ class Node:
 
 
 def is_inlined(place: Place, stop: Sequence[Place] = ()) -> bool:
-    """Return whether a place is a view that is not recursive."""
-    if not place.is_view or place in stop:
-        return False
+    """Return whether a place is a view that is not recursive, or a table that is as good."""
+    if place in stop or not place.is_view:
+        return place not in stop and _copies_sealed_rows(place)
     return place not in reach(place.reads(), lambda one: one.reads() if one.is_view else ())
+
+
+def _copies_sealed_rows(table: Place) -> bool:
+    """Return whether a table has just what its rules select from a module's sealed rows."""
+    sealed = [rows for rows, _, _ in table.role.seals if rows.given]
+    plain = all(
+        rule.op == "<=" and not mentions(rule, ir.Aggregate) and not is_volatile(rule)
+        for rule in table.rules
+    ) and not any(atom.negated for rule in table.rules for atom in atoms(rule))
+    return bool(
+        table.table and table.rules and not table.arrives and not table.opaque and plain
+    ) and all(
+        one.constant or (one in sealed and not cell_places(one.collection)) for one in table.reads()
+    )
 
 
 class Tick:

@@ -20,7 +20,7 @@ from bloomish.analysis.result import Assumption, Word, assumption_text
 from bloomish.ir.walk import mentions
 
 FLAGGED: Word = "needs coordination"
-HOPELESS = 120_000
+HOPELESS = 50_000
 """The solver's steps for a question about what the inference flags.  Few of these have a proof."""
 
 
@@ -93,7 +93,7 @@ class Evidence:
             yield weaker.pop(proposed)(id)
         yield self._one_outcome(id, proposed)
         if proposed == FLAGGED:
-            del weaker["local"]  # the inference has found a clock that reaches other nodes
+            weaker = {"convergent": self._convergent}  # the inference knows the others well
         for attempt in weaker.values():
             yield attempt(id)
 
@@ -143,7 +143,7 @@ class Evidence:
     def shared(self) -> frozenset[Place]:
         """The tables and channels whose rows are certain to reach all nodes of their role."""
         prover, rlimit = self.prover, self.prover.effort.rlimit
-        prover.effort.rlimit = HOPELESS // 2
+        prover.effort.rlimit = HOPELESS
         found = frozenset(
             place
             for role in prover.normal.roles.values()

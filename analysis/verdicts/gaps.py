@@ -17,7 +17,7 @@ class Gaps:
 
     def __init__(self, inference: Inference, evidence: Evidence) -> None:
         self.system, self.evidence = inference.system, evidence
-        self.blame = Blame(infer(self.system, whole=inference.known))
+        self.blame = Blame(infer(self.system, whole=inference.known, refined=False))
 
     def findings(self, gap: Gap) -> tuple[Finding, ...]:
         """Return the findings that may explain a gap; there is at least one."""
