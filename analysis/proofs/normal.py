@@ -156,7 +156,8 @@ class Role:
         for log in logs:
             if guard.scope and ONE_SLOT in guard.by and not log.table:
                 # `order_1` and `order_2` are shards of one log: no command meets one of the other.
-                log.sequence = re.sub(r"_\d+$", "", guard.scope)
+                sharded = any(one.name == "shard_of" for one in self.program.functions)
+                log.sequence = re.sub(r"_\d+$", "", guard.scope) if sharded else guard.scope
         covered = [place for place in self.places.values() if within(place.name, guard.scope)]
         if not guard.scope and (sealed or logs):  # it promises nothing about other collections
             covered = reach([*sealed, *logs], _behind)

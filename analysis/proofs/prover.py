@@ -466,6 +466,8 @@ class Prover:
     @_once("ACCEPTS")
     def _goes_on(self, place: Place) -> Proof:
         """Prove that a conflict in a place only rejects arrivals, and never stops the node."""
+        if any(one.needs and not one.promise for one in in_one_tick([place, *place.reads()])):
+            return self._key(place)  # nothing can reject the step of a cursor
         adding = (rule for rule in place.rules if rule.op != "<-")
         if (
             all(map(place.role.is_prompted, adding))
