@@ -75,6 +75,11 @@ class Place:
         """Whether it has a set of `Any`, which is a lattice unless it gets both 1 and 1.0."""
         return any(_mixes(column.type) for column in self.collection.columns)
 
+    @property
+    def restores(self) -> bool:
+        """Whether it has the snapshots of a log.  The log promises that they are settled."""
+        return bool(self.sequence and self.promise) and self.name.endswith(".installed")
+
     @cached_property
     def loses_rows(self) -> bool:
         return any(rule.op in REMOVING for rule in self.rules)

@@ -217,7 +217,7 @@ def _start(question: Question) -> State:
 def pace(question: Question, place: Place) -> Failures:
     """Show that an empty tick before a command changes neither the state nor what is shown."""
     node, places = Node(question, place.role), slice_of(place)
-    logs = [one for one in places if one.sequence]
+    logs = [one for one in places if one.sequence and not one.restores]
     earlier, command = Tick(node, node.state, _one_row(question, logs)), _one_row(question, logs)
     for state, before in ((earlier.after, [earlier]), (_start(question), [])):
         idle, direct = Tick(node, state, nothing), Tick(node, state, command)

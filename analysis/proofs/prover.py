@@ -26,7 +26,6 @@ from bloomish.analysis.proofs.normal import (
     Role,
     atoms,
     in_one_tick,
-    is_inner,
     reach,
     slice_of,
     upstream,
@@ -497,10 +496,8 @@ class Prover:
         if not self._is_ordered(places):
             return missing("ENDS", place)
         guards = [one.promise for one in places if one.promise]
-        busy = [(role.places.get(f"{guard.scope}.busy"), guard) for guard in guards]
-        if busy and all(
-            one and not all(is_inner(r, guard) for r in one.rules) for one, guard in busy
-        ):
+        busy = [role.places.get(f"{guard.scope}.busy") for guard in guards]
+        if busy and all(one and one.rules for one in busy):
             return by("a log that waits", *guards)
         return self._needs_no_wait(place)
 
@@ -508,14 +505,24 @@ class Prover:
         """Prove that an empty tick between two commands changes nothing for a place."""
         role = place.role
 
+        def rules_of(places: Iterable[Place]) -> list[tuple[Place, ir.Rule]]:
+            pairs = ((one, rule) for one in places for rule in one.rules)
+            return [pair for pair in pairs if not any(p.restores for p in role.positives(pair[1]))]
+
         def is_idle(head: Place, rule: ir.Rule) -> bool:
             if role.is_prompted(rule):
                 return head.table or rule.op == "<="
             kept = head.table or (head is place and place.passing)
-            sees = kept and any(one.arrives for one in in_one_tick(role.read(rule)))
-            return rule.op == "<=" and not sees
+            if not kept or not any(one.arrives for one in in_one_tick(role.read(rule))):
+                return rule.op == "<="
+            # An empty tick repeats the last one if nothing is staged, and the first has no match.
+            return any(map(_starts_empty, role.positives(rule))) and all(
+                other.op == "<="
+                and (role.is_prompted(other) or not any(p.passing for p in role.read(other)))
+                for _, other in rules_of(slice_of(head))
+            )
 
-        rules = [(one, rule) for one in slice_of(place) for rule in one.rules]
+        rules = rules_of(slice_of(place))
         absent = (
             a for _, rule in rules if not role.is_prompted(rule) for a in atoms(rule) if a.negated
         )
@@ -683,3 +690,11 @@ def _reads_address(role: Role, rule: ir.Rule) -> bool:
     """Return whether a rule looks at the address of a message, which is that of its node."""
     heard = (a for a in atoms(rule) if role.places[a.collection].collection.kind == "channel")
     return not all(is_ignored(rule, atom.args[0]) for atom in heard)
+
+
+def _starts_empty(place: Place, depth: int = 6) -> bool:
+    """Return whether a place has no rows in a first tick in which nothing arrives."""
+    if place.facts or place.collection.kind == "roster" or not depth:
+        return False
+    early = (rule for rule in place.rules if rule.op == "<=")
+    return all(any(_starts_empty(p, depth - 1) for p in place.role.positives(r)) for r in early)
