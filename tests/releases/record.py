@@ -38,7 +38,8 @@ def check_out(commit, folder):
     archive = git("archive", commit, "bloomish", "analysis", "runtime", "programs")
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(folder, filter="tar")
-    (folder / "bloomish" / "_engine.py").write_text("raise ImportError('not built')\n")
+    # An editable installation of this clone would lend it another release's engine.
+    (folder / "sitecustomize.py").write_text("import sys\nsys.modules['bloomish._engine'] = None\n")
     # The first releases named the version of a program differently under each hash seed.
     return {**os.environ, "PYTHONPATH": str(folder), "PYTHONHASHSEED": "1"}
 

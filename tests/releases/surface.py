@@ -79,7 +79,8 @@ def parameters(function):
         marks.get(one.kind.name, "{}").format(one.name) + ("" if one.default is one.empty else "=")
         for one in declared
     ]
-    return found + [f"*{name}=" for name in getattr(function, "former_keywords", ())]
+    called = function.__init__ if isinstance(function, type) else function
+    return found + [f"*{name}=" for name in getattr(called, "former_keywords", ())]
 
 
 class Surface:

@@ -8,9 +8,10 @@ from contextlib import AsyncExitStack, ExitStack
 
 import pytest
 
-from bloomish import join
-from tests.releases.record import RELEASES
-from tests.releases.scenarios import ENDS, SCENARIOS
+from bloomish import BloomishError, join
+from bloomish.targets.load import load
+from tests.releases.record import HERE, RELEASES
+from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS
 
 LATER = 1000
 """The number of a write that no release has made."""
@@ -97,3 +98,31 @@ def test_a_data_folder_opens_and_takes_writes(release, name, end, tmp_path):
     writes = json.loads((folder / "writes.json").read_text())
     assert writes["acknowledged"]
     asyncio.run(open_and_write(SCENARIOS[name], folder, **writes))
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+@pytest.mark.parametrize("name", ["seats", "one_desk", "transfers"])
+@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
+def test_a_printed_program_runs_on_its_data(release, name, tmp_path, monkeypatch):
+    """`coordinate -o` has printed the program that `--coordinate` ran."""
+    monkeypatch.syspath_prepend(PROGRAMS)
+    folder, printed = (
+        unpacked(release, n, tmp_path) for n in (f"{name}-killed", f"printed_{name}.py")
+    )
+    writes = json.loads((folder / "writes.json").read_text())
+    asyncio.run(open_and_write(SCENARIOS[name], folder, **writes, target=printed))
+
+
+def test_a_store_keeps_coordination_that_is_no_longer_inserted(tmp_path, monkeypatch, caplog):
+    """This release plays one that has proved that the log is not needed."""
+    monkeypatch.setattr("bloomish.runtime.node.start.load_target", lambda spec: load(spec.text))
+    folder = unpacked(HERE / "0.1.0-format3", "one_desk-killed", tmp_path)
+    writes = json.loads((folder / "writes.json").read_text())
+    asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))
+    assert caplog.text.count("keeps the coordination") == 2
+    for old, new in [("(0, 0)", "(0, 1)"), ("free + taken", "free"), ("    sold(", "    # ")]:
+        changed = tmp_path / f"seats_{len(new)}.py"
+        changed.write_text((PROGRAMS / "seats.py").read_text().replace(old, new))
+        scenario = type("Changed", (SCENARIOS["one_desk"],), {"target": f"{changed}:one_desk"})
+        with pytest.raises(BloomishError, match="the table order.* is gone"):
+            asyncio.run(open_and_write(scenario, folder, **writes))

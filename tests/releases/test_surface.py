@@ -1,12 +1,20 @@
 """A program that was written against a release keeps working: no public name goes away."""
 
 import json
+import re
 import subprocess
 import sys
 
 import pytest
 
 from tests.releases.record import HERE, RELEASES
+
+NO_BREAKS = re.compile(
+    # `protocol` tells its third arguments apart by their types: see test_spellings.py.
+    r"bloomish.protocol: sealed has another position"
+    # Only the node itself inserts into this input.
+    r"|programs: .* lacks input skip\(rule\)"
+)
 
 
 def broken_calls(old, new):
@@ -65,4 +73,5 @@ def test_all_that_a_release_made_public_is_still_there(tmp_path):
     subprocess.run([sys.executable, HERE / "surface.py", tmp_path / "now.json", *files], check=True)
     now = json.loads((tmp_path / "now.json").read_text())
     found = {line for file in files for line in breaks(json.loads(file.read_text()), now)}
+    found = {line for line in found if not NO_BREAKS.fullmatch(line)}
     assert files and not found, "\n".join(["see bloomish/deprecated", *sorted(found)])

@@ -1,0 +1,112 @@
+"""A cluster of the last release is updated, node by node, while a client writes."""
+
+import asyncio
+import itertools
+import json
+import socket
+import subprocess
+import sys
+from contextlib import suppress
+
+import pytest
+
+from bloomish import connect
+from bloomish.runtime.network.context import Context, Limits
+from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.transport import Transport
+from tests.releases.record import RELEASES, check_out
+from tests.releases.scenarios import Seats
+from tests.releases.test_data import cluster_file, eventually, run_newest
+
+
+@pytest.mark.parametrize("turns", range(1, 7))
+@pytest.mark.parametrize("local", [False, True])
+def test_who_connects_while_a_node_switches_is_not_left_waiting(local, turns):
+    """The old node closes after so many turns of the event loop.  Its objects stay in memory."""
+
+    async def main():
+        transport = Transport(Context("node", Directory("cluster"), 1, Limits(), None))
+        if local:
+            client, served = socket.socketpair()
+        else:
+            served = socket.create_server(("127.0.0.1", 0))
+            client = socket.create_connection(served.getsockname())
+        accepting = asyncio.gather((transport.accept_local if local else transport.listen)(served))
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await transport.close()
+        await accepting
+        with client, served, suppress(ConnectionResetError):
+            client.settimeout(Limits().handshake / 2)
+            if turns == 1 and not local:
+                served.close()  # nobody has accepted it, so the next node would
+            assert await asyncio.to_thread(client.recv, 1) == b""
+
+    asyncio.run(main())
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_no_write_is_lost_and_no_client_is_left_waiting(tmp_path):
+    commit = json.loads((RELEASES[-1] / "release.json").read_text())["commit"]
+    try:
+        old = check_out(commit, tmp_path / "old")
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("this copy has no git history, from which the last release is taken")
+    file, processes = cluster_file(Seats, tmp_path), {}
+
+    def start(name, environment=None):
+        command = [sys.executable, "-m", "bloomish", "node", name, f"--cluster={file}", "--data=."]
+        processes[name] = subprocess.Popen(command, cwd=tmp_path, env=environment)
+
+    async def main():
+        nodes = {name: await connect(name, cluster=file, timeout=120) for name in Seats.nodes}
+        seats, written = Seats(nodes), []
+
+        async def write():
+            for n in itertools.count():
+                await seats.write(n)
+                written.append(n)
+                await asyncio.sleep(0.05)
+
+        async def more_writes():
+            wanted = len(written) + 3
+            while len(written) < wanted:
+                assert not writing.done(), writing.exception()
+                await asyncio.sleep(0.05)
+
+        async def update(name):
+            processes[name].terminate()
+            await asyncio.to_thread(processes[name].wait)
+            start(name)
+            await nodes[name].status()
+
+        async def whole():
+            assert set(written) <= await seats.found()
+
+        writing = asyncio.create_task(write())
+        await more_writes()
+        (first,) = {(await nodes[name].status())["logs"][0]["version"] for name in Seats.nodes[:3]}
+        for name in Seats.nodes[:3]:
+            assert (await nodes[name].status())["logs"][0]["version"] == first
+            await update(name)
+            await more_writes()
+        await eventually(lambda: run_newest({name: nodes[name] for name in Seats.nodes[:3]}))
+        await more_writes()  # an old client's node, and new replicas
+        writing.cancel()
+        await update("client-0")
+        await seats.write(-1)
+        written.append(-1)
+        await eventually(whole)
+        await seats.close()
+        for node in nodes.values():
+            await node.close()
+
+    try:
+        for name in Seats.nodes:
+            start(name, old)
+        asyncio.run(asyncio.wait_for(main(), 280))
+    finally:
+        for process in processes.values():
+            process.kill()
+            process.wait()
