@@ -59,7 +59,7 @@ SHOWN = 64
 @function
 def node_of(session: Address) -> Address:
     """Return the node of a session."""
-    return session.partition("#")[0]
+    return session.partition("#")[0]  # type: ignore[return-value]
 
 
 class Ordering(Program):

@@ -103,7 +103,8 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
                 except TimeoutError:
                     click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
                     return 1
-            click.echo(f"{log.path or 'members'}: {', '.join(await log.members())}")
+            title = log.path if log.path and len(logs) > 1 else "members"
+            click.echo(f"{title}: {', '.join(await log.members())}")
     return 0
 
 

@@ -119,6 +119,7 @@ class Dialer:
                     ssl=tls,
                 )
                 _, connection = await unless_back(connecting, host, port)
+                assert connection is not None
                 await connection.welcome
                 return connection
         except BaseException as fault:

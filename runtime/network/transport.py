@@ -80,7 +80,8 @@ class Transport:
                 if len(self._handshakes) >= most_unidentified():
                     next(iter(self._handshakes)).cancel()
                 keep_alive(connection)
-                task = loop.create_task(self._handshake(connection, str(name), tls and tls()))
+                settings = tls() if tls else None
+                task = loop.create_task(self._handshake(connection, str(name), settings))
                 self._handshakes[task] = None
                 task.add_done_callback(partial(self._handshake_ends, connection))
                 await asyncio.sleep(0)  # existing connections have their turn, too

@@ -46,7 +46,7 @@ def health(statuses: Statuses) -> Health:
     for name, one in up.items():
         for log in one["logs"]:
             logs[_role(name), log["path"]][name] = log
-    of_logs = []
+    of_logs: list[str] = []
     for (role, path), states in logs.items():
         members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
         others = [name for name in statuses if _role(name) == role and name not in members]

@@ -39,8 +39,9 @@ def following_members(program: ir.Program) -> ir.Program:
         return program
 
     def following(literal: ir.Literal) -> ir.Literal:
-        is_roster = isinstance(literal, ir.Atom) and literal.collection in rosters
-        return replace(literal, collection=CURRENT) if is_roster else literal  # type: ignore[call-arg]
+        if isinstance(literal, ir.Atom) and literal.collection in rosters:
+            return replace(literal, collection=CURRENT)
+        return literal
 
     node = (ir.Var("node"),)
     unknown = ir.Atom(log + ROLL, (ir.Wild(),), negated=True)

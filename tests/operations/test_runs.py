@@ -1,0 +1,118 @@
+"""The operator is a fault: seeded runs of `runs.py`, and the faults that they must find."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from bloomish import ir
+from bloomish.runtime.node import core, logs, restoring, start
+from tests.operations import machines
+from tests.operations.machines import Software
+from tests.operations.runs import Run
+from tests.operations.workloads import WORKLOADS
+
+pytestmark = pytest.mark.slow
+LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
+"""What a run waits for in vain if a write is lost."""
+
+
+@cache
+def software(name: str) -> Software:
+    return Software(WORKLOADS[name]().version)
+
+
+def campaign(name: str, seeds: range) -> None:
+    happened: Counter[str] = Counter()
+    for seed in seeds:
+        try:
+            happened += Run(WORKLOADS[name](), software(name), seed).run()
+        except AssertionError as failure:
+            raise AssertionError(f"seed {seed}: {failure}") from failure
+    everything = {"replace", "add", "remove", "restore", "switch", "crash before a sync", "write"}
+    assert everything <= happened.keys()
+
+
+@pytest.mark.parametrize(
+    ("name", "seeds"), [("coordinated", 40), ("shared_state", 12), ("service", 12)]
+)
+def test_nothing_is_lost(name: str, seeds: int) -> None:
+    campaign(name, range(seeds))
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(0)
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_nothing_is_lost_in_a_campaign(name: str) -> None:
+    campaign(name, range(100, 3_434))
+
+
+def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(machines, "session_of", lambda node, disk: node)
+
+
+def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
+    sessions_by_name_alone(patch)
+    patch.setattr(restoring, "session_of", lambda node, disk: node)
+
+
+def fixed_rosters(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(start, "following_members", lambda program: program)
+
+
+def tokens_begin_again(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(restoring, "FENCE", ())
+
+
+def health_counts_no_votes(patch: pytest.MonkeyPatch) -> None:
+    states = logs.Logs.states
+    patch.setattr(logs.Logs, "states", lambda self: (replace(s, votes=True) for s in states(self)))
+
+
+def any_member_may_lead(patch: pytest.MonkeyPatch) -> None:
+    """Whoever has the name of a member watches itself, even with another disk."""
+
+    def planted(program: ir.Program) -> ir.Program:
+        def unguarded(rule: ir.Rule) -> ir.Rule:
+            if not rule.head.endswith("detector.watched"):
+                return rule
+            return replace(rule, body=tuple(x for x in rule.body if isinstance(x, ir.Atom)))
+
+        return replace(program, rules=tuple(map(unguarded, program.rules)))
+
+    following = start.following_members
+    patch.setattr(start, "following_members", lambda program: following(planted(program)))
+
+
+def answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(core, "regained_tables", lambda program: frozenset(_durable(program)))
+
+
+def _durable(program: ir.Program) -> list[str]:
+    return [one.name for one in program.collections if one.durable]
+
+
+@pytest.mark.parametrize(
+    ("plant", "name", "seed", "symptom"),
+    [
+        (sessions_by_name_alone, "coordinated", 0, LOST),
+        (restored_senders_keep_their_sessions, "coordinated", 0, LOST),
+        (fixed_rosters, "shared_state", 0, LOST),
+        (tokens_begin_again, "shared_state", 0, "fencing token"),
+        (health_counts_no_votes, "coordinated", 0, "a member has no vote"),
+        (any_member_may_lead, "coordinated", 1, "is no member"),
+        (answers_before_the_sync, "coordinated", 16, LOST),
+    ],
+)
+def test_a_fault_that_is_put_back_in_is_found(plant, name, seed, symptom, monkeypatch) -> None:
+    """The search begins at a seed that has shown the fault."""
+    plant(monkeypatch)
+    workload = WORKLOADS[name]()
+    planted = Software(workload.version)
+    with pytest.raises(AssertionError, match=symptom):
+        for one in range(seed, seed + 100):
+            print("SEED", plant.__name__, one)
+            Run(workload, planted, one).run()
