@@ -179,7 +179,7 @@ def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Foun
         async def introduce(replica: str, disk: str) -> tuple[str, bool, str]:
             return founders[name].introduced(replica, disk)
 
-        yield SimpleNamespace(introduce=introduce)
+        yield SimpleNamespace(introduce=introduce, identity=founders[name]._context.identity)
 
     monkeypatch.setattr(client, "connect", connect)
     return founders
@@ -201,8 +201,9 @@ async def test_who_is_a_stranger_to_a_replica_that_has_begun_is_no_founder(
     """Another version is no reason to wait then: the log has been founded without it."""
     replicas = together(monkeypatch, a="v1", b=version, c="v1")
     assert replicas["a"].waits_for().endswith("missing: b, c")
-    replicas["b"].begun = True
+    replicas["b"].begun, replicas["b"]._context.identity = True, "restored"
     assert not await replicas["a"].is_founder()
+    assert replicas["a"]._context.identity == "restored"
 
 
 @in_virtual_time
