@@ -30,9 +30,9 @@ def report(command, *args):
     return json.loads(done.stdout)
 
 
-@pytest.mark.parametrize("name", ["tickets", "shop", "tpcc"])
-def test_sim_reaches_success_in_every_operation(name):
-    found = report(sim, f"bloomish.programs.services.{name}", "--seeds", "3", "--rows", "4")
+@pytest.mark.parametrize(("name", "seeds"), [("tickets", "12"), ("shop", "3"), ("tpcc", "3")])
+def test_sim_reaches_success_in_every_operation(name, seeds):
+    found = report(sim, f"bloomish.programs.services.{name}", "--seeds", seeds, "--rows", "4")
     assert (found["status"], found["violations"], found["untested"]) == (0, [], [])
 
 
