@@ -84,7 +84,7 @@ def _value(value: object, package: str, seen: set[object]) -> str:
             return ascii(getattr(value, "_fields", ""))
     for kind in PLAIN:
         if isinstance(value, kind):
-            return kind.__repr__(value).encode("ascii", "backslashreplace").decode()  # type: ignore[call-arg]
+            return kind.__repr__(value).encode("ascii", "backslashreplace").decode()
     return str(getattr(value, "__name__", type(value).__name__))
 
 

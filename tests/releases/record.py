@@ -35,7 +35,8 @@ def check_out(commit, folder):
 
     It has no engine, so it runs on its reference evaluator.
     """
-    archive = git("archive", commit, "bloomish", "analysis", "runtime", "programs")
+    parts = ("bloomish", "analysis", "runtime", "programs", "pyproject.toml")
+    archive = git("archive", commit, *parts)
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(folder, filter="tar")
     # An editable installation of this clone would lend it another release's engine.

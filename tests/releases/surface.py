@@ -155,7 +155,8 @@ class Surface:
             if "--format json" in line:
                 texts = printed.splitlines() if line.startswith("run") else [printed]
                 found |= {key for text in texts for key in keys(json.loads(text))}
-            made = set(Path().rglob("*")) - before
+            # The name of a wheel has the version in it.
+            made = set(Path().rglob("*")) - before - set(Path().rglob("*.whl"))
             found |= {f"file {path}" for path in made if "__pycache__" not in path.parts}
             self.found["results"][line] = sorted(found)
         records = map(json.loads, Path("trace.jsonl").read_text().splitlines())
