@@ -421,7 +421,7 @@ def test_an_image_may_be_cut_in_a_batch() -> None:
         {"floor": [(7,)], "log": [(7, (4, turns))], "applied": [(20,)], "current": [(7, 20)]},
     )
     giver.insert("detector.beat", [(1,)])
-    for _ in range(2):
+    for _ in range(3):  # the beat, and two turns
         giver.tick()
     giver.insert("fetch", [("replica-0", "replica-1", 1)])
     giver.tick()
