@@ -4,6 +4,7 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 4.4, for dropping entries.
 """
 
+# mypy: disable-error-code="call-overload, return-value, no-any-return"
 from bloomish import (
     Address, Any, Cluster, Program, VectorClock, _, channel, either, function, ghost, here, input,
     invariant, not_, notin, output, roster, scratch, table, variables,
