@@ -85,7 +85,10 @@ def add_inputs(out: Builder, service: Written) -> None:
             head = atom(serving("asked"), _REQUEST, call, _TOKEN)
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
-            out.declare(replace(declared, name=label, columns=(*columns, *declared.columns)))
+            # Without a key, all rows with a lattice column would merge, or conflict.
+            merges = any(isinstance(one.type, ir.Lattice) for one in declared.columns)
+            inputs = (replace(request, key=merges), *columns[1:], *declared.columns)
+            out.declare(replace(declared, name=label, columns=inputs))
             out.rule(head, atom(label, _REQUEST, _TOKEN, second, *row))
         if (answer := service.collections.get(part(name, ANSWER))) is not None:
             out.scratch(serving(f"returns.{name}"), (ir.Column("row", _row_type(answer)),))
