@@ -7,7 +7,6 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from bloomish.analysis.result import Flag, Point, Report, Verdict
-from bloomish.deprecated import json_keys
 
 VERSION = 1
 """Increased when a field is removed or changes its meaning, not when one is added."""
@@ -15,7 +14,7 @@ VERSION = 1
 
 def render(report: Report) -> str:
     """Return one JSON object, ending with a newline."""
-    return json.dumps(json_keys.of_check(as_data(report)), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(as_data(report), indent=2, ensure_ascii=False) + "\n"
 
 
 def as_data(report: Report) -> dict[str, Any]:
@@ -49,10 +48,6 @@ def _verdict(verdict: Verdict) -> dict[str, Any]:
         "span": asdict(verdict.span),
         "advice": verdict.advice,
         "flags": [_flag(flag) for flag in verdict.flags],
-        "evidence": verdict.evidence,
-        "facts": list(verdict.facts),
-        "assumes": [asdict(one) for one in verdict.assumes],
-        "proof": verdict.proof,
         "counterexample": verdict.counterexample and asdict(verdict.counterexample),
     }
 

@@ -1,8 +1,4 @@
-"""Verdicts: what a user may rely on.
-
-Proofs decide whether a verdict is green.  The inference explains the others: it names the points of
-order, their paths and their fixes.
-"""
+"""Verdicts: what a user may rely on, given the modes and points of order of a program."""
 
 from __future__ import annotations
 
@@ -11,11 +7,13 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.convergence.cut import infer_from_told
+from bloomish.analysis.convergence.own import own
+from bloomish.analysis.convergence.told import Told, find_told
 from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import Node, System, Unit
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
-from bloomish.analysis.proofs.prover import by, every
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import (
     Derivation,
@@ -28,9 +26,7 @@ from bloomish.analysis.result import (
 )
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.deliveries import Deliveries, Loss
-from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, Judgement, assumptions, gap_text
 from bloomish.analysis.verdicts.fixes import fixes
-from bloomish.analysis.verdicts.gaps import Gaps
 from bloomish.analysis.verdicts.guards import guards
 from bloomish.analysis.verdicts.invariants import invariances
 from bloomish.analysis.verdicts.labels import labels
@@ -50,7 +46,6 @@ ADVICE: dict[Word, str] = {
 }
 LIVE = "live: rows may be taken back; ends the same in every order"
 """The advice on an eventual output, whose readers see each change."""
-SPLIT = "the replicas hold different rows: some commands change only one of them"
 LOSSY = "depends on rows that a crash can lose"
 REJECTED = "misses the messages that a key conflict rejects"
 
@@ -88,31 +83,22 @@ class _Judge:
         self.split = self._depending_on(self._rules_for_some_nodes())
         """Collections that depend on log entries for some of the replicas only."""
 
-        self.unguarded: set[Finding] = set()
-        """Findings for gaps in a proof that no protocol answers for."""
-
     @cached_property
-    def evidence(self) -> Evidence:
-        return Evidence(self.system, self.replicas)
-
-    @cached_property
-    def gaps(self) -> Gaps:
-        return Gaps(self.inference, self.evidence)
-
-    @cached_property
-    def told(self) -> frozenset[str]:
+    def told(self) -> Told:
         """What all nodes of a role are told."""
-        return frozenset(map(self.evidence.id, self.evidence.shared))
+        return find_told(self.inference.known, self.inference.modes, self.replicas)
+
+    @cached_property
+    def own(self) -> frozenset[str]:
+        """Collections that also depend on the inputs of the node that holds them."""
+        return own(self.system, self.told.all | self.told.broadcasts, self.replicas)
 
     @cached_property
     def after_telling(self) -> Blame | None:
-        """The inference in which what is told counts as an input; None if nothing is told.
-
-        It does not blame choices of which all nodes hear.
-        """
-        if not self.told:
+        """The second inference, which asks whether replicas agree; None if nothing is told."""
+        if not self.told.all:
             return None
-        return Blame(infer(System(self.system.target, self.told), whole=self.inference.known))
+        return Blame(infer_from_told(self.inference, self.told))
 
     @cached_property
     def labelled_after_telling(self) -> dict[str, str]:
@@ -120,7 +106,7 @@ class _Judge:
         if self.after_telling is None or not any(count > 1 for count in self.replicas.values()):
             return {}
         found = labels(self.after_telling.inference, self.replicas)
-        return dict.fromkeys(self.told, "Run") | found
+        return dict.fromkeys(self.told.all, "Run") | found
 
     def report(self) -> Report:
         labelled = labels(self.inference, self.replicas)
@@ -130,8 +116,7 @@ class _Judge:
             tuple(self.system.roles),
             verdicts,
             tuple(self.points.values()),
-            {id: mode.word for id, mode in self.inference.modes.items()}
-            | {verdict.collection: verdict.mode for verdict in verdicts},
+            {id: mode.word for id, mode in self.inference.modes.items()},
             tuple(map(self._kept_by_a_log, invariances(self.inference))),
             self._derivations(),
             tuple(self._final_anyway()),
@@ -142,7 +127,7 @@ class _Judge:
 
     def _agreed(self) -> frozenset[str]:
         """Return the collections on which replicas agree although the outcome is open."""
-        if NONDET not in self.inference.modes.values() or self.after_telling is None:
+        if self.after_telling is None:
             return frozenset()
         second = self.after_telling.inference.modes
         return frozenset(
@@ -163,109 +148,40 @@ class _Judge:
     def _verdict(self, id: str, labelled: dict[str, str]) -> Verdict:
         node = self.system.nodes[id]
         answer = self._answer(id, self.blame)
-        if answer.word == FLAGGED and self.after_telling is not None:
+        if answer.word == "needs coordination" and self.after_telling is not None:
             answer = self._answer(id, self.after_telling)
             labelled = self.labelled_after_telling
             if answer.word in ("monotone", "eventual"):
                 answer = replace(answer, word="convergent")
-        label, proposed = labelled.get(id, ""), answer.word
-        found, answer = self._proved(id, answer)
-        gap = found.proof.gap
-        advice = ADVICE[answer.word]
-        if answer.word == "eventual" and node.kind == "output":
-            advice = LIVE
-        elif answer.word == "ordered" and id in self.split:
-            advice = SPLIT
-        elif answer.word == FLAGGED and proposed != FLAGGED and gap:
-            advice, label = gap_text(gap), "Diverge" if label else ""
-        elif answer.rejected:
-            advice, label = REJECTED, "Diverge" if label else ""
-        if proposed == FLAGGED != answer.word and label:
-            label = {"monotone": "Async", "snapshot": "Run"}.get(answer.word, "Inst")
+        label = labelled.get(id, "")
+        is_live = answer.word == "eventual" and node.kind == "output"
+        advice = LIVE if is_live else ADVICE[answer.word]
+        if answer.rejected:
+            advice = REJECTED
+            label = "Diverge" if label else ""
         lost = tuple(map(self._lost, self.deliveries.behind(id)))
         if lost:
-            advice = advice if answer.word == FLAGGED else LOSSY
+            advice = advice if answer.word == "needs coordination" else LOSSY
             label = "Diverge" if label else ""
-            answer = replace(answer, word=FLAGGED, findings=(*answer.findings, *lost))
+            findings = (*answer.findings, *lost)
+            answer = replace(answer, word="needs coordination", findings=findings)
         word = answer.word
         flags = tuple(
             Flag(self._point(finding, answer.blame), answer.blame.path(finding, id))
             for finding in answer.findings
         )
-        verdict = Verdict(
+        return Verdict(
             id,
             node.role,
             node.kind,
             word,
-            self._mode(id, word if word != proposed else None).word,
+            self.inference.modes[id].word,
             node.collection.span,
             advice,
             flags,
             label if id in self.split else _once_agreed(word, label),
+            word in MAY_BE_OWN and id in self.own,
         )
-        if word == FLAGGED:
-            return replace(verdict, proof=gap_text(gap) if gap else f"not proved: it {LOSSY}")
-        return self._with_evidence(verdict, found)
-
-    def _proved(self, id: str, answer: _Answer) -> tuple[Judgement, _Answer]:
-        """Return what is proved about a collection, and the answer with the word that follows."""
-        if answer.word == "protocol":
-            units = [self.system.units[finding.unit] for finding in answer.findings]
-            named = [
-                (unit.role, name) for unit in units for name in (unit.rule.name, unit.rule.head)
-            ]
-            named = named or [(self.system.nodes[id].role, self.system.nodes[id].collection.name)]
-            promises = (
-                g
-                for role, name in named
-                for g in self.system.program(role).guards
-                if within(name, g.scope)
-            )
-            return Judgement("protocol", (), by("promise", *promises)), answer
-        if any(finding.kind is PointKind.FORGOTTEN for finding in answer.findings):
-            return Judgement(FLAGGED, (), by("crash")), answer  # proofs know no crashes
-        found = self.evidence.judge(id, answer.word)
-        gap = found.proof.gap
-        if gap is None:
-            return found, _Answer(found.word, (), answer.blame)
-        if answer.word == FLAGGED:
-            return found, answer
-        findings = self.gaps.findings(gap)
-        if gap.place.guard is None:
-            self.unguarded.update(findings)
-            return found, _Answer(FLAGGED, findings, self.gaps.blame)
-        found = Judgement("protocol", (), by("promise", gap.place.guard))
-        return found, _Answer("protocol", findings, self.gaps.blame)
-
-    def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
-        facts, proof, is_own = found.facts, found.proof, False
-        id, node = verdict.collection, self.system.nodes[verdict.collection]
-        if verdict.word in MAY_BE_OWN and self.evidence.is_replicated(id):
-            same = self.evidence.same(id) if node.kind != "channel" else None
-            is_own = not same
-            if same:
-                facts, proof = (*facts, "SAME"), every([proof, same])
-        assumes = assumptions(proof.promises)
-        return replace(
-            verdict,
-            own=is_own,
-            evidence="assumed" if assumes else "proved",
-            facts=facts,
-            assumes=assumes,
-            proof=", ".join(sorted(proof.methods)),
-        )
-
-    def _mode(self, id: str, word: Word | None) -> Mode:
-        """Return the mode of a collection, given the word with which a proof has corrected it."""
-        rising = GROW if self.system.nodes[id].persisted or id in self.system.views else EVENT
-        modes = {
-            "monotone": rising,
-            "eventual": FLUX,
-            "snapshot": PART,
-            "ordered": SEQ,
-            "local": DET,
-        }
-        return self.inference.modes[id] if word is None else modes.get(word, NONDET)
 
     def _answer(self, id: str, blame: Blame) -> _Answer:
         node = self.system.nodes[id]
@@ -402,7 +318,7 @@ class _Judge:
             finding.through,
             blame.entry(finding),
             fixes(self.system, finding, origin),
-            () if finding in self.unguarded else guards(self.inference, unit),
+            guards(self.inference, unit),
         )
 
     def _final_anyway(self) -> Iterator[str]:

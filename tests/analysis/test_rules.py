@@ -48,14 +48,13 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Report
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.readers.dedalus import read_dedalus_text
-from tests.analysis.inferred import inferred
 from tests.analysis.judgements import is_worded
 
 k, n, q, s, t, to, v, w, who, x, y, z = variables("k n q s t to v w who x y z")
 
 
 def report(program: type[Program]) -> Report:
-    found = inferred(program.ir)
+    found = analyse(program, explain=True)[1]
     assert is_worded(found)
     return found
 
@@ -716,7 +715,7 @@ def test_t14_over_a_log_that_is_applied_slot_by_slot() -> None:
         L.reg(k, v) <+- L.apply(k, v) & stranger(_, k)
 
     assert mode(Overwritten, "reg") == "Seq"
-    assert analyse(Overwritten)[1].verdict("reg").word == "ordered"
+    assert report(Overwritten).verdict("reg").word == "ordered"
     assert mode(WithAStranger, "reg") == "Nondet"
 
 
@@ -747,7 +746,7 @@ def test_r2_negation_where_nothing_asynchronous_is() -> None:
     assert (mode(LocalCount, "most"), mode(LocalCount, "plain")) == ("Grow", "Det")
     assert mode(Local, "open") == "Det"
     assert "R2" in used(Local, "open_1")
-    assert analyse(Local)[1].verdict("open").word == "local"
+    assert report(Local).verdict("open").word == "local"
 
 
 def test_r3_tombstones_that_stay_and_facts_that_no_insert_can_overtake() -> None:
@@ -1255,7 +1254,7 @@ def test_a_guard_makes_points_of_order_those_of_a_protocol() -> None:
         reg = table(k=Key(int), v=int)
         reg(k, v) <+- A.a(_, k, v)
 
-    verdict = analyse(Ballots)[1].verdict("reg")
+    verdict = report(Ballots).verdict("reg")
     assert verdict.word == "protocol"
     assert verdict.points[0].guards == ("ballot order", "stable storage")
     assert not report(Ballots).needs_coordination

@@ -344,8 +344,6 @@ def _carry_out(
     for path in paths:
         deployed = embed(deployed, role, path, keeper, {"replica": role}, ORIGIN)
         deployed = _tell_submitters(deployed, role, path, sending.submitters)
-    if len(paths) > 1:  # by this function the analysis knows shards from different logs
-        deployed = with_function(deployed, role, SHARD_OF)
     return _deliver(deployed, role, paths, entries, sending), sending
 
 
@@ -425,6 +423,8 @@ def _keep_state(
     program = role_of(deployed, role).program
     if not any(c.name == f"{paths[0]}.imaged" for c in program.collections):
         return deployed
+    if len(paths) > 1:
+        deployed = with_function(deployed, role, SHARD_OF)
     rules: list[ir.Rule] = []
     for table in program.collections:
         if table.name not in state:

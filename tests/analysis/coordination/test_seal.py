@@ -203,7 +203,7 @@ def test_the_price_is_a_manifest_and_its_acknowledgement() -> None:
 # ------------------------------------------------------------------------ outcomes
 
 SAYS: dict[str, dict[tuple[str, str], list[Row]]] = {
-    "known_vows": {("registrar-0", "jilted"): []},
+    "known_vows": {("registrar-0", "jilted"): [(1, "x")]},
     "counted": {("taker-0", "reports"): [(2,)]},
     "single": {("taker-0", "single"): []},
     "absent": {("taker-0", "absent"): []},

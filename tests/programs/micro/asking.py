@@ -59,7 +59,7 @@ class Vows(Wedding):
     registrars = roster("registrar")
     vow = const(ceremony=int, who=str)
 
-    vow <= [(1, "x"), (1, "y")]
+    vow <= [(1, "x")]
     Wedding.i_do(to, k, who) <~ vow(k, who) & registrars(to)
 
 

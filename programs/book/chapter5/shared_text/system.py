@@ -8,12 +8,12 @@ Applications" (2011), "RGA"; Grishchenko, "Deep Hypertext with Embedded Revision
 """
 
 from bloomish import (
-    Address, Any, Bool, Cluster, Max, Program, _, channel, collect, converged, either, function,
-    ghost, here, index, input, invariant, not_, output, roster, scratch, table, variables,
+    Address, Any, Bool, Cluster, Max, Program, _, channel, collect, converged, function, ghost,
+    here, index, input, invariant, max_, not_, output, roster, scratch, table, variables,
 )
 
-after, gone, other, parts, path, person, place, time, who, word = variables(
-    "after gone other parts path person place time who word"
+after, gone, last, other, parts, path, person, place, rank, time, who, word = variables(
+    "after gone last other parts path person place rank time who word"
 )
 
 
@@ -22,19 +22,16 @@ def joined(parts: Any) -> str:
     return " ".join(word for place, word in parts if place > 0)
 
 
-@function
-def mark(author: Address, place: int, word: str) -> str:
-    """Return what tells apart, and orders, the words that an author writes in one tick."""
-    return f"{author} {place:09} {word}"
-
-
 class Person(Program):
     people = roster("person")
     write = input(place=int, word=str)              # after this many words of the text
     erase = input(place=int)
-    tell = channel(to=Address, time=int, who=str, after=Any, word=str, gone=Bool)
+    tell = channel(to=Address, time=int, who=Address, after=Any, word=str, gone=Bool)
 
-    words = table(time=int, who=str, after=Any, word=str, gone=Bool, durable=True)
+    words = table(time=int, who=Address, after=Any, word=str, gone=Bool, durable=True)
+    length = scratch(words=int)
+    new = scratch(rank=int, place=int, word=str)
+    behind = scratch(rank=int, place=int)
     clock = table(time=Max(int))
     walk = scratch(word=Any, path=Any)
     shown = scratch(place=int, id=Any, word=str)
@@ -42,13 +39,19 @@ class Person(Program):
     text = output(text=str)
     converged(text)
 
-    # A word is known by its time and its author's mark. The first one is the start of the text.
+    # Words that share a tick get different times.  A place beyond the end means the end.
+    length(max_(place)) <= shown(place, _, _)
+    new(index((0 - place, word)), place, word) <= write(place, word)
+    behind(rank, place) <= new(rank, place, _) & length(last) & (place <= last)
+    behind(rank, last) <= new(rank, place, _) & length(last) & (place > last)
+
+    # A word is known by its time and its author. The first one stands for the start of the text.
     words <= [(0, "", (), "", False)]
-    words(time + 1, mark(here, place, word), after, word, False) <+ (
-        write(place, word) & clock(time) & shown(place, after, _)
+    words(time + 1 + rank, here, after, word, False) <+ (
+        new(rank, _, word) & behind(rank, place) & clock(time) & shown(place, after, _)
     )
     words(time, who, after, word, True) <+ (
-        erase(place) & shown(place, (time, who), _) & words(time, who, after, word, _)
+        erase(place) & (place > 0) & shown(place, (time, who), _) & words(time, who, after, word, _)
     )
     words(time, who, after, word, gone) <= tell(_, time, who, after, word, gone)
     tell(person, time, who, after, word, gone) <~ (
@@ -62,7 +65,7 @@ class Person(Program):
         words(time, who, after, _, _) & walk(after, path)
     )
     shown(index(path), (time, who), word) <= (
-        words(time, who, _, word, gone) & walk((time, who), path) & either(not_(gone), time == 0)
+        words(time, who, _, word, gone) & not_(gone) & walk((time, who), path)
     )
     lines(collect((place, word))) <= shown(place, _, word)
     text(joined(parts)) <= lines(parts)

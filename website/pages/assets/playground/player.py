@@ -83,13 +83,7 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     blamed = list(_to_blame(inference, report, doubtful))
     points = [_place(one.span) for one in report.points if not one.guards]
     text = _short(render(report), asked)
-    return {
-        "report": text,
-        "unproved": "no solver" in text,
-        "points": points,
-        "changed": changed,
-        "blamed": blamed,
-    }
+    return {"report": text, "points": points, "changed": changed, "blamed": blamed}
 
 
 def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> set[str]:
@@ -97,9 +91,11 @@ def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> s
 
     Others differ for a good reason: each node has inputs of its own.
     """
-    from bloomish.analysis.verdicts.evidence import differ_by_node
+    from bloomish.analysis.convergence.own import own
+    from bloomish.analysis.convergence.told import find_told
 
-    each = differ_by_node(inference.system, report.replicas)
+    told = find_told(inference.known, inference.modes, report.replicas)
+    each = own(inference.system, told.all | told.broadcasts, report.replicas)
     diverging = {one.collection for one in report.verdicts if one.label == "Diverge"} - each
     return set(differ) & {id.rpartition(".")[2] for id in diverging}
 
