@@ -7,11 +7,12 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.analysis.findings import Step
+from bloomish.deprecated import former_name
 from bloomish.ir.text import collection_text, rule_text
 
 Word = OneOf[
     "monotone", "snapshot", "eventual", "convergent", "ordered", "local", "protocol",
-    "needs coordination",
+    "needs coordination", "free", "query",
 ]  # fmt: skip
 Cost = OneOf["nothing", "persist", "rewrite", "delivery", "seal", "consensus", "atomic commit"]
 COSTS: tuple[Cost, ...] = (
@@ -97,6 +98,7 @@ class Point:
     entry: tuple[Hop, ...]
     fixes: tuple[Fix, ...]
     guards: tuple[str, ...] = ()
+    mends = former_name("mends", "fixes")
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +165,7 @@ class Invariance:
     span: ir.Span
     why: str
     fixes: tuple[Fix, ...] = ()
+    mends = former_name("mends", "fixes")
 
 
 @dataclass(frozen=True, slots=True)

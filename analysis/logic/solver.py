@@ -6,7 +6,6 @@ time.  So the answer is the same in every process, and on a busy machine.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from contextlib import suppress
 from fractions import Fraction
@@ -16,6 +15,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, cast
 
+from bloomish.analysis.cache_folder import cache_folder
 from bloomish.analysis.logic.formulas import FALSE, Term, Theory, apply
 
 Result = Literal["unsat", "sat", "unknown", "no solver"]
@@ -63,8 +63,7 @@ def _version() -> str:
 
 
 def _cache_file() -> Path:
-    folder = Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser())
-    return folder / "bloomish" / f"answers-{_version()}.txt"
+    return cache_folder() / f"answers-{_version()}.txt"
 
 
 @cache

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.once import once_per_program
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.walk import mentions
 
@@ -69,6 +70,7 @@ def output_views(program: ir.Program | Schema) -> frozenset[str]:
     return outputs - ephemeral_collections(schema)
 
 
+@once_per_program
 def has_standing_sends(program: ir.Program) -> bool:
     """Return whether a program repeats messages for as long as rules derive them.
 

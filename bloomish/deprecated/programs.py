@@ -5,6 +5,7 @@ Such a program embeds `Log`, or it has a copy of that log, which `bloomish coord
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -49,7 +50,7 @@ def sealed_as_third(regained: Any, sealed: Any) -> tuple[Any, Any]:
     return regained, sealed
 
 
-def repaired(made: Compiled, new: list[ir.Rule]) -> tuple[Compiled, list[ir.Rule]]:
+def repaired(made: Compiled, new: Sequence[ir.Rule]) -> tuple[Compiled, Sequence[ir.Rule]]:
     """Return a program and its new rules, changed if they have a copy of the first log."""
     types = {
         (c.name, column.name): column.type for c in made.program.collections for column in c.columns

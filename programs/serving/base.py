@@ -39,7 +39,7 @@ TABLES = ("agreed", "answers", "batches", "spans", "horizon", "senders", "floors
 class Base(Program):
     """Runs the calls of the log, admits its bundles, and forgets old ids."""
 
-    order = use(ReplicatedPeer)
+    order = use(ReplicatedPeer, replica="replica")
     order.blame = input(rank=int, message=str)      # why the log skips a command
     logged = use(Evaluation)
 

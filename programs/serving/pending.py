@@ -107,7 +107,8 @@ class Bundles(Clocks):
     bundle(me, sequence + 1, Command(BUNDLE, name, me, time, command)) <+ (
         bundling(time) & cut(covered) & carried(calls) & reported(floor) & Base.order.sender(me)
         & in_log(sequence, _) & Base.version(name) & Base.order.log.disk(disk)
-        & (command == Bundle(sequence + 1, Member(here, disk), covered, floor, calls))
+        & (replica == here)
+        & (command == Bundle(sequence + 1, Member(replica, disk), covered, floor, calls))
     )
 
     under_way = scratch(sender=Address, command=Command)

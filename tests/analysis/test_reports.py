@@ -60,10 +60,10 @@ def test_a_guarded_protocol_is_one_line() -> None:
     said = text.render(check("bloomish.programs.multipaxos"))
     replica, client, summary = said.splitlines()
     assert replica.startswith(
-        "replica  protocol            14 collections, guarded by the log, one image at a time, "
+        "replica  protocol            15 collections, guarded by the log, one image at a time, "
     )
     assert client.startswith("client   protocol            1 collection, guarded by")
-    assert summary == "15 verdicts, none needs coordination"
+    assert summary == "16 verdicts, none needs coordination"
 
 
 def test_a_large_program_has_a_report_that_fits_on_a_screen(tmp_path: Path) -> None:
