@@ -148,6 +148,8 @@ async def test_no_change_of_the_members_stops_the_cluster(tmp_path, capsys, monk
         assert 'bloomish_log_votes{log="order.log"} 0.0' in metrics
         assert 'bloomish_table_rows{table="numbers"}' in metrics
         assert 'bloomish_commit_seconds_bucket{le="+Inf"}' in metrics
+        while not (await site.nodes["replica-0"].status())["logs"][0]["silent"]:
+            await asyncio.sleep(0.1)  # until the failure detector has noticed
         status, said = await site.run("members", "remove", "replica-2")
         assert status == 2 and "no majority would be alive" in said
 

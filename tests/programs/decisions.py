@@ -22,8 +22,8 @@ from bloomish.ir.service import is_source
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
 
 
-TOO_SLOW = "tests.programs.worlds.ordering"
-"""This module is left out. Each program in it contains a whole protocol, which is slow."""
+TOO_SLOW = ("tests.programs.worlds.ordering", "bloomish.programs.serving")
+"""This module and this package are left out. Their programs contain a whole log, which is slow."""
 
 
 def modules() -> Iterator[str]:
@@ -31,7 +31,8 @@ def modules() -> Iterator[str]:
     for package in (bloomish.programs, tests.programs):
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             is_test = module.name.rpartition(".")[2].startswith("test_")
-            if not module.ispkg and not is_test and module.name != TOO_SLOW:
+            slow = module.name in TOO_SLOW or module.name.rpartition(".")[0] in TOO_SLOW
+            if not module.ispkg and not is_test and not slow:
                 yield module.name
 
 

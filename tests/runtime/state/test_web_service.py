@@ -1,11 +1,10 @@
-"""The web service of the tutorial, while its processes are killed."""
+"""A web service on shared state, while its processes are killed."""
 
 from __future__ import annotations
 
 import asyncio
 import json
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -18,11 +17,11 @@ from typing import Any
 
 import pytest
 
-from tests.pages import ROOT, blocks
+from tests.pages import ROOT
 from tests.runtime.nodes.replicas import free_port
 
 pytest.importorskip("uvicorn")
-PAGE = ROOT / "docs" / "tutorial" / "service.md"
+APP = "tests.runtime.state.flags_app:app"
 
 
 class Instance:
@@ -35,7 +34,7 @@ class Instance:
         self.start()
 
     def start(self) -> None:
-        command = [sys.executable, "-m", "uvicorn", "game:app", "--port", str(self.port)]
+        command = [sys.executable, "-m", "uvicorn", APP, "--port", str(self.port)]
         environment = {**os.environ, "NAME": self._name, "PYTHONPATH": str(ROOT)}
         with (self._folder / f"{self._name}.log").open("ab") as log:
             self.process = subprocess.Popen(
@@ -73,12 +72,9 @@ class Instance:
                 await asyncio.sleep(0.1)
 
 
-def save_page(folder: Path) -> None:
-    """Save the files of the page, with free ports."""
-    for block in blocks(PAGE):
-        if block.options in ("cluster.toml", "game.py"):
-            text = re.sub(r":75\d\d", lambda _: f":{free_port()}", block.text)
-            (folder / block.options).write_text(text)
+def save_cluster_file(folder: Path) -> None:
+    nodes = "".join(f'replica-{number} = "127.0.0.1:{free_port()}"\n' for number in range(3))
+    (folder / "cluster.toml").write_text(f"[nodes]\n{nodes}")
 
 
 @pytest.mark.slow
@@ -89,7 +85,7 @@ def test_no_acknowledged_flag_is_lost_and_the_job_moves_on(tmp_path: Path) -> No
 @pytest.mark.slow
 def test_a_server_can_be_stopped_while_replicas_are_missing(tmp_path: Path) -> None:
     """uvicorn notes Ctrl-C while an application starts, and does nothing about it."""
-    save_page(tmp_path)
+    save_cluster_file(tmp_path)
     ends = {Instance(0, tmp_path): signal.SIGINT, Instance(1, tmp_path): signal.SIGTERM}
     try:
         for instance, number in ends.items():
@@ -104,7 +100,7 @@ def test_a_server_can_be_stopped_while_replicas_are_missing(tmp_path: Path) -> N
 
 
 async def _kill_one_after_the_other(tmp_path: Path) -> None:
-    save_page(tmp_path)
+    save_cluster_file(tmp_path)
     instances = [Instance(number, tmp_path) for number in range(3)]
     written: dict[str, str] = {}
     over = asyncio.Event()
