@@ -115,8 +115,9 @@ def test_a_program_for_another_workload_is_wrong() -> None:
 
 
 def test_a_program_that_does_not_answer_is_wrong() -> None:
-    # With this coordination, a read waits until all clients have finished, and they never say so.
-    found = wrong(replace(SOLUTIONS["pn-counter"], coordinate=True).compiled, "pn-counter")
+    # With a seal, a read waits until all clients have finished, and they never say so.
+    sealed = TargetSpec(SOLUTIONS["pn-counter"].target, coordinate=True, mechanism="seal")
+    found = wrong(program_of(sealed), "pn-counter")
     assert "n0 does not answer the last request" in found
     assert "no `read` has succeeded: there is no answer" in found
 
