@@ -216,7 +216,8 @@ def _breaks_a_join(inference: Inference, role: str, entries: Sequence[str]) -> s
     """Return why a log for these entries would silence another rule of the role, or ""."""
     system = inference.system
     for unit in (unit for unit in system.units if unit.role == role):
-        if sources(system, unit) <= {*entries} and (apart := kept_apart(inference, unit)):
+        joined = sources(system, unit)
+        if joined and joined <= {*entries} and (apart := kept_apart(inference, unit)):
             return f"its log would silence `{unit.rule.name}`, because {only_by_chance(apart)}"
     return ""
 

@@ -83,6 +83,14 @@ def _with_journal(program: ir.Program) -> ir.Program:
         ir.Rule(f"{_KEPT}_{kind}", _KEPT, (_POSITION, _TIME, ir.Const(kind), row), "<+", body)
         for kind, (row, body) in noted.items()
     ]
+    # After a change of leader, all commands of a turn may be repetitions, which do nothing.
+    idle = (ir.Binary("+", _POSITION, ir.Const(1)), _TIME, ir.Const(TURN), ir.Const(()))
+    repeated = (
+        read("order.turn", _POSITION, *[_ANY] * 4),
+        replace(read("after", _ANY), negated=True),
+        read("agreed", _TIME),
+    )
+    rules.append(ir.Rule(f"{_KEPT}_idle", _KEPT, idle, "<+", repeated))
     whole = (_POSITION, _TIME, _KIND, _ROW)
     rules.append(ir.Rule(f"{JOURNAL}_1", JOURNAL, whole, "<=", (ir.Atom(_KEPT, whole),)))
     kinds: tuple[ir.PlainName, ...] = ("int", "float", "str", "Any")
