@@ -18,7 +18,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.evaluator import Evaluator, Row, Series, Tick
+from bloomish.runtime.reference.series import series
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.random.properties import run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import (
@@ -96,6 +97,9 @@ class _Recording:
             )
         )
         return tick
+
+    def series(self, now: float, limit: int, patience: float) -> Series:
+        return series(self.tick, now, limit, patience)
 
     def _contents(self, name: str) -> Sequence[Row]:
         return self.evaluator.contents(name)
