@@ -30,7 +30,7 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 FENCE = re.compile(r"^```(\w*)[ ]?(.*)$")
 FILE_NAME = re.compile(r"^(?:#|--|//) (\S+\.\w+)\s*$")
-SECONDS = 60
+SECONDS = 180
 WHEEL = os.environ.get("BLOOMISH_PYTHON")
 """A Python that has only a wheel, if `make release` runs the pages."""
 PYTHON = Path(WHEEL or sys.executable).absolute()

@@ -8,6 +8,7 @@ refinement must notice.
 from __future__ import annotations
 
 import random
+import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count
@@ -55,8 +56,9 @@ def mutated(
 
 def _is_valid(program: ir.Program) -> bool:
     try:
-        check(program)
-    except (ProgramError, LookupError, TypeError, ValueError):
+        with warnings.catch_warnings(action="error", category=DeprecationWarning):
+            check(program)
+    except (DeprecationWarning, ProgramError, LookupError, TypeError, ValueError):
         return False
     return True
 

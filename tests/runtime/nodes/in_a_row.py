@@ -13,7 +13,7 @@ class Applying(Program):
     state = table(key=Key(str), slot=int, durable=True)
     now = scratch(slot=int, what=str)
     current = output(slot=int)
-    divided = scratch(by=int)
+    divided = table(by=int)  # a view that fails would only be suspended
 
     applied <= [(1,)]
     log <= append
