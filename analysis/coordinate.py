@@ -21,7 +21,7 @@ from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.coordination.choose import FORCED
 from bloomish.analysis.coordination.plan import LogKind, Plan
 from bloomish.analysis.coordination.search import Request, analysed, best_attempt
-from bloomish.analysis.load import replicated
+from bloomish.analysis.replicated import replicated
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals

@@ -6,10 +6,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bloomish.analysis.remembered import file_for, remembered
+from bloomish.analysis.replicated import replicated, target_of
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.notation.elaborate import Compiled
 from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
 
@@ -33,34 +32,7 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     if not spec.coordinate:
         return plain
     file = file_for(plain, spec, log)
-    return _target(spec, remembered(file, lambda: _coordinated(plain, spec, log)))
-
-
-def replicated(target: Target) -> Target:
-    """Return a target in which each service is compiled to the program that its replicas run."""
-    if not any(is_source(one.program) for one in target.programs):
-        return target
-    from bloomish.analysis.services.compiler.service import compile_service
-    from bloomish.analysis.services.plan import free_operations
-
-    if target.spec.coordinate and not all(one.program.service for one in target.programs):
-        raise BloomishError(
-            f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service\n"
-            "  help: run the service in a cluster of its own; it needs no `--coordinate`"
-        )
-
-    def runnable(one: Compiled, role: str = "") -> Compiled:
-        return compile_service(one, free_operations(one), role) if is_source(one.program) else one
-
-    if target.cluster is None:
-        return replace(target, programs=tuple(map(runnable, target.programs)))
-    deployment, externals = target.cluster.deployment, target.cluster.externals
-    made = {
-        r.name: runnable(Compiled(r.program, externals[r.name]), r.name) for r in deployment.roles
-    }
-    roles = tuple(replace(role, program=made[role.name].program) for role in deployment.roles)
-    python = {name: one.externals for name, one in made.items()}
-    return _target(target.spec, CompiledCluster(replace(deployment, roles=roles), python))
+    return target_of(spec, remembered(file, lambda: _coordinated(plain, spec, log)))
 
 
 def load_coordinated(
@@ -70,7 +42,7 @@ def load_coordinated(
 
     `nodes` is the number of nodes of a program that belongs to no cluster.
     """
-    return _target(spec, _coordinated(program, spec, log, nodes))
+    return target_of(spec, _coordinated(program, spec, log, nodes))
 
 
 def _coordinated(
@@ -83,14 +55,6 @@ def _coordinated(
     if coordinated.after.status:
         raise BloomishError(f"{spec.text} cannot be coordinated: {_reasons(coordinated.plan)}")
     return coordinated.deployed
-
-
-def _target(spec: TargetSpec, cluster: CompiledCluster) -> Target:
-    programs = {
-        role.program.name: Compiled(role.program, cluster.externals[role.name])
-        for role in cluster.deployment.roles
-    }
-    return Target(spec, tuple(programs.values()), cluster)
 
 
 def missing_coordination(target: Target) -> str:

@@ -12,7 +12,8 @@ from bloomish import ir
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordinate import coordinate as insert
 from bloomish.analysis.coordination.plan import Refusal
-from bloomish.analysis.load import missing_coordination, replicated
+from bloomish.analysis.load import missing_coordination
+from bloomish.analysis.replicated import replicated
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.show import printed

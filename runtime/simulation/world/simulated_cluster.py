@@ -8,7 +8,8 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan import LogKind
-from bloomish.analysis.load import load_target, replicated
+from bloomish.analysis.load import load_target
+from bloomish.analysis.replicated import replicated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluator import Evaluator

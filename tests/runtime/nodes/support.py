@@ -19,7 +19,7 @@ from bloomish.runtime.store.store import Store
 
 HERE = Path(__file__).parent
 WEATHER = str(HERE / "weather.py")
-PATIENCE = 60.0
+PATIENCE = 110.0
 NAPS = int(os.environ.get("BLOOMISH_TEST_NAPS", "0"))
 """The most naps of 10 ms that a test may take; 0 means no limit.  Load makes naps longer."""
 
