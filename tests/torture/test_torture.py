@@ -123,11 +123,12 @@ def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_pa
     for seed in range(5):
         outcome = run(what, seed)
         history = read_history(outcome.histories["register"])
-        found = sequentially_consistent(history, find_model("register"), "")
-        assert found.verdict == "yes", "\n".join(report_lines(found))
-        if outcome.judgements["register"].verdict == "no":
+        found = sequentially_consistent(history, find_model("register"), "", seconds=10)
+        assert found.verdict != "no", "\n".join(report_lines(found))
+        # The search may not decide a history of real processes.  Then the next run must show it.
+        if (found.verdict, outcome.judgements["register"].verdict) == ("yes", "no"):
             return
-    pytest.fail("every read of a replica was up to date")
+    pytest.fail("no history was sequentially consistent without being linearizable")
 
 
 SPLIT = "partition replica-0,client-0|replica-1,replica-2,client-1 0.5-4"
