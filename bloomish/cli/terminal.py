@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import io
+import os
 import sys
 from typing import TextIO, cast
 
@@ -23,9 +24,14 @@ class _Filtered(io.TextIOWrapper):
             write_through=True,
         )
         self.original = original
+        # click would write past a stream that calls itself ASCII, so `write` does the escaping.
+        self._wants_ascii = ascii_only and bool(os.environ.get("PYTHONIOENCODING"))
 
     def write(self, text: str, /) -> int:
-        super().write(visible(text))
+        shown = visible(text)
+        if self._wants_ascii:
+            shown = shown.encode("ascii", "backslashreplace").decode()
+        super().write(shown)
         return len(text)
 
     def close(self) -> None:
