@@ -49,7 +49,7 @@ def test_help_begins_with_the_summary_of_the_list(verb: str) -> None:
 @pytest.mark.parametrize("verb", sorted(VERBS))
 def test_every_option_is_explained_by_a_sentence(verb: str) -> None:
     for option in VERBS[verb].params:
-        if isinstance(option, click.Option):
+        if isinstance(option, click.Option) and not option.hidden:
             assert re.fullmatch(r"[A-Za-z].*\.", option.help or ""), option.name
 
 

@@ -136,7 +136,7 @@ def test_hovering_shows_the_blame_path_and_clicking_the_source(
     ActionChains(browser).click(box(browser, "rule server store_1")).perform()
     side = browser.find_element("css selector", "aside").text
     assert "store(key, argmax(value, by=request)) <+- Kvs.put(_, _, request, key, value)" in side
-    assert "kvs.py:" in side and "overwrite" in side and "gate: per (key)" in side
+    assert "kvs.py:" in side and "overwrite" in side and "order matters: per (key)" in side
 
 
 OVERLAPS = """
