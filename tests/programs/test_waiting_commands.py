@@ -15,6 +15,7 @@ from bloomish.programs.ordering import WINDOW, Windowed
 from bloomish.runtime.evaluator import Evaluator, Row
 from bloomish.runtime.evaluators import engine_built, make_evaluator
 from bloomish.runtime.node.clients import ClientRequests
+from bloomish.runtime.node.logs import Logs
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
 replica, word = variables("replica word")
@@ -72,11 +73,10 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
         read.append(len(rows))
         return rows
 
-    clients = ClientRequests(
-        PROGRAM.program,
-        Mock(evaluator=SimpleNamespace(name="engine", contents=contents), congested=False),
-        frozenset(),
-    )
+    watched = SimpleNamespace(name="engine", contents=contents)
+    core = Mock(logs=Logs(PROGRAM.program, watched))
+    host = Mock(evaluator=watched, core=core, congested=False)
+    clients = ClientRequests(PROGRAM.program, host, frozenset())
     client = Mock()
     clients.connected(client)
     clients.request(client, (7, 1, "decided", ()))
