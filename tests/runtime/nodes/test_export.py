@@ -23,6 +23,7 @@ def cluster(tmp_path: Path) -> Path:
     """Return the cluster file of a key-value store with certificates."""
     (tmp_path / "shop.py").write_text("import prices\nfrom bloomish.programs.kvs import cluster\n")
     (tmp_path / "prices.py").touch()
+    sys.modules.pop("prices", None)  # that of an earlier test is in another folder
     lines = ['program = "shop.py"', "[nodes]"]
     lines += [f'{name} = "127.0.0.1:{port}"' for name, port in NODES.items()]
     tmp_path.chmod(0o755)  # a node with a user of its own reads the cluster file, too
