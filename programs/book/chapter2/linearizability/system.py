@@ -4,14 +4,22 @@ Source: Herlihy, Wing, "Linearizability: A Correctness Condition for Concurrent 
 1990).
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Cluster, _, field, ghost, here, input, invariant, max_, output, scratch, use,
-    variables,
+    Address, Cluster, _, ghost, here, input, invariant, max_, output, scratch, use, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 from bloomish.programs.book.lib.fresh import Fresh
 
-change, last, n, number, value = variables("change last n number value")
+last, n, node, number, value = variables("last n node number value")
+
+
+class Call(NamedTuple):
+    node: Address
+    number: int
+    what: str
+    value: str
 
 
 class Replica(Zab):
@@ -25,16 +33,11 @@ class Replica(Zab):
     done = output(number=int)
     got = output(number=int, value=str)
 
-    Zab.wishes((here, number, "write", value)) <= write(number, value)
-    Zab.wishes((here, number, "read", "")) <= read(number)
+    Zab.wishes(Call(here, number, "write", value)) <= write(number, value)
+    Zab.wishes(Call(here, number, "read", "")) <= read(number)
     writes(0, "", 0, "") <= Zab.members(here)           # the value before the first write
-    writes(n, field(change, 0, Address), field(change, 1, int), field(change, 3, str)) <= (
-        Zab.delivered(n, change) & (field(change, 2, str) == "write")
-    )
-    reads(n, field(change, 1, int)) <= (
-        Zab.delivered(n, change) & (field(change, 2, str) == "read")
-        & (field(change, 0, Address) == here)
-    )
+    writes(n, node, number, value) <= Zab.delivered(n, Call(node, number, "write", value))
+    reads(n, number) <= Zab.delivered(n, Call(here, number, "read", _))
     done(number) <= writes(_, here, number, _)
     done(number) <= reads(_, number)
 

@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "leads"
 DIFFERENCE = """
-+ log(0, field(change, 1, str), field(change, 2, str), here) <= Zab.wishes(change)
-  log(n, field(change, 1, str), field(change, 2, str), field(change, 3, Address)) <= (
++ log(0, what, name, here) <= Zab.wishes(Wish(_, what, name, _))
+  log(n, what, name, node) <= Zab.delivered(n, Wish(_, what, name, node))
 """
 cluster = changed(__file__, DIFFERENCE)

@@ -4,25 +4,30 @@ Source: Schneider, "Implementing Fault-Tolerant Services Using the State Machine
 (Computing Surveys 1990).
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Cluster, _, argmin, converged, count, field, here, input, max_, min_, notin, now,
-    output, scratch, size, variables,
+    Address, Cluster, _, argmin, converged, count, here, input, max_, min_, notin, now, output,
+    scratch, size, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 
-change, first, last, n, name, node, voters, what = variables(
-    "change first last n name node voters what"
-)
+first, last, n, name, node, voters, what = variables("first last n name node voters what")
+
+
+class Wish(NamedTuple):
+    time: float
+    what: str
+    name: str
+    node: Address
 
 
 class Member(Zab):
     ask = input(what=str, name=str)
     log = scratch(n=int, what=str, name=str, node=Address)
 
-    Zab.wishes((now(), what, name, here)) <= ask(what, name)
-    log(n, field(change, 1, str), field(change, 2, str), field(change, 3, Address)) <= (
-        Zab.delivered(n, change)
-    )
+    Zab.wishes(Wish(now(), what, name, here)) <= ask(what, name)
+    log(n, what, name, node) <= Zab.delivered(n, Wish(_, what, name, node))
 
     # Election: the first candidate wins.
     leads = output(term=str, node=Address)

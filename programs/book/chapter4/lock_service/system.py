@@ -4,14 +4,22 @@ Sources: Hunt et al., "ZooKeeper: Wait-Free Coordination for Internet-Scale Syst
 section 2.4; Burrows, "The Chubby Lock Service for Loosely-Coupled Distributed Systems" (OSDI 2006).
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, field, ghost, here, input, invariant, min_,
-    notin, roster, scratch, table, use, variables,
+    Address, Cluster, Key, Max, Program, _, channel, ghost, here, input, invariant, min_, notin,
+    roster, scratch, table, use, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 from bloomish.programs.failure_detector import FailureDetector
 
-change, client, lock, n, node, other, session = variables("change client lock n node other session")
+client, lock, n, node, other, session = variables("client lock n node other session")
+
+
+class Request(NamedTuple):
+    client: Address
+    session: int
+    lock: str       # "" ends the session
 
 
 class Messages(Program):
@@ -29,10 +37,8 @@ class Replica(Zab, Messages):
     queue = scratch(lock=str, n=int, client=Address, session=int)
     first = scratch(lock=str, n=int)
 
-    Zab.wishes((client, session, lock)) <= Messages.acquire(_, client, session, lock)
-    requests(n, field(change, 0, Address), field(change, 1, int), field(change, 2, str)) <= (
-        Zab.delivered(n, change)
-    )
+    Zab.wishes(Request(client, session, lock)) <= Messages.acquire(_, client, session, lock)
+    requests(n, client, session, lock) <= Zab.delivered(n, Request(client, session, lock))
     ended(client, session) <= requests(_, client, session, "")
     queue(lock, n, client, session) <= (
         requests(n, client, session, lock) & (lock != "") & notin(ended(client, session))
@@ -45,7 +51,7 @@ class Replica(Zab, Messages):
     # The leader ends the session of a client that falls silent.
     Messages.sessions.told(client) <= clients(client)
     Messages.sessions.watched(client) <= clients(client)
-    Zab.wish(here, (client, session, "")) <~ (
+    Zab.wish(here, Request(client, session, "")) <~ (
         Zab.detector.beat(_) & Zab.detector.leader(here) & Messages.sessions.suspect(client)
         & queue(_, _, client, session)
     )
