@@ -7,6 +7,6 @@ from pathlib import Path
 
 
 def cache_folder() -> Path:
-    """Return the folder.  For a user without a home, it is one that cannot be read or written."""
+    """Return the folder.  A user without a home gets an unusable path, so nothing is cached."""
     folder = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     return Path(os.devnull if folder.startswith("~") else folder) / "bloomish"

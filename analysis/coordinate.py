@@ -21,14 +21,12 @@ from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.coordination.choose import FORCED
 from bloomish.analysis.coordination.plan import LogKind, Plan
 from bloomish.analysis.coordination.search import Request, analysed, best_attempt
-from bloomish.analysis.replicated import replicated
+from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.notation.elaborate import Compiled
-from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
 
@@ -75,8 +73,7 @@ def coordinate(
 def _compiled(services: CompiledCluster) -> Coordinated:
     """Return a cluster of services as it runs.  The compiler gives each its log."""
     name, roles = services.deployment.name, services.deployment.roles
-    programs = tuple(Compiled(role.program, services.externals[role.name]) for role in roles)
-    deployed = replicated(Target(TargetSpec(name, coordinate=True), programs, services)).cluster
+    deployed = replicated(target_of(TargetSpec(name, coordinate=True), services)).cluster
     assert deployed is not None
     report = Report(name, tuple(role.name for role in roles), (), (), {})
     return Coordinated(Plan(name), deployed, report, report)

@@ -12,6 +12,7 @@ from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, Rela
 from bloomish.analysis.logic.formulas import TRUE
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
+from bloomish.checks.ephemeral import SOURCES
 from bloomish.checks.types import RuleChecker
 
 RLIMIT = 100_000
@@ -51,7 +52,7 @@ class _Tick:
         system, encoder = self.system, self.encoder
         node, makers = system.nodes[id], system.producers[id]
         collection = node.collection
-        if node.kind in ("channel", "input", "periodic") and self.source is not None:
+        if node.kind in SOURCES and self.source is not None:
             row = [encoder.values.of_type(c.type, encoder.theory.constant) for c in node.columns]
             return (
                 encoder.union(collection, [Clause((), TRUE, row)]) if id == self.source else EMPTY

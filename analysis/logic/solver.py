@@ -34,7 +34,7 @@ def solve(theory: Theory, goal: Term, rlimit: int) -> Answer:
     """Return whether the axioms and the goal can hold together, within `rlimit` steps."""
     if goal == FALSE:
         return Answer("unsat")
-    if not has_solver():
+    if not solver_version():
         return Answer("no solver")
     script = theory.script((*theory.axioms, goal))
     digest = blake2b(f"{rlimit}\n{script}".encode(), digest_size=16).hexdigest()
@@ -49,13 +49,9 @@ def solve(theory: Theory, goal: Term, rlimit: int) -> Answer:
     return known[digest]
 
 
-def has_solver() -> bool:
-    """Return whether z3 is installed."""
-    return bool(_version())
-
-
 @cache
-def _version() -> str:
+def solver_version() -> str:
+    """Return the version of z3, or "" without it."""
     try:
         return metadata.version("z3-solver")
     except metadata.PackageNotFoundError:
@@ -63,7 +59,7 @@ def _version() -> str:
 
 
 def _cache_file() -> Path:
-    return cache_folder() / f"answers-{_version()}.txt"
+    return cache_folder() / f"answers-{solver_version()}.txt"
 
 
 @cache

@@ -11,10 +11,11 @@ from bloomish.analysis.report.picture import Box, Line, Picture
 from bloomish.analysis.report.sarif import location
 from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
 from bloomish.analysis.services.explanation import Explained, Explanation
-from bloomish.analysis.services.footprints import Footprints, atoms
+from bloomish.analysis.services.footprints import Footprints
 from bloomish.ir.errors import counted, where
 from bloomish.ir.service import Written
 from bloomish.ir.text import collection_text, rule_text
+from bloomish.ir.walk import atoms_of
 
 WIDTH = 100
 ORDERED = {
@@ -153,7 +154,7 @@ def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
             mode = word.capitalize() or "State"
             boxes.append(Box(id, name, shape, False, lane, lane, mode, shown, declared.span, word))
             running = footprints.rules_of(name) if one else rules
-            read = footprints.tables(a.collection for rule in running for a in atoms(rule.body))
+            read = footprints.tables(a.collection for rule in running for a in atoms_of(rule))
             lines += (Line(_id(services, service, table), id) for table in sorted(read))
             changed = footprints.of(name).changes if one else ()
             lines += (Line(id, _id(services, service, table), later=True) for table in changed)

@@ -28,11 +28,12 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.values import Unsupported
-from bloomish.analysis.services.footprints import Change, atoms
+from bloomish.analysis.services.footprints import Change
 from bloomish.analysis.services.keys import one_match_per_key
 from bloomish.analysis.services.states import Call, Machine, State, Table
 from bloomish.analysis.services.totals import ZERO
 from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part
+from bloomish.ir.walk import atoms_of
 
 
 class Writes:
@@ -178,7 +179,7 @@ class Outcome:
         """Return that the call is not refused, does not fail, and keeps keys and invariants."""
         machine, state, name = self.machine, self.state, self.call.operation
         rules = machine.footprints.rules_of(name)
-        read = [atom.collection for rule in rules for atom in atoms(rule.body)]
+        read = [atom.collection for rule in rules for atom in atoms_of(rule)]
         due = TRUE
         if machine.written.operations[name].kind == "timer":
             read.append(part(name, DUE))

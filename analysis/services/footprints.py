@@ -15,15 +15,10 @@ from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import DUE, ID, REFUSE, Write, Written, part
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import atoms_of, walk
 
 Signs = frozenset[tuple[str, int]]
 """Tables, each with 1 if its new rows can add rows to a result, and -1 if they can remove some."""
-
-
-def atoms(body: Iterable[ir.Literal]) -> list[ir.Atom]:
-    """Return the atoms of a body, negated or not."""
-    return [literal for literal in body if isinstance(literal, ir.Atom)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +62,7 @@ class Footprints:
             name
             for group in map(set, strata(written.program))
             for name in group
-            if any(a.collection in group for rule in self.rules[name] for a in atoms(rule.body))
+            if any(a.collection in group for rule in self.rules[name] for a in atoms_of(rule))
         }
         drops = (
             ir.Collection(part(name, "drop"), "scratch", c.columns[: written.key_size(name)])
@@ -84,7 +79,7 @@ class Footprints:
         """Return a collection and all that it is derived from."""
         queue = [collection]
         for name in queue:
-            found = {a.collection for rule in self.rules[name] for a in atoms(rule.body)}
+            found = {a.collection for rule in self.rules[name] for a in atoms_of(rule)}
             queue += found.difference(queue)
         return frozenset(queue)
 
@@ -155,7 +150,7 @@ class Footprints:
         for rule in self.written.rules_of(operation):
             if (change := self._change(operation, rule)) is not None:
                 changes.setdefault(change.table, []).append(change)
-                signs |= self._both(atom.collection for atom in atoms(change.rule.body))
+                signs |= self._both(atom.collection for atom in atoms_of(change.rule))
                 signs |= self._both([change.table] if self.compares(change) else [])
             elif rule.head == part(operation, REFUSE):
                 signs |= self._signs_in(rule)
@@ -223,7 +218,7 @@ class Footprints:
 
     def _signed(self, rule: ir.Rule) -> Iterator[tuple[str, int]]:
         aggregates = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-        for atom in atoms(rule.body):
+        for atom in atoms_of(rule):
             if aggregates or self._reads_a_cell(atom):
                 yield from self._both([atom.collection])
             else:
@@ -241,7 +236,7 @@ class Footprints:
     def _is_plain(self, scratch: str) -> bool:
         """Return whether a scratch only joins, filters and copies rows, which never fails."""
         collections, rules = self.written.collections, self.rules[scratch]
-        read = [collections[atom.collection] for rule in rules for atom in atoms(rule.body)]
+        read = [collections[atom.collection] for rule in rules for atom in atoms_of(rule)]
         return (
             not any(c.key or isinstance(c.type, ir.Lattice) for c in collections[scratch].columns)
             and not any(c.type == ir.Plain("Any") for one in read for c in one.columns)

@@ -8,13 +8,6 @@ from bloomish.ir.service import Written
 from bloomish.ir.walk import variables_of
 
 
-def key_size(collection: ir.Collection) -> int:
-    """Return how many leading columns of a scratch are its key."""
-    keys = sum(column.key for column in collection.columns)
-    merges = any(isinstance(column.type, ir.Lattice) for column in collection.columns)
-    return keys if keys or merges else len(collection.columns)
-
-
 def one_row_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
     """Return whether a rule derives at most one row for each value of its `size` first columns."""
     known, _ = _determined(written, rule, size)
@@ -64,7 +57,5 @@ def _key(written: Written, rule: ir.Rule, literal: ir.Literal) -> tuple[ir.Expr,
         )
         return (literal.source, *literal.items[: 1 if is_map else None])
     assert isinstance(literal, ir.Atom)
-    collection = written.collections[literal.collection]
-    if collection.kind == "table":
-        return literal.args[: written.key_size(collection.name)]
-    return literal.args[: 0 if collection.kind == "input" else key_size(collection)]
+    is_call = written.collections[literal.collection].kind == "input"
+    return literal.args[: 0 if is_call else written.key_size(literal.collection)]

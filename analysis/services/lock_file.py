@@ -10,12 +10,11 @@ import inspect
 import json
 from collections.abc import Iterator, Mapping
 from hashlib import blake2b
-from importlib import metadata
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.solver import has_solver
+from bloomish.analysis.logic.solver import solver_version
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import collection_text, rule_text, value_text
 from bloomish.notation.elaborate import Compiled
@@ -34,11 +33,6 @@ def lock_file(program: ir.Program) -> Path | None:
     """Return where the plan of a service is kept; None if the service is written in no file."""
     source = Path(program.span.file)
     return source.with_suffix(".plan.json") if source.suffix == ".py" and source.is_file() else None
-
-
-def solver_version() -> str:
-    """Return the version of z3, or "" without it."""
-    return metadata.version("z3-solver") if has_solver() else ""
 
 
 def digest_of(service: Compiled) -> str:

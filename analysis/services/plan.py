@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from bloomish import ir
+from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.remembered import remembered_data
 from bloomish.analysis.services.lock_file import (
     Decision,
@@ -18,7 +19,6 @@ from bloomish.analysis.services.lock_file import (
     entry_of,
     lock_file,
     locked,
-    solver_version,
     text_of,
 )
 from bloomish.ir.service import Written, is_source

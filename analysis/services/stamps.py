@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Iterator
 
 from bloomish import ir
-from bloomish.analysis.services.footprints import Footprints, atoms
-from bloomish.ir.walk import walk
+from bloomish.analysis.services.footprints import Footprints
+from bloomish.ir.walk import atoms_of, walk
 
 Fault = tuple[ir.Rule, str, str]
 """A rule, what it does with the time, and the fix."""
@@ -41,7 +41,7 @@ class Stamps:
         footprint = self.footprints.of(operation)
         changes = {one.rule.name: one for some in footprint.changes.values() for one in some}
         own = self.footprints.rules_of(operation)
-        read = [a.collection for rule in own for a in atoms(rule.body)] + [*footprint.invariants]
+        read = [a.collection for rule in own for a in atoms_of(rule)] + [*footprint.invariants]
         views = frozenset[str]().union(*map(self.footprints.below, read))
         shared = [r for name, rules in self.written.views.items() if name in views for r in rules]
         for rule in (*own, *shared):
@@ -52,7 +52,7 @@ class Stamps:
             change = changes.get(rule.name)
             if change and change.table in self.places and self.footprints.compares(change):
                 yield self._reading(rule, change.table, min(self.places[change.table]))
-            for atom in atoms(rule.body):
+            for atom in atoms_of(rule):
                 for place in sorted(self.places.get(atom.collection, ())):
                     arg = atom.args[place]
                     if arg != ir.Wild() and not (isinstance(arg, ir.Var) and nodes[arg] == 1):

@@ -39,13 +39,13 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.values import Unsupported, Value
-from bloomish.analysis.services.footprints import Footprints, atoms
-from bloomish.analysis.services.keys import key_size, one_row_per_key
+from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.keys import one_row_per_key
 from bloomish.analysis.services.totals import ZERO, Totals
 from bloomish.checks.type_relations import STR
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.service import ID, part
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import atoms_of, mentions
 
 FACTS = 50
 """A constant with more rows is an unknown relation."""
@@ -248,7 +248,7 @@ class Machine:
         return Moment(self.checker, lambda a: self.relation(a.collection, state), ZERO, tick)
 
     def _rule_version(self, rule: ir.Rule, state: State) -> Hashable:
-        read = (atom.collection for atom in atoms(rule.body))
+        read = (atom.collection for atom in atoms_of(rule))
         return rule, self._version(read, state, mentions(rule, ir.Now))
 
     def clause(self, rule: ir.Rule, state: State, copy: int = 0) -> Clause:
@@ -314,7 +314,7 @@ class Machine:
             if rule.op == "<=":
                 heads[rule.head] = self.written.collections[rule.head]
         for name, head in heads.items():
-            size = key_size(head)
+            size = self.written.key_size(name)
             places = [place for place in plain_places(head) if place >= size]
             found.append(self.clash(self.footprints.rules[name], state, size, places))
         return or_(*found)

@@ -8,7 +8,7 @@ from bloomish import ir
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, SERVING, part
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import atoms_of, mentions
 
 _INSTEAD = {
     "channel": "replicas share all tables, so they need no messages",
@@ -44,10 +44,6 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     )
     rules = tuple(check.reading_the_call(_unseeded(r), owners.get(r.name)) for r in program.rules)
     return replace(program, rules=rules, service=replace(service, operations=operations))
-
-
-def _atoms(rule: ir.Rule) -> list[ir.Atom]:
-    return [literal for literal in rule.body if isinstance(literal, ir.Atom)]
 
 
 def _unseeded(rule: ir.Rule) -> ir.Rule:
@@ -90,7 +86,7 @@ class _Check:
             if mentions(rule, kind):
                 what = f"{word} differs between replicas, so a service cannot use it"
                 raise ProgramError(rule.span, what, fix, code="SRV11")
-        for atom in _atoms(rule):
+        for atom in atoms_of(rule):
             name = atom.collection
             if atom.at is not None:
                 raise _no_ticks(rule.span)
@@ -108,7 +104,7 @@ class _Check:
         while True:
             before = len(owners)
             for rule in self.program.rules:
-                names = (rule.head, *(atom.collection for atom in _atoms(rule)))
+                names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
                 found = sorted({reads[name] for name in names if name in reads})
                 if len(found) > 1:
                     raise ProgramError(
@@ -171,13 +167,13 @@ class _Check:
             rule = work.pop()
             if mentions(rule, ir.Now):
                 return True
-            below = {atom.collection for atom in _atoms(rule)} - seen
+            below = {atom.collection for atom in atoms_of(rule)} - seen
             seen |= below
             work += [r for r in self.program.rules if r.head in below and r.op == "<="]
         return False
 
     def reading_the_call(self, rule: ir.Rule, owner: str | None) -> ir.Rule:
-        if owner is None or any(atom.collection == owner for atom in _atoms(rule)):
+        if owner is None or any(atom.collection == owner for atom in atoms_of(rule)):
             return rule
         call = ir.Atom(owner, tuple(ir.Wild() for _ in self.collections[owner].columns))
         return replace(rule, body=(call, *rule.body))

@@ -4,8 +4,8 @@ Most rules derive no more without a message than with it.  This one does:
 
     late(k) <= seen(k) & notin(put(_, k))
 
-So a node that had a row in `put` takes another tick.  Proofs rely on this: a node that sleeps is
-one whose empty tick would do nothing.
+So a node that had a row in `put` takes another tick.  A node sleeps only if an empty tick would do
+nothing.
 """
 
 from __future__ import annotations

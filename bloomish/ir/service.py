@@ -60,7 +60,7 @@ class Written:
         return [self._rules[name] for name in self.operations[operation].rules]
 
     def key_size(self, table: str) -> int:
-        """Return how many leading columns of a table are its key."""
+        """Return how many leading columns of a table or a scratch are its key."""
         columns = self.collections[table].columns
         keys = sum(column.key for column in columns)
         return keys if keys or table in self.counters or self.merges(table) else len(columns)

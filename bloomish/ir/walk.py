@@ -76,6 +76,11 @@ def mentions(node: Node, *kinds: type) -> bool:
     return any(isinstance(part, kinds) for part in walk(node))
 
 
+def atoms_of(rule: ir.Rule) -> list[ir.Atom]:
+    """Return the atoms of a body, negated ones too."""
+    return [literal for literal in rule.body if isinstance(literal, ir.Atom)]
+
+
 def conjuncts(test: ir.Expr) -> list[ir.Expr]:
     """Return the conditions that `and` joins."""
     if isinstance(test, ir.Binary) and test.op == "and":

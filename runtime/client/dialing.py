@@ -9,7 +9,7 @@ from pathlib import Path
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port
+from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port, role_name
 from bloomish.runtime.network.reachability import unless_back
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 
@@ -59,13 +59,13 @@ class Dialer:
         """Return the nodes that the address stands for: itself, or those of a role."""
         if directory is None or directory.knows(self._address):
             return [self._address]
-        roles = sorted({_role(name) for name in directory.nodes})
+        roles = sorted({role_name(name) for name in directory.nodes})
         if not self._address and len(roles) > 1:
             raise UnknownNode(
                 f"this cluster has several roles: {', '.join(roles)}\n"
                 f"  help: name one, as in `connect({roles[0]!r}, cluster=...)`"
             )
-        names = [name for name in directory.nodes if self._address in ("", _role(name))]
+        names = [name for name in directory.nodes if self._address in ("", role_name(name))]
         return names or [self._address]
 
     async def _open_any(
@@ -128,10 +128,6 @@ class Dialer:
                 self.hopeless = connection.refused
                 connection.abort()
             raise _explained(address, fault) from fault
-
-
-def _role(node: str) -> str:
-    return node.rpartition("-")[0]
 
 
 def _explained(address: str, fault: BaseException) -> BaseException:

@@ -15,6 +15,11 @@ class UnknownNode(LookupError):
     """The directory does not list this address."""
 
 
+def role_name(node: str) -> str:
+    """Return the role that the address of a node names: `replica` for `replica-0`."""
+    return node.rpartition("-")[0]
+
+
 def parse_host_port(text: str) -> HostPort:
     """Parse `host:port` or `[IPv6 address]:port`.  Raise ValueError for anything else."""
     host, separator, port = text.rpartition(":")

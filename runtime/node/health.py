@@ -14,6 +14,7 @@ from typing import Any
 from rich.filesize import decimal
 
 from bloomish.ir.errors import counted
+from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.tls import expiry_warning
 from bloomish.runtime.node.logs import STUCK
 
@@ -45,11 +46,11 @@ def health(statuses: Statuses) -> Health:
     logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
     for name, one in up.items():
         for log in one["logs"]:
-            logs[_role(name), log["path"]][name] = log
+            logs[role_name(name), log["path"]][name] = log
     of_logs: list[str] = []
     for (role, path), states in logs.items():
         members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
-        others = [name for name in statuses if _role(name) == role and name not in members]
+        others = [name for name in statuses if role_name(name) == role and name not in members]
         of_logs += _of_log(f"the log {path}".strip(), states, members, statuses)
         if 0 < len(members) < SURVIVES:
             found.warnings.append(f"with {counted(len(members), 'member')}, no replica may fail")
@@ -69,10 +70,6 @@ def health(statuses: Statuses) -> Health:
             found.warnings += [f"{name}: {warning}" for warning in _of_service(up[name])]
     found.problems += of_logs
     return found
-
-
-def _role(node: str) -> str:
-    return node.rpartition("-")[0]
 
 
 def _of_node(status: Status | str) -> Iterator[str]:

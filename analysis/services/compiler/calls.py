@@ -27,9 +27,9 @@ from bloomish.analysis.services.compiler.indexes import for_first
 from bloomish.analysis.services.compiler.invariants import Violations
 from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
 from bloomish.analysis.services.compiler.states import apply
-from bloomish.analysis.services.compiler.views import atoms_of
 from bloomish.analysis.services.compiler.writes import Body, Writes
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.walk import atoms_of
 
 ARGUMENTS = ir.Var("arguments")
 REPEATED, NOT_DUE = "repeated", "not due"

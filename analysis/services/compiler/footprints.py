@@ -23,10 +23,11 @@ from bloomish.analysis.services.compiler.builder import (
 )
 from bloomish.analysis.services.compiler.calls import ARGUMENTS
 from bloomish.analysis.services.compiler.invariants import EXCUSE
-from bloomish.analysis.services.compiler.views import Views, atoms_of
+from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.service import Written
 from bloomish.ir.text import expr_text
+from bloomish.ir.walk import atoms_of
 from bloomish.lattices.structure import expand
 from bloomish.programs.serving.records import BARRIER
 

@@ -19,9 +19,10 @@ from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.footprints import Footprint, add_keys
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
-from bloomish.analysis.services.compiler.views import Views, atoms_of
+from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import DUE, Write, Written, part
+from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled, compiled
 from bloomish.programs.serving.records import AUDIT

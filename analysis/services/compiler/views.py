@@ -6,14 +6,12 @@ failed.  So a view that can fail is never kept.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import networkx as nx
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
-from bloomish.ir.walk import Node, group_of, mentions, walk
+from bloomish.ir.walk import Node, atoms_of, group_of, mentions, walk
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
@@ -28,11 +26,6 @@ def computes(node: Node) -> bool:
         or (isinstance(one, ir.Aggregate) and one.name in ("sum", "avg"))
         for one in walk(node)
     )
-
-
-def atoms_of(rule: ir.Rule) -> Iterator[ir.Atom]:
-    """Yield the atoms of a body, negated ones too."""
-    return (literal for literal in rule.body if isinstance(literal, ir.Atom))
 
 
 def aggregates_of(rule: ir.Rule) -> set[str]:
