@@ -35,7 +35,7 @@ help:
 	@echo "make quick IN=tests/programs      run the quick tests of a folder: about a minute"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
-	@echo "make bench   measure every figure that the README quotes"
+	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
 	@echo "make check   check formatting, lint and types, as CI does"
 	@echo "make mutation IN=analysis/rules   show small mistakes that no test notices"
 	@echo "make site    build the site in build/site: documentation, book and playground (needs npm)"
