@@ -138,7 +138,7 @@ def test_a_file_may_have_the_name_of_a_module(folder: Path) -> None:
         ("folder", "is a folder; name a file in it, such as folder/inside.py"),
         ("empty.py", "no Program class and no Cluster in it"),
         ("notes.txt", "not a program file"),
-        ("latin.py", "no Program class"),
+        ("latin.py", "not UTF-8"),
         ("exits.py", "ends the process while it is loaded"),
         ("file.py:not-a-name", "is not a target"),
         ("prog.ded:Name", "takes no `:Name`"),
@@ -151,7 +151,7 @@ def test_wrong_targets(folder: Path, target: str, said: str) -> None:
     write(folder, "notes.txt", "hello\n")
     write(folder, "exits.py", "raise SystemExit(3)\n")
     write(folder, "prog.ded", "")
-    (folder / "latin.py").write_bytes(b"# caf\xe9\n")
+    (folder / "latin.py").write_bytes(b"# caf\x81\n")
     with pytest.raises(BloomishError, match=said):
         load(target)
     assert run(["show", target]) == 2

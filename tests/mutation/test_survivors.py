@@ -8,7 +8,6 @@ from tests.mutation.copies import ROOT
 from tests.mutation.survivors import Mutant, equivalent, report
 
 
-@pytest.mark.campaign  # the list may lag behind the code until somebody runs the mutants
 def test_equivalent_mutants_are_changes_of_lines_that_exist() -> None:
     for one in equivalent():
         text = (ROOT / one.file).read_text()

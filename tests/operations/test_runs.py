@@ -114,5 +114,4 @@ def test_a_fault_that_is_put_back_in_is_found(plant, name, seed, symptom, monkey
     planted = Software(workload.version)
     with pytest.raises(AssertionError, match=symptom):
         for one in range(seed, seed + 100):
-            print("SEED", plant.__name__, one)
             Run(workload, planted, one).run()

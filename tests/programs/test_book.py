@@ -22,7 +22,7 @@ from bloomish.runtime.simulation.story.play import play
 from tests.pages import blocks, matches
 
 SYSTEMS = systems()
-LINES = 75
+LINES = 68
 """The most lines of code of a system, without imports."""
 LONGER = {"raft": 130, "zab": 95}
 SYNCHRONOUS = {"three_phase_commit"}

@@ -64,6 +64,8 @@ async def running(application, data):
 def test_a_seat_is_sold_once_and_an_expired_hold_goes_to_whoever_waits(tmp_path):
     async def story():
         async with running("tickets", tmp_path) as shop:
+            await shop.ask(0, "add_seat", 11)
+            assert len(await shop.race("hold", *((11, user, 600.0) for user in "xyz"))) == 1
             await shop.ask(0, "add_seat", 12)
             assert len(await shop.race("hold", *((12, user, 1.0) for user in "abc"))) >= 1
             await shop.ask(1, "wait", 12, "dee", 600.0)

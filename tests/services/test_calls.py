@@ -33,12 +33,15 @@ from tests.services.programs import desk as program
 TARGET = "tests.services.programs.desk"
 
 
-@pytest.fixture(scope="module")
-def desk(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("desk")
+def opened(folder):
     file, (port,) = folder / "cluster.toml", free_ports(1)
     file.write_text(f'program = "{TARGET}"\n[nodes]\ndesk-0 = "127.0.0.1:{port}"\n')
-    with join(file, name="desk-0", data=folder) as node:
+    return join(file, name="desk-0", data=folder)
+
+
+@pytest.fixture(scope="module")
+def desk(tmp_path_factory):
+    with opened(tmp_path_factory.mktemp("desk")) as node:
         yield node
 
 
@@ -268,10 +271,10 @@ def test_the_printed_program_loads_with_the_same_rules(tmp_path):
     assert len(printed.rules) == len(made.rules)
 
 
-def test_given_keys_are_limited(desk):
-    """This fills the service's memory of given keys, so it comes last."""
-    with pytest.raises(NodeUnavailable, match="remember"):
-        for number in range(41):
-            desk.ask("replace", "full", number, idempotency_key=f"{number}")
-    desk.ask("replace", "full", 0, idempotency_key="0")
-    desk.ask("replace", "full", -1)
+def test_given_keys_are_limited(tmp_path):
+    with opened(tmp_path) as desk:  # of its own, because this fills its memory of given keys
+        with pytest.raises(NodeUnavailable, match="remember"):
+            for number in range(41):
+                desk.ask("replace", "full", number, idempotency_key=f"{number}")
+        desk.ask("replace", "full", 0, idempotency_key="0")
+        desk.ask("replace", "full", -1)

@@ -123,7 +123,7 @@ def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_pa
     for seed in range(5):
         outcome = run(what, seed)
         history = read_history(outcome.histories["register"])
-        found = sequentially_consistent(history, find_model("register"), "", seconds=10)
+        found = sequentially_consistent(history, find_model("register"), "", seconds=20)
         assert found.verdict != "no", "\n".join(report_lines(found))
         # The search may not decide a history of real processes.  Then the next run must show it.
         if (found.verdict, outcome.judgements["register"].verdict) == ("yes", "no"):

@@ -20,7 +20,7 @@ REFUSED = {
     "{{ target._find }}": "may not use the attribute _find",
     "{% include 'other.sql' %}": "cannot be read",
     "{{ 1 // 0 }}": "division",
-    "{{ {}['a']['b'] + 1 }}": "is not known|cannot be read",
+    "{{ {}['a']['b'] + 1 }}": "cannot be read",
     "{% for i in range(10**9) %}{% endfor %}": "Range too big",
     "{% for i in range(99999) %}{{ 'x' * 999 }}{% endfor %}": "limit of 1,000,000 characters",
     "{{ 'x' * 10**11 }}": "limit of 1,500 MB",

@@ -32,6 +32,7 @@ def test_models_of_dbt() -> None:
     assert [reason.kind for reason in verdicts["daily"].reasons] == ["late", "overwrite"]
     assert verdicts["daily"].reasons[0].span.line == 7
     assert [name for name, _ in found.assumed] == ["shop.raw_orders"]
+    assert found.functions == ()
 
 
 def test_what_dbt_has_written_or_installed_is_left_out(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from bloomish.runtime.store.store import Store
 
 HERE = Path(__file__).parent
 WEATHER = str(HERE / "weather.py")
-PATIENCE = 110.0
+PATIENCE = 60.0
 NAPS = int(os.environ.get("BLOOMISH_TEST_NAPS", "0"))
 """The most naps of 10 ms that a test may take; 0 means no limit.  Load makes naps longer."""
 
@@ -45,8 +45,9 @@ def spelt(value: object) -> str:
 def async_test(
     test: Callable[..., Coroutine[Any, Any, None]],
     runner: Callable[[Coroutine[Any, Any, None]], None] = asyncio.run,
+    patience: float = PATIENCE,
 ) -> Callable[..., None]:
-    """Run an async test.  It fails after PATIENCE seconds, and if a callback of the loop does."""
+    """Run an async test.  It fails after `patience` seconds, and if a callback of the loop does."""
 
     @functools.wraps(test)
     def run(*args: Any, **kwargs: Any) -> None:
@@ -54,7 +55,7 @@ def async_test(
             failures: list[dict[str, Any]] = []
             loop = asyncio.get_running_loop()
             loop.set_exception_handler(lambda _loop, context: failures.append(context))
-            async with asyncio.timeout(PATIENCE) as timeout:
+            async with asyncio.timeout(patience) as timeout:
                 if NAPS and runner is not run_in_virtual_time:
                     _nap(NAPS, timeout)
                 await test(*args, **kwargs)

@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -133,7 +134,7 @@ def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@async_test
+@partial(async_test, patience=110)  # it starts seven nodes and five commands, one after the other
 async def test_from_three_replicas_to_five_and_back_under_load(tmp_path: Path) -> None:
     """One machine loses its disk in between.  No acknowledged write is lost."""
     replicas = [f"replica-{number}" for number in range(5)]
