@@ -18,6 +18,7 @@ COMMANDS = {
     "ask": "Ask a question about a program in Datalog.",
     "backup": "Write the state of a running cluster to a file.",
     "book": 'Run the systems of the book "Distributed systems for fun and profit".',
+    "call": "Make one call of a service, and print its answer.",
     "certificates": "Make certificates for the nodes of a cluster.",
     "check": "Say which outputs are right without coordination, and why the others are not.",
     "client": "Print a Python class with the inputs and outputs of a program as methods.",
@@ -30,7 +31,9 @@ COMMANDS = {
     "ldfi": "Search for faults that break a program, or certify that there are none.",
     "maelstrom": "Run a program as a node of Jepsen's Maelstrom.",
     "members": "Show or change which nodes are the replicas of a log.",
+    "new": "Write a small project that runs: a service, its test and a cluster file.",
     "node": "Run one node of a cluster, in the foreground.",
+    "query": "Print rows of a running cluster or of a stopped store.",
     "repl": "Run one node step by step, and look at its rows.",
     "restore": "Make the data folders of a new cluster from a backup.",
     "run": "Run a cluster on this machine, each node as a process.",
@@ -39,10 +42,12 @@ COMMANDS = {
     "status": "Show whether a running cluster is healthy.",
     "torture": "Kill, stop and cut off real processes while clients use them.",
     "trace": "Draw a recorded run as an HTML page.",
+    "why": "Show how a row was derived, down to the stored rows.",
+    "why-not": "Show why no rule derives a row.",
 }
 """Every command with its summary, which is also the first line of its own help.
 
-Each command is the function of the same name in the module of the same name.
+Each command is the function of the same name in the module of the same name, with `_` for `-`.
 """
 
 INTERNAL_ERROR, INPUT_OUTPUT_ERROR = 70, 74
@@ -66,7 +71,8 @@ class Commands(click.Group):
         """Import a command."""
         if cmd_name not in COMMANDS:
             return None
-        command: click.Command = getattr(import_module(f"bloomish.cli.{cmd_name}"), cmd_name)
+        name = cmd_name.replace("-", "_")
+        command: click.Command = getattr(import_module(f"bloomish.cli.{name}"), name)
         return command
 
     def invoke(self, ctx: click.Context) -> Any:
