@@ -21,6 +21,8 @@ class ProgramError(BloomishError):
     """
 
     mend = former_name("mend", "fix")
+    more: tuple[ProgramError, ...] = ()
+    """The other mistakes of the same file."""
 
     @former_keywords(mend="fix")
     def __init__(
@@ -47,7 +49,7 @@ class ProgramError(BloomishError):
             first, *more = self.fix.splitlines()
             lines.append(f"  help: {first}")
             lines += [f"        {line}" for line in more]
-        return "\n".join(lines)
+        return "\n\n".join(("\n".join(lines), *map(str, self.more)))
 
 
 def counted(number: int, noun: str) -> str:

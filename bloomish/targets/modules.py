@@ -18,6 +18,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.limits import EXPRESSION
 from bloomish.readers.text import read_text
+from bloomish.targets.more_mistakes import more_mistakes
 
 _RELATIVE = re.compile(r"^\s*from\s+\.", re.MULTILINE)
 
@@ -49,6 +50,9 @@ def run_file(path: Path) -> types.ModuleType:
         exec(compile(text, str(path), "exec", dont_inherit=True), module.__dict__)
     except SyntaxError as error:
         _refuse_syntax(error)
+    except ProgramError as error:
+        error.more = tuple(more_mistakes(error, text, module.__dict__))
+        raise
     except BloomishError:
         raise
     except (Exception, SystemExit) as error:

@@ -1,0 +1,107 @@
+"""Finds the other mistakes of a program file, after Python has stopped at the first.
+
+The wrong statement is left out, and its class runs again.  So is whatever names something that was
+left out: its errors would only follow from the first.  Of the rest of the file, only declarations
+run, so that nothing starts with half a program.
+"""
+
+from __future__ import annotations
+
+import ast
+import warnings
+from typing import Any
+
+from bloomish.ir.errors import ProgramError
+
+MOST = 20
+"""How many mistakes one load reports."""
+_DEFINITIONS = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+
+
+def more_mistakes(first: ProgramError, text: str, names: dict[str, Any]) -> list[ProgramError]:
+    """Return the further mistakes of a file, whose globals are `names`, in the order of lines."""
+    file, found = names["__file__"], [first]
+    statements = ast.parse(text).body
+    wrong = _around(statements, first, file)
+    if not isinstance(wrong, ast.ClassDef):
+        return []
+    missing: set[str] = set()
+    error: ProgramError | None = first
+    for statement in statements[statements.index(wrong) :]:
+        if not _declares(statement):
+            missing |= _assigned(statement)
+            continue
+        while len(found) < MOST:
+            if error is not None and not _leave_out(statement, error, file, missing):
+                missing |= _assigned(statement)
+                break
+            if (error := _run(statement, names, missing)) is None:
+                break
+            found.append(error)
+        error = None
+    return sorted(found[1:], key=lambda one: one.span.line)
+
+
+def _run(statement: ast.stmt, names: dict[str, Any], missing: set[str]) -> ProgramError | None:
+    """Run a statement without its parts that need a missing name; return its mistake."""
+    if isinstance(statement, ast.ClassDef):
+        for part in list(statement.body):
+            if _named(part) & missing:
+                statement.body.remove(part)
+                missing |= _assigned(part)
+        statement.body = statement.body or [ast.copy_location(ast.Pass(), statement)]
+    if _named(statement) & missing:
+        missing |= _assigned(statement)
+        return None
+    try:
+        code = compile(ast.Module([statement], []), names["__file__"], "exec", dont_inherit=True)
+        with warnings.catch_warnings(action="ignore"):
+            exec(code, names)
+    except ProgramError as error:
+        return error
+    except Exception:  # it may follow from what was left out; the next load reports it if not
+        missing |= _assigned(statement)
+    return None
+
+
+def _leave_out(statement: ast.stmt, error: ProgramError, file: str, missing: set[str]) -> bool:
+    """Take the wrong part out of a class; return whether there is such a part."""
+    if not isinstance(statement, ast.ClassDef):
+        return False
+    wrong = _around(statement.body, error, file)
+    if wrong is not None:
+        statement.body.remove(wrong)
+        missing |= _assigned(wrong)
+    return wrong is not None
+
+
+def _around(statements: list[ast.stmt], error: ProgramError, file: str) -> ast.stmt | None:
+    if error.span.file != file:
+        return None
+    line = error.span.line
+    return next((one for one in statements if one.lineno <= line <= (one.end_lineno or 0)), None)
+
+
+def _declares(statement: ast.stmt) -> bool:
+    """Return whether a statement only defines names, and calls nothing but `variables`."""
+    if isinstance(statement, (*_DEFINITIONS, ast.Import, ast.ImportFrom)):
+        return True
+    calls = (part for part in ast.walk(statement) if isinstance(part, ast.Call))
+    is_assignment = isinstance(statement, (ast.Assign, ast.AnnAssign))
+    return is_assignment and all(ast.unparse(call.func) == "variables" for call in calls)
+
+
+def _named(statement: ast.stmt) -> set[str]:
+    parts = ast.walk(statement)
+    return {
+        part.id if isinstance(part, ast.Name) else part.attr
+        for part in parts
+        if isinstance(part, (ast.Name, ast.Attribute)) and isinstance(part.ctx, ast.Load)
+    }
+
+
+def _assigned(statement: ast.stmt) -> set[str]:
+    if isinstance(statement, _DEFINITIONS):
+        return {statement.name}
+    names = (part for part in ast.walk(statement) if isinstance(part, ast.Name))
+    return {name.id for name in names if isinstance(name.ctx, ast.Store)}
