@@ -76,20 +76,26 @@ __all__ = [
     "either",
     "eventually",
     "field",
+    "formatted",
     "function",
     "ghost",
+    "greatest",
     "here",
     "index",
     "input",
     "invariant",
     "join",
+    "joined",
     "launch",
+    "least",
     "max_",
     "min_",
     "not_",
     "notin",
     "now",
+    "one_of",
     "operation",
+    "or_zero",
     "output",
     "partition",
     "periodic",
@@ -109,6 +115,7 @@ __all__ = [
     "timer",
     "use",
     "variables",
+    "when",
 ]
 
 if TYPE_CHECKING:
@@ -155,6 +162,7 @@ if TYPE_CHECKING:
         table,
     )
     from bloomish.notation.embedding import use
+    from bloomish.notation.everyday import formatted, greatest, joined, least, one_of
     from bloomish.notation.functions import function
     from bloomish.notation.lattices import (
         Antichain,
@@ -186,7 +194,8 @@ if TYPE_CHECKING:
         task,
         timer,
     )
-    from bloomish.notation.terms import either, not_
+    from bloomish.notation.terms import either, not_, when
+    from bloomish.notation.zeros import or_zero
     from bloomish.readers.sql.embed import sql
 
 if TYPE_CHECKING:
@@ -246,6 +255,7 @@ _WORDS = {
         "channel const eventually input invariant output periodic roster scratch table"
     ),
     "bloomish.notation.embedding": "use",
+    "bloomish.notation.everyday": "formatted greatest joined least one_of",
     "bloomish.notation.functions": "function",
     "bloomish.notation.lattices": (
         "Antichain Bool GCounter Lattice Lex LWWRegister MapUnion Max Min MVRegister ORSet "
@@ -254,7 +264,8 @@ _WORDS = {
     "bloomish.notation.program": "Program Service compile",
     "bloomish.notation.service": "counter operation partition query remember task timer",
     "bloomish.notation.promises": "assume converged ghost protocol",
-    "bloomish.notation.terms": "either not_",
+    "bloomish.notation.terms": "either not_ when",
+    "bloomish.notation.zeros": "or_zero",
     "bloomish.readers.sql.embed": "sql",
 }
 """Modules, and the words of the language that they define."""

@@ -89,6 +89,8 @@ class Scope:
                 return self._merged(self._type(expr), left, right)
             case ir.Binary(op, left, right):
                 return self._binary(op, self.value(left), self.value(right))
+            case ir.When():
+                return self._when(expr)
             case ir.Size(of):
                 assert not isinstance(of, str)
                 return self._method("size", of, (), INT)
@@ -126,6 +128,12 @@ class Scope:
             return self.checker.expr(expr, self.types)
         except Clash:
             raise Unsupported(f"`{expr_text(expr)}` has no type") from None
+
+    def _when(self, expr: ir.When) -> Value:
+        type_, holds = self._type(expr), self.truth(expr.test)
+        yes, no = (self.column(side, type_) for side in (expr.then, expr.otherwise))
+        bottom = FALSE if yes.bottom == no.bottom == FALSE else if_(holds, yes.bottom, no.bottom)
+        return Value(if_(holds, yes.term, no.term), yes.type, bottom)
 
     def _merged(self, type_: ir.Type, left: ir.Expr, right: ir.Expr) -> Value:
         values, plain = self.values, carrier(type_)

@@ -8,12 +8,23 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.analysis.logic.clauses import Encoder, Moment
 from bloomish.analysis.logic.expressions import OPERATORS, Scope
-from bloomish.analysis.logic.formulas import FALSE, Term, and_, equal, exists, not_, number, or_
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    Term,
+    and_,
+    equal,
+    exists,
+    if_,
+    not_,
+    number,
+    or_,
+)
 from bloomish.analysis.logic.values import is_ordered
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.checks.type_relations import BOOL, FLOAT, INT
+from bloomish.checks.type_relations import BOOL, FLOAT, INT, STR
 from bloomish.ir.binding import assignments, ranged
 from bloomish.ir.walk import parts
+from bloomish.lattices.plain_methods import OF_TEXT
 
 TOTAL = (*OPERATORS, "value", "when_true", "contains", "size", "is_empty", "at", "contains_key")
 """Methods of built-in lattices that never raise."""
@@ -39,6 +50,8 @@ def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
         if isinstance(node, ir.Binary) and node.op in ("and", "or"):
             first = scope.truth(node.left)
             return or_(inner[0], and_(first if node.op == "and" else not_(first), inner[1]))
+        if isinstance(node, ir.When):
+            return or_(inner[0], if_(scope.truth(node.test), inner[1], inner[2]))
         return or_(*inner, _itself(scope, node))
 
     raised = {place: raises(literal) for place, literal in enumerate(rule.body)}
@@ -78,6 +91,8 @@ def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
             receiver = operands[0].type
             declared = scope.checker.schema.lattices
             if method in TOTAL and getattr(receiver, "name", "") not in declared:
+                return FALSE
+            if receiver == STR and method in OF_TEXT and OF_TEXT[method].total:
                 return FALSE
             name = (".", method)
         case ir.Field(_, place, type_):

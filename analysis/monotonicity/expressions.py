@@ -93,6 +93,9 @@ class ExpressionTypes:
                 return Typed(self._opposite(plainly(inner), inner), inner.kept, None, inner.cells)
             case ir.Binary():
                 return self._binary(term)
+            case ir.When(test=test, then=then, otherwise=otherwise):
+                parts = self._structure((test, then, otherwise))
+                return Typed(parts.way, Kept.PLAIN, None, parts.cells) if parts.cells else FIXED
             case ir.Call(function=name, args=args):
                 return self._call(name, args)
             case ir.Method(name=name, receiver=receiver, args=args):

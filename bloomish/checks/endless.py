@@ -17,7 +17,7 @@ from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 _PATHS = 200
 """The most chains of rules that are followed from one rule."""
-_MAY_END = (ir.Aggregate, ir.Random, ir.Call, ir.Method, ir.Field)
+_MAY_END = (ir.Aggregate, ir.Random, ir.Call, ir.Method, ir.Field, ir.When)
 """What can give another value or no row in a later round."""
 _BELOW = {">": 1, ">=": 1, "<": -1, "<=": -1}
 """For `x op constant`: the direction in which x can move without making it false."""

@@ -6,6 +6,7 @@ A value of a Max, Min or Bool column counts as the plain value that it carries.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from string import Formatter
 from typing import assert_never
 
 from bloomish import ir
@@ -30,6 +31,7 @@ from bloomish.ir.errors import ProgramError, counted
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices.methods import NoSuchMethod, method_of
+from bloomish.lattices.plain_methods import OF_TEXT, plain_methods
 from bloomish.lattices.structure import ARITY, expand
 from bloomish.lattices.values import Misfit, Values
 
@@ -80,6 +82,8 @@ class ExpressionChecker:
                 return BOOL
             case ir.Binary(op, left, right):
                 return self._binary(op, left, right, variables)
+            case ir.When():
+                return self._when(expr, variables)
             case ir.Call(name, args):
                 return self._call(name, args, variables)
             case ir.Method():
@@ -194,6 +198,19 @@ class ExpressionChecker:
                 "compare it with something",
             )
 
+    def _when(self, expr: ir.When, variables: Mapping[str, ir.Type]) -> ir.Type:
+        test = plain(self.expr(expr.test, variables))
+        if test != BOOL:
+            what = f"`{expr_text(expr.test)}` is {type_text(test)}, but `when` takes a condition"
+            raise Clash("TYP06", what, "compare it with something")
+        one, two = (self.expr(side, variables) for side in (expr.then, expr.otherwise))
+        if one == two:
+            return one
+        for type_, other in ((plain(one), expr.otherwise), (plain(two), expr.then)):
+            if self.misfit(other, type_, variables) is None:
+                return type_
+        return join(one, two)
+
     def _call(
         self, name: str, args: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]
     ) -> ir.Type:
@@ -220,15 +237,8 @@ class ExpressionChecker:
         receiver = self.expr(expr.receiver, variables)
         args = tuple(self.expr(arg, variables) for arg in expr.args)
         text = expr_text(expr.receiver)
-        if receiver == ANY:
-            return ANY
         if not isinstance(receiver, ir.Lattice):
-            raise Clash(
-                "LAT01",
-                f"`{text}.{expr.name}(...)`: `{text}` is {type_text(receiver)}, "
-                "and only lattice values have methods",
-                "compute it in a function marked @function",
-            )
+            return self._plain_method(expr, receiver, variables)
         try:
             method = method_of(self.schema.lattices, receiver, expr.name)
         except NoSuchMethod as error:
@@ -252,6 +262,38 @@ class ExpressionChecker:
                         f"use a value of type {type_text(type_)}",
                     )
         return method.result(receiver, args)
+
+    def _plain_method(
+        self, expr: ir.Method, receiver: ir.Type, variables: Mapping[str, ir.Type]
+    ) -> ir.Type:
+        methods, text = plain_methods(receiver), expr_text(expr.receiver)
+        call = f"`{text}.{expr.name}(...)`"
+        if expr.name not in methods:
+            if receiver == ANY and expr.name not in OF_TEXT:
+                return ANY
+            fix = f"its methods are {', '.join(methods)}; " if methods else ""
+            fix += "compute anything else in a function marked @function"
+            if receiver == ANY:
+                fix = (
+                    f"declare its column as str, or write `field(({text},), 0, str).{expr.name}()`"
+                )
+            what = f"{call}: `{text}` is {type_text(receiver)}, which has no such method"
+            raise Clash("LAT01", what, fix)
+        method = methods[expr.name]
+        wanted, given = method.parameters, len(expr.args)
+        if given < len(wanted) - method.optional or (given > len(wanted) and not method.more):
+            raise Clash(
+                "LAT03",
+                f"{call} takes {counted(len(wanted), 'argument')}, not {given}",
+                f"their types are ({', '.join(map(type_text, wanted))})",
+            )
+        for arg, type_ in zip(expr.args, wanted, strict=False):
+            if (problem := self.misfit(arg, type_, variables)) is not None:
+                what = f"{call} takes {type_text(type_)}, but `{expr_text(arg)}` is {problem}"
+                raise Clash("LAT03", what, f"use a value of type {type_text(type_)}")
+        if expr.name == "format":
+            _check_template(expr.receiver, given)
+        return method.result
 
     def _field(self, expr: ir.Field, variables: Mapping[str, ir.Type]) -> ir.Type:
         of, text = plain(self.expr(expr.of, variables)), expr_text(expr.of)
@@ -288,7 +330,7 @@ class ExpressionChecker:
                 raise Clash("TYP10", f"`size({of})`: `{of}` is not a roster of this program")
             return INT
         type_ = self.expr(of, variables)
-        if type_ == ANY:
+        if type_ in (ANY, BYTES, *TEXTS) or isinstance(type_, ir.TupleOf):
             return INT
         if isinstance(type_, ir.Lattice):
             core = expand(type_)
@@ -297,7 +339,7 @@ class ExpressionChecker:
         raise Clash(
             "TYP10",
             f"`size({expr_text(of)})`: {type_text(type_)} has no size",
-            "`size` takes sets, maps and rosters; to count rows write `count()` in a head",
+            "`size` takes texts, tuples, sets, maps and rosters; `count()` in a head counts rows",
         )
 
     # -------------------------------------------------------------------- columns
@@ -405,6 +447,22 @@ class ExpressionChecker:
                 f"write `{fix}`",
             )
         return items
+
+
+def _check_template(template: ir.Expr, values: int) -> None:
+    """Refuse a template that a caller could choose, or that looks into its values."""
+    fix = 'write a `{}` for each value: `formatted("{}: {:.2f}", item, price)`'
+    if not isinstance(template, ir.Const):
+        raise Clash("LAT03", f"the template `{expr_text(template)}` is not a constant", fix)
+    try:
+        fields = [one for one in Formatter().parse(str(template.value)) if one[1] is not None]
+    except ValueError as error:
+        raise Clash("LAT03", f"the template {expr_text(template)}: {error}", fix) from None
+    for place, (_, name, spec, _) in enumerate(fields):
+        number = name or str(place)
+        if not number.isdecimal() or int(number) >= values or "{" in (spec or ""):
+            what = f"the template {expr_text(template)} has no value for `{{{name}}}`"
+            raise Clash("LAT03", what, fix)
 
 
 def _no_elements(text: str, type_: ir.Type) -> Clash:

@@ -139,7 +139,7 @@ class _Rule:
                 return UP if monotone and moves <= {FIXED, UP} else UNKNOWN
             case ir.Method():
                 return self._method(expr)
-            case ir.TupleExpr() | ir.SetExpr() | ir.MapExpr() | ir.Field():
+            case ir.TupleExpr() | ir.SetExpr() | ir.MapExpr() | ir.Field() | ir.When():
                 return UNKNOWN
             case ir.Const() | ir.Wild() | ir.Here() | ir.Now() | ir.TickNumber() | ir.Random():
                 return FIXED

@@ -52,6 +52,7 @@ from bloomish.ir.nodes import (
     Type,
     Unary,
     Var,
+    When,
     Wild,
 )
 
@@ -107,5 +108,6 @@ __all__ = [
     "Type",
     "Unary",
     "Var",
+    "When",
     "Wild",
 ]

@@ -113,6 +113,15 @@ class Binary:
 
 
 @dataclass(frozen=True, slots=True)
+class When:
+    """`when(test, then, otherwise)`: a conditional value.  Only the chosen one is computed."""
+
+    test: Expr
+    then: Expr
+    otherwise: Expr
+
+
+@dataclass(frozen=True, slots=True)
 class Call:
     """A call of a user's `@function`; the name is the one in `Program.functions`."""
 
@@ -122,7 +131,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """A call of a lattice's method, as in `voters.contains(x)`."""
+    """A call of a method of a lattice or a text, as in `voters.contains(x)`."""
 
     name: str
     receiver: Expr
@@ -131,7 +140,7 @@ class Method:
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """The size of a lattice value (an expression) or of a roster (its name)."""
+    """The size of a lattice value, text or tuple (an expression), or of a roster (its name)."""
 
     of: Expr | str
 
@@ -216,7 +225,7 @@ class Aggregate:
 
 Expr = (
     Var | Wild | Const | Unary | Binary | Call | Method | Size | Here | Now | TickNumber
-    | Random | TupleExpr | SetExpr | MapExpr | Field
+    | Random | TupleExpr | SetExpr | MapExpr | Field | When
 )  # fmt: skip
 HeadArg = Expr | Aggregate
 

@@ -33,8 +33,12 @@ class Writer:
         return name
 
     def word(self, name: str) -> str:
-        """Return the text that refers to a function or to a name of the language."""
+        """Return the text that refers to a lattice or to a name of the language."""
         return name
+
+    def function(self, name: str) -> str:
+        """Return the text that refers to a user's function."""
+        return self.word(name)
 
     def type(self, type_: ir.Type) -> str:
         """Return the text of a type."""
@@ -66,8 +70,10 @@ class Writer:
                 return self._call("not_", self.expr(operand))
             case ir.Binary():
                 return self._binary(expr)
+            case ir.When(test, then, otherwise):
+                return self._call("when", self._list((test, then, otherwise)))
             case ir.Call(function, args):
-                return self._call(function, self._list(args))
+                return f"{self.function(function)}({self._list(args)})", _PRIMARY
             case ir.Method(name, receiver) if name[0] == ".":  # see `notation/fields.py`
                 return f"{self._term(receiver, _PRIMARY)}{name}", _PRIMARY
             case ir.Method(name, receiver, args):

@@ -50,6 +50,8 @@ def expr(old: ir.Expr, change: Change) -> ir.Expr:
             return ir.Unary(op, expr(operand, change))
         case ir.Binary(op, left, right):
             return ir.Binary(op, expr(left, change), expr(right, change))
+        case ir.When(test, then, otherwise):
+            return ir.When(*_all((test, then, otherwise), change))
         case ir.Call(function, args):
             return ir.Call(function, _all(args, change))
         case ir.Method(method, receiver, args):

@@ -33,6 +33,8 @@ def parts(node: ir.HeadArg | ir.Literal) -> tuple[ir.Expr, ...]:
             return () if isinstance(of, str) else (of,)
         case ir.Method(_, receiver, args):
             return (receiver, *args)
+        case ir.When(test, then, otherwise):
+            return (test, then, otherwise)
         case ir.MapExpr(pairs):
             return tuple(part for pair in pairs for part in pair)
         case ir.Var() | ir.Const() | ir.Wild():

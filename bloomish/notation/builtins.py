@@ -74,12 +74,12 @@ def random() -> Term:
 
 
 def size(of: Any) -> Term:
-    """Return the number of elements of a lattice value, or of nodes in a roster."""
+    """Return the length of a text or a tuple, or the size of a lattice value or a roster."""
     if isinstance(of, Collection):
         if of.kind != "roster":
             fail(
                 "TYP10",
-                f"`size({of.name})`: only rosters and lattice values have a size",
+                f"`size({of.name})`: of all collections, only a roster has a size",
                 f"count rows in a head: `n(count()) <= {of.name}(...)`",
             )
         return Expression(ir.Size(of.name), frozenset({of}))

@@ -27,6 +27,7 @@ from bloomish.notation.patterns import without_patterns
 from bloomish.notation.recorded import Boundary, Given, Reference, Stated
 from bloomish.notation.scope import Scope
 from bloomish.notation.terms import Built
+from bloomish.notation.zeros import with_zeros
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +98,11 @@ class _Builder:
             statements = scope_of(base).statements
             for stated in statements.rules:
                 self.state(stated, base)
+                if (zeros := with_zeros(stated, self.collections)) is not None:
+                    scratch, matched, unmatched = zeros
+                    self.add(scratch)
+                    self.state(matched, base)
+                    self.state(unmatched, base)
             for given in statements.facts:
                 self.refer(given.span, frozenset({given.collection}))
                 self.given.append(given)

@@ -140,6 +140,14 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
     names the one that the user wrote.
     """
     node = enclosing(user_frame(), _ASKING, _asks)
+    choice = enclosing(user_frame(), (ast.IfExp,))
+    # Python may attribute the test of `a if x < y else b` to the comparison.
+    if isinstance(choice, ast.IfExp) and (node is choice or ast.unparse(choice.test) == shown):
+        parts = ", ".join(map(ast.unparse, (choice.test, choice.body, choice.orelse)))
+        fix = f"write `when({parts})`"
+        if isinstance(choice.body, ast.Compare) and isinstance(choice.body.left, ast.Call):
+            fix = "put the condition into the body of a rule"
+        _python_if(shown, fix)
     if isinstance(node, ast.BoolOp):
         word = "and" if isinstance(node.op, ast.And) else "or"
         fix = (
@@ -173,16 +181,12 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
         fail(
             "PYT07",
             f"Python's `{name}` cannot be part of a rule",
-            f"the aggregate is `{name}_(x)`, in the head of a rule"
-            if name in ("min", "max")
+            f"write `{_OF_TWO[name]}(a, b)`; the aggregate is `{name}_(x)`, in the head of a rule"
+            if name in _OF_TWO
             else "compute it in a Python function marked @function",
         )
-    if isinstance(node, (ast.If, ast.IfExp, ast.While, ast.Assert)):
-        fail(
-            "PYT05",
-            f"Python cannot test `{shown}` here: its value is known only when the rule runs",
-            "put the condition into the body of a rule",
-        )
+    if isinstance(node, (ast.If, ast.While, ast.Assert)):
+        _python_if(shown, "put the condition into the body of a rule")
     fail(
         "PYT08",
         f"`{shown}` is neither true nor false yet: its value is known only when the rule runs",
@@ -191,15 +195,30 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
     )
 
 
+def _python_if(shown: str, fix: str) -> NoReturn:
+    what = f"Python cannot test `{shown}` here: its value is known only when the rule runs"
+    fail("PYT05", what, fix)
+
+
 def python_in(values: str) -> NoReturn:
     """Refuse `x in values`."""
-    fail(
-        "PYT03",
-        "Python's `in` cannot be part of a rule",
-        f"write `{values}.contains(x)` or `each(x, {values})`",
-    )
+    fix = f"one_of(x, {values})"
+    match enclosing(user_frame(), (ast.Compare,)):
+        case ast.Compare(value, [ast.In() | ast.NotIn() as op], [among]):
+            fix = f"one_of({ast.unparse(value)}, {ast.unparse(among)})"
+            fix = f"not_({fix})" if isinstance(op, ast.NotIn) else fix
+    fail("PYT03", "Python's `in` cannot be part of a rule", f"write `{fix}`")
 
 
+def python_join() -> None:
+    """Refuse `", ".join(x)`, if that is why Python iterates over a term."""
+    match enclosing(user_frame(), (ast.Call,)):
+        case ast.Call(ast.Attribute(separator, "join"), [texts]):
+            fix = f"write `joined({ast.unparse(separator)}, {ast.unparse(texts)})`"
+            fail("PYT10", "Python's `join` cannot be part of a rule", fix)
+
+
+_OF_TWO = {"max": "greatest", "min": "least"}
 _ASKING = (
     ast.Compare, ast.BoolOp, ast.UnaryOp, ast.If, ast.IfExp, ast.While, ast.Assert, ast.Call,
 )  # fmt: skip

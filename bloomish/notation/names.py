@@ -50,9 +50,13 @@ class Names(Writer):
         return self.variables[name]
 
     def word(self, name: str) -> str:
-        """Name something of the language, or a function or lattice of the user; import it."""
+        """Name something of the language, or a lattice of the user; import it."""
         if name in bloomish.LANGUAGE or name in _INTERNAL:
             return self.imported(_INTERNAL.get(name, "bloomish"), name)
+        return self.function(name)
+
+    def function(self, name: str) -> str:
+        """Name a function of the user, which may be called like a word of the language."""
         module, _, qualified = self.sources[name].partition(":")
         self.imports.setdefault(module, {})[qualified.partition(".")[0]] = name
         return name
@@ -171,6 +175,7 @@ _WORDS: dict[type, set[str]] = {
     ir.Random: {"random"},
     ir.Size: {"size"},
     ir.TickNumber: {"tick_number"},
+    ir.When: {"when"},
 }
 
 

@@ -44,7 +44,7 @@ class Term(Operand):
         """Return whether the expression may be a condition by itself."""
         if isinstance(self._expr, ir.Const):  # only a printed program has `lift(False)`
             return isinstance(self._expr.value, bool)
-        return isinstance(self._expr, (ir.Method, ir.Call, ir.Field))
+        return isinstance(self._expr, (ir.Method, ir.Call, ir.Field, ir.When))
 
     def __repr__(self) -> str:
         return expr_text(self._expr)
@@ -62,7 +62,7 @@ class Term(Operand):
                 "PYT09",
                 f"{converter} cannot convert `{self!r}`: its value is known only when the rule "
                 "runs",
-                "join text with `+`, or convert in a function marked @function",
+                f'write `formatted("{{}}", {self!r})`, with your text around the braces',
             )
         return repr(self)
 
@@ -115,6 +115,9 @@ class Term(Operand):
         term = operand(self, "`-`")
         return Expression(ir.Unary("-", term._expr), term._uses)
 
+    def __abs__(self) -> Term:
+        return when(self < -self, -self, self)
+
     # lattices and conditions
 
     def __or__(self, other: Any) -> Term:
@@ -163,6 +166,7 @@ class Term(Operand):
     def __iter__(self) -> Iterator[Any]:
         if type(self) is Var and scope.current() is None:
             return iter((self,))  # `(x,) = variables("x")`
+        mistakes.python_join()
         fail(
             "PYT10",
             f"Python cannot iterate over `{self!r}`: its value is known only when the rule runs",
@@ -216,9 +220,6 @@ class Term(Operand):
 
     def __xor__(self, other: Any) -> NoReturn:
         self._no_such("`^`")
-
-    def __abs__(self) -> NoReturn:
-        self._no_such("`abs`")
 
     def __round__(self, digits: Any = None) -> NoReturn:
         self._no_such("`round`")
@@ -496,6 +497,13 @@ def not_(condition: Any) -> Condition:
     """Hold if the condition does not: `not_(voters.contains(x))`."""
     test = _test(condition, "not_")
     return Condition(ir.Unary("not", test._expr), test._uses)
+
+
+def when(condition: Any, then: Any, otherwise: Any) -> Term:
+    """Return `then` if the condition holds, else `otherwise`: `when(n > 0, total / n, 0)`."""
+    terms = (_test(condition, "when"), operand(then, "`when`"), operand(otherwise, "`when`"))
+    uses = NOTHING.union(*(term._uses for term in terms))
+    return Expression(ir.When(*(term._expr for term in terms)), uses)
 
 
 class Variables(tuple[Var, ...]):

@@ -145,6 +145,8 @@ class Compiler:
                 return self._merge(expr, left, right)
             case ir.Binary(op, left, right):
                 return ("binary", op, self(left), self(right))
+            case ir.When():
+                return self._when(expr)
             case ir.Here():
                 return ("here",)
             case ir.Now():
@@ -186,6 +188,14 @@ class Compiler:
                 raise TypeError("`_` has no value")
             case _:
                 assert_never(expr)
+
+    def _when(self, expr: ir.When) -> Data:
+        chosen: Data = ("when", self(expr.test), self(expr.then), self(expr.otherwise))
+        common = self._callbacks.expressions.widened(expr, self._types)
+        if common is None:
+            return chosen
+        misfit = self._callbacks.misfit(self._rule, "when", common)
+        return ("conform", type_data(self._callbacks.values, common), misfit, chosen)
 
     def _fast(self, name: str) -> str | None:
         """Return the engine's name of a function that it has itself."""

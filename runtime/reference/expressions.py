@@ -11,16 +11,19 @@ import math
 import operator
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from hashlib import blake2b
 from typing import Any, assert_never
 
 from bloomish import ir
 from bloomish.checks.expression_types import Clash, ExpressionChecker
+from bloomish.checks.type_relations import ANY, plain
 from bloomish.ir import limits
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
 from bloomish.lattices.methods import method_of
+from bloomish.lattices.plain_methods import plain_methods
 from bloomish.lattices.records import with_records
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit, Values, shortened
 
@@ -99,6 +102,12 @@ class Expressions:
                 return self._merge(expr, sub(left), sub(right), types)
             case ir.Binary(op, left, right):
                 return _apply(_BINARY[op], sub(left), sub(right))
+            case ir.When(test, then, otherwise):
+                holds, yes, no = sub(test), sub(then), sub(otherwise)
+                if (common := self.widened(expr, types)) is not None:
+                    widen = partial(_call, "when", self.values.conform(common))
+                    yes, no = _apply(widen, yes), _apply(widen, no)
+                return lambda match: yes(match) if truth(holds(match)) else no(match)
             case ir.Call(function, args):
                 return _apply(self._function(function), *map(sub, args))
             case ir.Method(_, receiver, args):
@@ -148,6 +157,12 @@ class Expressions:
         except Clash:
             return ir.Plain("Any")
 
+    def widened(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
+        """Return the type to which `when` converts its value, as 0 to 0.0, or None."""
+        common = self.type(expr, types)
+        sides = {plain(self.type(side, types)) for side in (expr.then, expr.otherwise)}
+        return None if common == ANY or sides == {plain(common)} else common
+
     def _merge(
         self, expr: ir.Expr, left: Compiled, right: Compiled, types: Mapping[str, ir.Type]
     ) -> Compiled:
@@ -168,7 +183,10 @@ class Expressions:
         """
         name, lattice = expr.name, self.lattice(expr.receiver, types)
         if lattice is None:
-            raise TypeError(f"{name}: its receiver is not of a lattice type")
+            found = plain_methods(self.type(expr.receiver, types)).get(name)
+            if found is None:
+                raise TypeError(f"{name}: its receiver is not of a lattice type")
+            return partial(_call, name, found.run)
         spec = method_of(self.values.declared, lattice, name)
         function = spec.bind(self.values, lattice)
         result = self.values.conform(self.type(expr, types))
@@ -365,7 +383,7 @@ def _union(a: Any, b: Any) -> Any:
 
 
 def _length(value: Any) -> Any:
-    if isinstance(value, (frozenset, tuple)):
+    if isinstance(value, (frozenset, tuple, str, bytes)):
         return len(value)
     raise Failure(f"size({value!r}): it has no size")
 

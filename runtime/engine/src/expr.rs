@@ -22,6 +22,8 @@ pub enum Expr {
     Not(Box<Expr>),
     And(Box<Expr>, Box<Expr>),
     Or(Box<Expr>, Box<Expr>),
+    /// The second expression if the first one holds, else the third.
+    When(Box<Expr>, Box<Expr>, Box<Expr>),
     Arith(Arith, Box<Expr>, Box<Expr>),
     Compare(Compare, Box<Expr>, Box<Expr>),
     Merge(Option<Lattice>, Box<Expr>, Box<Expr>),
@@ -183,7 +185,7 @@ impl Expr {
                 vec![a, b]
             }
             Expr::Arith(_, a, b) | Expr::Compare(_, a, b) | Expr::Merge(_, a, b) => vec![a, b],
-            Expr::At(a, b, c) => vec![a, b, c],
+            Expr::At(a, b, c) | Expr::When(a, b, c) => vec![a, b, c],
             Expr::Call(_, all) | Expr::Tuple(all) | Expr::Set(all) => all.iter().collect(),
             Expr::Map(pairs) => pairs.iter().flat_map(|(key, value)| [key, value]).collect(),
             Expr::Field(field) => vec![&field.of],
@@ -227,6 +229,9 @@ impl Expr {
             }
             Expr::Or(left, right) => {
                 Ok(bool_word(left.truth(regs, env)? || right.truth(regs, env)?))
+            }
+            Expr::When(test, then, otherwise) => {
+                if test.truth(regs, env)? { then } else { otherwise }.eval(regs, env)
             }
             Expr::Arith(op, left, right) => {
                 let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);

@@ -428,6 +428,8 @@ fn normal_antichain(
 pub fn length(interner: &Interner, word: Word) -> Option<usize> {
     match interner.value(word) {
         Value::Tuple(items) | Value::Set(items) => Some(items.len()),
+        Value::Str(text) => Some(text.read(&mut [0; 9]).chars().count()),
+        Value::Bytes(bytes) => Some(bytes.len()),
         _ => None,
     }
 }

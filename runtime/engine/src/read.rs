@@ -106,6 +106,7 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
         "size" => Expr::Size(sub(0, interner)?),
         "contains" => Expr::Contains(sub(0, interner)?, sub(1, interner)?),
         "at" => Expr::At(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
+        "when" => Expr::When(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
         "here" => Expr::Here,
         "now" => Expr::Now,
         "tick" => Expr::TickNumber,

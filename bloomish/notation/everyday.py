@@ -1,0 +1,57 @@
+"""Words for what Python's own spelling cannot say in a rule: `when`, `greatest`, `one_of`, ..."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from bloomish import ir
+from bloomish.notation.source import fail
+from bloomish.notation.terms import Condition, Term, either, lift, operand, when
+
+
+def _paired(terms: Sequence[Term], combine: Callable[[Term, Term], Term]) -> Term:
+    """Combine terms in a balanced tree, so that a long list gives no deep expression."""
+    if len(terms) == 1:
+        return terms[0]
+    half = len(terms) // 2
+    return combine(_paired(terms[:half], combine), _paired(terms[half:], combine))
+
+
+def greatest(first: Any, second: Any, *more: Any) -> Term:
+    """Return the greatest of these values: `greatest(n, 0)`.  The aggregate is `max_`."""
+    terms = [operand(value, "`greatest`") for value in (first, second, *more)]
+    return _paired(terms, lambda a, b: when(a < b, b, a))
+
+
+def least(first: Any, second: Any, *more: Any) -> Term:
+    """Return the least of these values: `least(n, 100)`.  The aggregate is `min_`."""
+    terms = [operand(value, "`least`") for value in (first, second, *more)]
+    return _paired(terms, lambda a, b: when(b < a, b, a))
+
+
+def one_of(value: Any, values: Any) -> Term:
+    """Hold if the value is among the values: `one_of(state, ["paid", "sent"])`."""
+    term = operand(value, "`one_of`")
+    if isinstance(values, Term):
+        return values.contains(term)
+    if not isinstance(values, (list, tuple, set, frozenset)):
+        fail(
+            "TYP14",
+            f"`one_of` takes a list of values, not {values!r}",
+            f"write `one_of({term!r}, [{values!r}])`",
+        )
+    tests: list[Term] = [term == one for one in values]
+    if isinstance(values, (set, frozenset)):
+        tests.sort(key=repr)  # the order of a set differs from run to run
+    return _paired(tests, either) if tests else Condition(ir.Const(False))
+
+
+def joined(separator: Any, texts: Any) -> Term:
+    """Join a tuple of texts: `joined(", ", names)` is Python's `", ".join(names)`."""
+    return lift(separator).join(tuple(texts) if isinstance(texts, list) else texts)
+
+
+def formatted(template: str, *values: Any) -> Term:
+    """Put values into a text: `formatted("{}: {:.2f}", item, price)` is Python's `str.format`."""
+    return lift(template).format(*values)
