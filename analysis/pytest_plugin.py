@@ -11,6 +11,7 @@ The plugin is installed with the package. Tests take the functions as fixtures, 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -23,11 +24,10 @@ Assertion = Callable[..., None]
 def assert_verdict(target: Any, collection: str, *words: Word, replicas: int = 1) -> None:
     """Fail with the report on a collection unless it has one of these verdicts."""
     # Imported here because pytest loads plugins even if no test uses them.
-    from bloomish.analysis.checking import check
     from bloomish.analysis.report.text import render_verdict
 
     __tracebackhide__ = True
-    verdict = _verdict(check(target, replicas), collection)
+    verdict = _verdict(_report(target, replicas), collection)
     if verdict.word not in words:
         wanted = " or ".join(words)
         text = f"{collection} is not {wanted}\n{render_verdict(verdict)}"
@@ -41,16 +41,43 @@ def assert_monotone(target: Any, collection: str) -> None:
 
 
 def assert_coordination_free(target: Any, collection: str | None = None) -> None:
-    """Fail if the collection needs coordination; without a name, judge the whole program."""
-    from bloomish.analysis.checking import check
+    """Fail if the collection needs coordination; without a name, judge the whole program.
+
+    An operation of a service needs coordination if it is ordered.
+    """
     from bloomish.analysis.report.text import render_verdict
 
     __tracebackhide__ = True
-    report = check(target)
+    report = _report(target, 1)
     judged = report.verdicts if collection is None else [_verdict(report, collection)]
-    failed = [verdict for verdict in judged if verdict.word == "needs coordination"]
+    failed = [
+        one
+        for one in judged
+        if one.word == "needs coordination" or (one.kind, one.word) == ("input", "ordered")
+    ]
     if failed:
         pytest.fail("\n".join(map(render_verdict, failed)), pytrace=False)
+
+
+def _report(target: Any, replicas: int) -> Report:
+    """Return the report, in which a service has the classes of its operations as verdicts."""
+    from bloomish.analysis.checking import check, loaded
+    from bloomish.analysis.services.plan import plan_of
+    from bloomish.ir.externals import Externals
+    from bloomish.ir.service import is_source
+    from bloomish.notation.elaborate import Compiled
+
+    report, source = check(target, replicas), loaded(target)
+    verdicts = list(report.verdicts)
+    for role, (program, externals) in zip(report.replicas, source.programs, strict=False):
+        if is_source(program):
+            plan = plan_of(Compiled(program, externals or Externals()))
+            verdicts = [one for one in verdicts if one.role != role]
+            verdicts += (
+                Verdict(name, role, "input", one.word, "", program.span, one.reason)
+                for name, one in plan.decisions.items()
+            )
+    return replace(report, verdicts=tuple(verdicts))
 
 
 def _verdict(report: Report, collection: str) -> Verdict:

@@ -79,3 +79,11 @@ def test_the_fixtures_of_the_plugin(pytester: pytest.Pytester) -> None:
     result = pytester.runpytest(*given, "-p", "no:cacheprovider", "-q")
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["*reg  needs coordination*", "*overwrite*"])
+
+
+def test_the_verdict_on_an_operation_is_its_class(assert_verdict, assert_coordination_free) -> None:
+    bank = "bloomish.programs.services.bank"
+    assert_coordination_free(bank, "deposit")
+    assert_verdict(bank, "transfer", "ordered")
+    with pytest.raises(pytest.fail.Exception, match="transfer"):
+        assert_coordination_free(bank)
