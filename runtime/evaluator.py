@@ -11,12 +11,13 @@ come out (`frames`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from bloomish.ir import Span
 from bloomish.ir.text import row_text
+from bloomish.runtime.selection import Selection
 
 Row = tuple[object, ...]
 Arrival = tuple[str, Row]
@@ -211,6 +212,12 @@ class Evaluator(Protocol):
         """Return the rows of any collection after the rules of the last tick, in value order.
 
         This includes rows that the end of the tick clears, and leaves out rows of `<+`.
+        """
+
+    def select(self, selections: Sequence[Selection]) -> list[Iterator[list[Row]]]:
+        """Return the steps of each selection from `contents`, or raise TooBig.
+
+        Later ticks do not change what they find.
         """
 
     def fired(self) -> frozenset[str]:

@@ -8,7 +8,7 @@ reference evaluator, so both evaluators accept the same rows and report the same
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 
 from bloomish import _engine, ir
@@ -29,6 +29,7 @@ from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.reference.expressions import keyed
 from bloomish.runtime.reference.relation import CollectionSchema
 from bloomish.runtime.reference.series import series
+from bloomish.runtime.selection import HOLDS, STEP, WORK, Selection, TooBig
 
 
 def _tick_and_wake(engine: _engine.Node, waking: Sequence[str], now: float = 0.0) -> Tick:
@@ -157,6 +158,18 @@ class NativeEvaluator:
         if waking := waking_events(program):
             self.tick = partial(_tick_and_wake, self._engine, waking)
             self.series = partial(series, self.tick)
+
+    def select(self, selections: Sequence[Selection]) -> list[Iterator[list[Row]]]:
+        """Return the steps of each selection, or raise TooBig."""
+        found, work = [], WORK
+        for collection, tests, limit in selections:
+            given = [(column, HOLDS[op], value) for column, op, value in tests]
+            begun = self._engine.select(collection, given, limit, work, STEP)
+            if begun is None:
+                raise TooBig(collection)
+            steps, work = begun
+            found.append(steps)
+        return found
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""

@@ -38,6 +38,7 @@ from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.questions import REQUEST
 from bloomish.runtime.node.rejected_rows import RejectedRow
+from bloomish.runtime.selection import LIMIT, Comparison, Selection, in_order
 from bloomish.runtime.state.objects import SharedState
 
 if TYPE_CHECKING:
@@ -276,6 +277,43 @@ class RemoteNode(SharedState):
         """Return all rows of any collection after the last tick, in value order."""
         rows = await self._session.rows("contents", collection)
         return self._known(collection).received(rows)
+
+    async def select(
+        self, collection: str, where: Mapping[str, object] | None = None, limit: int | None = None
+    ) -> list[Row]:
+        """Return the rows that have these values in these columns, in value order.
+
+        The node filters the rows, and goes on with its work meanwhile.  It refuses a request that
+        is too big for that.  With a `limit`, only the first rows are returned.
+        """
+        known, tests = self._known(collection), []
+        for name, value in (where or {}).items() if known is not UNKNOWN else ():
+            if name not in known.names:
+                raise RequestFailed(
+                    f"{collection} has no column {name!r}; it has: {', '.join(known.names)}"
+                )
+            place = known.names.index(name)
+            (row,) = known.sendable([[value if one == name else None for one in known.names]])
+            tests.append(Comparison(place, "==", row[place]))
+        (rows,) = await self.selected([Selection(collection, tuple(tests), limit)])
+        return known.received(rows)
+
+    async def selected(self, selections: Sequence[Selection]) -> list[list[Row]]:
+        """Return the rows of several selections after the same tick, as the node sends them."""
+        asked = [
+            one._replace(limit=None) if (one.limit or 0) > LIMIT else one for one in selections
+        ]
+        rows, found, start = await self._session.rows("select", *asked), [], 0
+        for one in selections:
+            end = rows.index((), start)
+            found.append(in_order(rows[start:end])[: one.limit])
+            start = end + 1
+        return found
+
+    async def program_text(self) -> str:
+        """Return the node's program as JSON; that of a service as it was written."""
+        pieces: list[Any] = await self._session.rows("program")
+        return "".join(piece for (piece,) in pieces)
 
     async def status(self) -> dict[str, Any]:
         """Return the node's counters, its queues and the number of its last tick."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -38,7 +38,9 @@ from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.founding import Founding, why_unreachable
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.questions import REQUEST, Questions
+from bloomish.runtime.node.reading import NARROW, Reading, RequestError, read_selections
 from bloomish.runtime.node.rejected_rows import RejectedRow
+from bloomish.runtime.selection import TooBig
 
 WATCHABLE = ("output", "invariant")
 REJECTED_SHOWN = 100
@@ -51,10 +53,6 @@ REMEMBERED = 60.0
 """Seconds that a node remembers a client whose connection is lost."""
 UPDATE_MAXIMUM = FRAME_MAXIMUM // 2
 """Maximum size of one UPDATE message, in bytes."""
-
-
-class RequestError(Exception):
-    """A request cannot be answered; the text is sent to the client."""
 
 
 class NodeState(Protocol):
@@ -76,6 +74,9 @@ class NodeState(Protocol):
 
     def copy_of_store(self) -> bytes:
         """Return the node's store as one file, or raise RequestError."""
+
+    def commit_for_clients(self) -> bool:
+        """Commit all ticks so far.  Return whether clients may see their rows."""
 
     def wake(self) -> None:
         """Take a tick soon."""
@@ -129,6 +130,8 @@ class ClientRequests:
             "watch": self._watch,
             "unwatch": self._unwatch,
             "contents": self._contents,
+            "select": self._select,
+            "program": self._send_program,
             "status": self._status,
             "why_not_ready": self._why_not_ready,
             "rejected_rows": self._rejected_rows,
@@ -138,7 +141,8 @@ class ClientRequests:
             "copy_of_store": self._copy_of_store,
             "reach": self._reach,
         }
-        self._reaching: set[asyncio.Task[None]] = set()
+        self._reading = Reading(program)
+        self._answering: set[asyncio.Task[None]] = set()
         self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
         """Requests that wait until the commands below these numbers are in a log."""
         ephemeral = ephemeral_collections(program)
@@ -251,7 +255,7 @@ class ClientRequests:
 
     def _must_wait(self, verb: str) -> bool:
         """Return whether the rows of such a request would take too much memory now."""
-        if verb in ("watch", "contents", "copy_of_store"):
+        if verb in ("watch", "contents", "select", "program", "copy_of_store"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
         return verb == "insert" and self._node.congested
 
@@ -332,12 +336,15 @@ class ClientRequests:
             self._send_contents(client, request, self._node.evaluator.contents(collection))
         self._reply(client, request, is_view)
 
-    def _send_contents(self, client: ClientConnection, request: int, rows: Sequence[Row]) -> None:
-        """Send rows that the client has asked for.  They do not count as its backlog."""
+    def _send_contents(self, client: ClientConnection, request: int, rows: Sequence[Row]) -> int:
+        """Send rows that the client has asked for, and return their size.  They are no backlog."""
+        size = 0
         for rest in _packed_rows(rows, (), True):
             body = _update(request, self._node.tick_number, rest)
             client.initial_bytes += len(body)
+            size += len(body)
             client.send(body)
+        return size
 
     def _unwatch(self, client: ClientConnection, request: int, watch: int) -> None:
         self._end_watch(client, watch)
@@ -355,6 +362,46 @@ class ClientRequests:
         self._send_contents(client, request, self._node.evaluator.contents(collection))
         self._reply(client, request, None)
 
+    def _select(self, client: ClientConnection, request: int, *asked: object) -> None:
+        """Send the rows of each selection, and after them an empty row."""
+
+        def steps() -> Iterator[int]:
+            selections = read_selections(asked, self._find, self._node.values)
+            if not self._node.commit_for_clients():
+                raise RequestError("the node has stopped")
+            try:
+                found = self._node.evaluator.select(selections)
+            except TooBig as big:
+                raise RequestError(
+                    f"the query is too big: reading so much of {big} would hold up the node\n"
+                    f"  {NARROW}"
+                ) from None
+            for selected in found:
+                for rows in selected:
+                    yield self._send_contents(client, request, rows)
+                yield self._send_contents(client, request, [()])
+
+        self._reply_later(client, request, self._reading.send(client, steps()))
+
+    def _send_program(self, client: ClientConnection, request: int) -> None:
+        async def send() -> None:
+            self._send_contents(client, request, await self._reading.program())
+
+        self._reply_later(client, request, send())
+
+    def _reply_later(
+        self, client: ClientConnection, request: int, work: Coroutine[Any, Any, object]
+    ) -> None:
+        async def reply() -> None:
+            try:
+                self._reply(client, request, await work)
+            except RequestError as fault:
+                client.send(pack([Kind.REPLY, request, str(fault), None]))
+
+        task = asyncio.get_running_loop().create_task(reply())
+        self._answering.add(task)
+        task.add_done_callback(self._answering.discard)
+
     def _copy_of_store(self, client: ClientConnection, request: int) -> None:
         """Send the store, in rows with one piece each."""
         content = memoryview(self._node.copy_of_store())
@@ -364,13 +411,7 @@ class ClientRequests:
 
     def _reach(self, client: ClientConnection, request: int, other: str) -> None:
         """Reply why this node cannot connect to another one, or ""."""
-
-        async def reach() -> None:
-            self._reply(client, request, await why_unreachable(self._node.transport.context, other))
-
-        task = asyncio.get_running_loop().create_task(reach())
-        self._reaching.add(task)
-        task.add_done_callback(self._reaching.discard)
+        self._reply_later(client, request, why_unreachable(self._node.transport.context, other))
 
     def _status(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, json_keys.of_status(self._node.status()))

@@ -45,11 +45,12 @@ from bloomish.runtime.network.framing import (
     count_rows,
     rows_in_frame,
 )
-from bloomish.runtime.node.clients import ClientRequests, RequestError
+from bloomish.runtime.node.clients import ClientRequests
 from bloomish.runtime.node.core import Core, Ready, Sync, Writes
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.membership import SWITCH, demanded_version, membership_inputs
+from bloomish.runtime.node.reading import RequestError
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
 from bloomish.runtime.node.service_status import service_status
 from bloomish.runtime.node.suspended import RETRY, SuspendedViews
@@ -654,6 +655,12 @@ class Node:
             self._commit_or_stop()
         if not self.stopped:
             self.clients.request(client, message)
+
+    def commit_for_clients(self) -> bool:
+        """Commit all ticks so far.  Return whether clients may see their rows."""
+        if self.stopped is None:
+            self._commit_or_stop()
+        return self.stopped is None
 
     def client_disconnected(self, client: ClientConnection) -> None:
         """Forget a client."""

@@ -47,6 +47,7 @@ from bloomish.runtime.reference.frames import decode, encode
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation, difference
 from bloomish.runtime.reference.rules import RuleEvaluator, too_many_matches
 from bloomish.runtime.reference.series import series
+from bloomish.runtime.selection import WORK, Selection, TooBig
 
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")
@@ -297,6 +298,16 @@ class ReferenceEvaluator:
             raise KeyError(f"no collection {collection!r}")
         relation = self._state.contents.get(collection)
         return relation.ordered() if relation is not None else []
+
+    def select(self, selections: Sequence[Selection]) -> list[Iterator[list[Row]]]:
+        copies: dict[str, list[Row]] = {}
+        work = WORK
+        for name in dict.fromkeys(one.collection for one in selections):
+            rows = self._state.contents.get(name, ())
+            if (work := work - 16 * len(rows)) < 0:  # a reference to a row takes as long
+                raise TooBig(name)
+            copies[name] = list(rows)
+        return [one.steps(copies[one.collection]) for one in selections]
 
     def fired(self) -> frozenset[str]:
         return frozenset(name for name, rule in self._rules.items() if rule.fired)

@@ -66,6 +66,8 @@ pub struct Engine {
     pub frozen: Vec<Option<Arc<Relation>>>,
     /// Snapshots whose values a sweep must keep.
     pub snapshots: Vec<Weak<Snapshot>>,
+    /// Copies of rows that clients still read. A sweep must keep their values, too.
+    pub selections: Vec<Weak<Vec<Word>>>,
 }
 
 /// The changes of a durable table since they were last taken.
@@ -157,6 +159,7 @@ impl Engine {
             mixing,
             frozen: vec![None; count],
             snapshots: Vec::new(),
+            selections: Vec::new(),
             relations,
         }
     }
@@ -476,6 +479,9 @@ impl Engine {
             self.interner.mark(events);
             self.interner.mark(&change.out);
             self.interner.mark(&change.new);
+        }
+        for words in self.selections.iter().filter_map(Weak::upgrade) {
+            self.interner.mark(&words);
         }
         self.mark_snapshots();
         self.interner.forget_unmarked();

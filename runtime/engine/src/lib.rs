@@ -9,7 +9,7 @@
 //! 5. `maintain` and `aggregate`: how a stratum follows the strata below it.
 //! 6. `agenda`: which strata a tick has to visit.
 //! 7. `tick` and `stage`: how a tick begins and ends. `engine` puts them together.
-//! 8. `wire` and `snapshot`, and `node`, the Python class.
+//! 8. `wire`, `snapshot` and `select`, and `node`, the Python class.
 //!
 //! `digest`, `allocator` and `limits` stand alone: they check stored rows, find memory, and say how
 //! much a tick may derive.
@@ -34,6 +34,7 @@ mod plan;
 mod python;
 mod read;
 mod relation;
+mod select;
 mod snapshot;
 mod sorted;
 mod stage;

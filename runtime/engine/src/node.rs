@@ -13,6 +13,7 @@ use crate::limits::Limits;
 use crate::python::{from_python, quick, row_to_python, to_python};
 use crate::read::read_plan;
 use crate::relation::Relation;
+use crate::select::{Selection, Test};
 use crate::state::{recycle, Outcome, Shown, Snapshot};
 use crate::values::{same_words, Word};
 use crate::wire::{self, Frames, Reader, Writer};
@@ -21,13 +22,47 @@ use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PyTuple};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A snapshot for Python. It keeps the node alive whose values it refers to.
 #[pyclass(frozen)]
 pub struct State {
     snapshot: Arc<Snapshot>,
     node: Py<Node>,
+}
+
+/// A selection for Python: an iterator of lists of rows, each of which takes about `patience`.
+#[pyclass]
+pub struct Selected {
+    selection: Selection,
+    patience: Duration,
+    node: Py<Node>,
+}
+
+#[pymethods]
+impl Selected {
+    fn __iter__(slf: PyRef<'_, Self>) -> PyRef<'_, Self> {
+        slf
+    }
+
+    fn __next__<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Rows<'py>>> {
+        if self.selection.is_done() {
+            return Ok(None);
+        }
+        let interner = &self.node.borrow(py).engine.interner;
+        let (rows, begun) = (PyList::empty(py), Instant::now());
+        for count in 1.. {
+            let row = self.selection.advance(interner);
+            let looks = row.is_some() || count % 256 == 0; // a single row may be very long
+            if let Some(row) = row {
+                rows.append(row_to_python(py, interner, row)?)?;
+            }
+            if self.selection.is_done() || looks && begun.elapsed() >= self.patience {
+                break;
+            }
+        }
+        Ok(Some(rows))
+    }
 }
 
 #[pyclass(subclass)]
@@ -560,6 +595,31 @@ impl Node {
             rows.push(row_to_python(py, &self.engine.interner, relation.row(id))?);
         }
         PyList::new(py, rows)
+    }
+
+    /// Begin a selection, unless that is more than `work`. Also return the work that is left.
+    fn select(
+        slf: Bound<'_, Node>,
+        collection: &str,
+        tests: Vec<(usize, [bool; 3], Bound<'_, PyAny>)>,
+        limit: Option<usize>,
+        mut work: isize,
+        patience: f64,
+    ) -> PyResult<Option<(Selected, isize)>> {
+        let engine = &mut slf.borrow_mut().engine;
+        let found = engine.plan.contents.iter().find(|(name, _)| name == collection);
+        let (_, place) = found.ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
+        let mut known = Vec::new();
+        for (column, holds, value) in tests {
+            let value = from_python(&mut engine.interner, &value).map_err(PyValueError::new_err)?;
+            known.push(Test { column, holds, value });
+        }
+        Ok(Selection::new(&engine.relations[*place], known, limit, &mut work).map(|selection| {
+            engine.selections.retain(|words| words.strong_count() > 0);
+            engine.selections.push(Arc::downgrade(&selection.words));
+            let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
+            (Selected { selection, patience, node: slf.clone().unbind() }, work)
+        }))
     }
 
     /// Return the number of rows of a collection.

@@ -11,6 +11,7 @@ use crate::index::Index;
 use crate::sorted::Sorted;
 use crate::table::Table;
 use crate::values::{hash_words, same_words, unrolled, Word};
+use std::borrow::Cow;
 use std::hint::black_box;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -648,6 +649,18 @@ impl Relation {
             Some(index) => index.rows(&self.data, self.arity, key),
             None => &[],
         }
+    }
+
+    /// Return few ids among which are all rows with the given values, if the key or an index helps.
+    pub fn narrowed(&self, given: impl Fn(usize) -> Option<Word>) -> Option<Cow<'_, [u32]>> {
+        if let Some(key) = (0..self.key).map(&given).collect::<Option<Vec<Word>>>() {
+            return Some(self.find(&key).into_iter().collect());
+        }
+        let buckets = self.indexes.iter().flatten().filter_map(|index| {
+            let key = index.columns.iter().map(|&column| given(column.into()));
+            Some(index.rows(&self.data, self.arity, &key.collect::<Option<Vec<Word>>>()?))
+        });
+        buckets.min_by_key(|ids| ids.len()).map(Cow::from)
     }
 
     /// Bring the order of an index by a column up to date.

@@ -1,0 +1,134 @@
+"""The options that name a running node or a stopped store, for commands that read rows."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import click
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.runtime.client.client import connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.query.source import Source
+from bloomish.targets.load import Target, load
+from bloomish.targets.roles import roles
+
+CLUSTER = click.option("--cluster", "cluster_file", metavar="FILE", help="The cluster file.")
+NODE = click.option(
+    "--node",
+    default="",
+    metavar="NAME",
+    help="A node or a role of the cluster, or HOST:PORT. By default any node that is ready.",
+)
+_STORE = click.option(
+    "--store",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="The file of a stopped node, in the folder of `--data`.",
+)
+_PROGRAM = click.option(
+    "--program",
+    metavar="TARGET",
+    help="Where the program's Python functions are. By default the cluster file says it.",
+)
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where rows are, as the options say it."""
+
+    cluster_file: str | None = None
+    node: str = ""
+    store: Path | None = None
+    program: str | None = None
+
+    @property
+    def given(self) -> bool:
+        """Whether some option names a node or a store."""
+        return bool(self.cluster_file or self.node or self.store)
+
+    @cached_property
+    def _file(self) -> ClusterFile | None:
+        return ClusterFile.read(self.cluster_file) if self.cluster_file else None
+
+    @cached_property
+    def _target(self) -> Target | None:
+        text = self.program or (self._file.spec.text if self._file else "")
+        return load(text) if text else None
+
+    def connect(self) -> connect:
+        """Return the connection to the node, which is not open yet."""
+        file = self._file
+        if file is None and ":" not in self.node:
+            raise BloomishError(
+                "no running node is named\n  help: add `--cluster FILE`, or `--node HOST:PORT`"
+            )
+        if file is None or ":" in self.node:
+            return connect(self.node, tls=file.tls if file else None, wait=False)
+        names = sorted({role_name(name) for name in file.nodes})
+        if not self.node and len(names) > 1:
+            raise BloomishError(
+                f"this cluster has several roles: {', '.join(names)}\n"
+                f"  help: name a role or a node, as in `--node {names[0]}`"
+            )
+        return connect(self.node, cluster=file.directory, tls=file.tls, wait=False)
+
+    @asynccontextmanager
+    async def open(self) -> AsyncIterator[Source]:
+        """Connect to the node, or read the store."""
+        if self.store is None:
+            if not self.given:
+                raise BloomishError(
+                    "no node and no store is named\n"
+                    "  help: add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`"
+                )
+            async with self.connect() as node:
+                yield await Source.of_node(node, lambda: self._externals(node.program))
+            return
+        if self.node:
+            raise BloomishError("a store belongs to one node\n  help: leave out `--node`")
+        from bloomish.runtime.query.stored import stored  # a running node does not need it
+
+        source: Source = stored(
+            self.store, lambda: self._externals(source.program.name), self._rosters
+        )
+        yield self._with_lines(source)
+
+    def _externals(self, name: str) -> Externals:
+        programs = self._target.programs if self._target else ()
+        named = [one for one in programs if one.program.name == name] or programs
+        return Externals(
+            {key: found for one in named for key, found in one.externals.functions.items()},
+            {key: found for one in named for key, found in one.externals.lattices.items()},
+        )
+
+    def _rosters(self, node: str) -> Mapping[str, Sequence[str]]:
+        if self._file is None or self._target is None:
+            return {}
+        return roles(self._target, tuple(self._file.nodes)).rosters
+
+    def _with_lines(self, source: Source) -> Source:
+        """Return a store with the places of those rules that the program's file still has."""
+        programs = self._target.programs if self._target else ()
+        now = {rule: rule for one in programs for rule in one.program.rules}
+        rules = tuple(now.get(rule, rule) for rule in source.program.rules)
+        return replace(source, program=replace(source.program, rules=rules))
+
+
+def placed(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add `--cluster`, `--node`, `--store` and `--program`, and pass them on as `place`."""
+
+    @functools.wraps(command)
+    def with_place(
+        cluster_file: str | None, node: str, store: Path | None, program: str | None, **options: Any
+    ) -> Any:
+        return command(place=Place(cluster_file, node, store, program), **options)
+
+    return CLUSTER(NODE(_STORE(_PROGRAM(with_place))))

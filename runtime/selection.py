@@ -1,0 +1,90 @@
+"""Selections: the rows of a collection that pass some comparisons.
+
+This file defines them.  The engine does the same in `select.rs`, and uses its indexes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from bloomish.ir.order import order_key
+
+Row = tuple[object, ...]
+
+HOLDS = {
+    "==": (False, True, False),
+    "!=": (True, False, True),
+    "<": (True, False, False),
+    "<=": (True, True, False),
+    ">": (False, False, True),
+    ">=": (False, True, True),
+}
+"""For each comparison: whether it holds if the column is less, equal, greater."""
+WORK = 40_000_000
+"""How much a node does at once to copy the rows of a request.
+
+A row that it looks at counts its columns (at most 8) and its tests.  A copied value counts 4.
+"""
+LIMIT = 10_000
+"""The greatest limit that a node applies.  A client applies greater ones itself."""
+STEP = 0.002
+"""About how many seconds one step of a selection takes in the engine."""
+STEP_ROWS = 500
+"""How many rows one step looks at in Python."""
+
+
+class Comparison(NamedTuple):
+    """Compares a column with a value, in value order.  None is neither less nor greater."""
+
+    column: int
+    op: str
+    value: object
+
+    def holds(self, row: Row) -> bool:
+        """Return whether a row passes."""
+        cell, (less, equal, greater) = row[self.column], HOLDS[self.op]
+        if less == greater and cell != self.value:
+            return less
+        if less != greater and (cell is None or self.value is None):
+            return False
+        left, right = order_key(cell), order_key(self.value)
+        return less if left < right else equal if left == right else greater
+
+
+class Selection(NamedTuple):
+    """The rows of a collection that pass all tests; with a limit, the least of them."""
+
+    collection: str
+    tests: tuple[Comparison, ...] = ()
+    limit: int | None = None
+
+    def of(self, rows: Sequence[Row]) -> list[Row]:
+        """Return the selected ones among some rows, in value order."""
+        return in_order([row for step in self.steps(rows) for row in step])
+
+    def steps(self, rows: Sequence[Row]) -> Iterator[list[Row]]:
+        """Yield the selected rows in any order.  Each step is short, and may find none."""
+        least: list[tuple[object, Row]] = []
+        for start in range(0, len(rows), STEP_ROWS):
+            found = list(rows[start : start + STEP_ROWS])
+            for test in self.tests:
+                found = list(filter(test.holds, found))
+            if self.limit is not None:
+                least += ((order_key(row), row) for row in found)
+                if len(least) > 2 * self.limit:
+                    least = sorted(least)[: self.limit]
+            yield found if self.limit is None else []
+        yield [row for _, row in sorted(least)[: self.limit]]
+
+
+class TooBig(Exception):
+    """Copying the rows of this collection would hold up the node."""
+
+
+def in_order(rows: list[Row]) -> list[Row]:
+    """Return rows in value order."""
+    kinds = [set(map(type, cells)) for cells in zip(*rows, strict=True)]
+    if all(kind in ({int}, {str}, {float}) for kind in kinds):
+        return sorted(rows)  # ten times as fast
+    return sorted(rows, key=order_key)
