@@ -363,6 +363,11 @@ class RemoteNode(SharedState):
         pieces: list[Any] = await self._session.rows("copy_of_store")
         return b"".join(piece for (piece,) in pieces)
 
+    @property
+    def closed(self) -> bool:
+        """Whether the connection has ended for good: by `close`, or because of a restore."""
+        return self._session.closed
+
     async def close(self) -> None:
         """Close the connection."""
         await self._session.close()

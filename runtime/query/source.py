@@ -56,7 +56,12 @@ class Source:
                 for one, rows in zip(selections, found, strict=True)
             ]
 
-        return Source(program, node.address, read, node.collections, given, remote=node)
+        roles = {one.role: Selection(one.name) for one in program.collections if one.role}
+        found = await read([*roles.values()]) if roles else []
+        rosters = {
+            role: [str(row[0]) for row in rows] for role, rows in zip(roles, found, strict=True)
+        }
+        return Source(program, node.address, read, node.collections, given, rosters, node)
 
     @cached_property
     def collections(self) -> dict[str, ir.Collection]:
@@ -106,11 +111,6 @@ class Source:
             {one.name: find(one) for one in program.lattices},
         )
 
-    def with_view(self, view: ir.Collection, rule: ir.Rule) -> Source:
-        """Return the same rows, and those of one more view."""
-        collections, rules = (*self.program.collections, view), (*self.program.rules, rule)
-        return replace(self, program=replace(self.program, collections=collections, rules=rules))
-
     # -- rows
 
     async def select(
@@ -139,20 +139,23 @@ class Source:
         known = ", ".join(one.name for one in columns)
         raise BloomishError(f"{collection} has no column {name!r}; it has: {known}")
 
-    async def rows(self, wanted: Sequence[Selection]) -> list[list[Row]]:
-        """Return the rows of several selections at one moment, each in value order."""
-        direct = [one for one in wanted if self._is_held(one.collection)]
-        others = [one for one in wanted if not self._is_held(one.collection)]
+    async def rows(
+        self, wanted: Sequence[Selection], seconds: float | None = None
+    ) -> list[list[Row]]:
+        """Return the rows of several selections at one moment, each in value order.
+
+        Raise BloomishError if views take more than `seconds` to compute.
+        """
+        direct = [one for one in wanted if self.holds(one.collection)]
+        others = [one for one in wanted if not self.holds(one.collection)]
         if not others:
             return await self._held_rows(direct)
-        views = Views(self.program, others, self._is_held)
+        views = Views(self.program, others, self.holds)
         found = await self._held_rows([*direct, *views.needed])
-        contents = views.computed(found[len(direct) :], self._externals_of, self.node, self.rosters)
+        below = found[len(direct) :]
+        computed = iter(views.computed(below, self._externals_of, self.node, self.rosters, seconds))
         held = iter(found)
-        return [
-            next(held) if self._is_held(one.collection) else one.of(contents(one.collection))
-            for one in wanted
-        ]
+        return [next(held if self.holds(one.collection) else computed) for one in wanted]
 
     @cached_property
     def _service(self) -> Written | None:
@@ -163,7 +166,8 @@ class Source:
         """The tables that may have pending writes."""
         return pending_tables(self._service) if self._service else set()
 
-    def _is_held(self, name: str) -> bool:
+    def holds(self, name: str) -> bool:
+        """Return whether the rows of a collection are read, and not computed."""
         return self._held_name(name) in self.held
 
     def _held_name(self, name: str) -> str:

@@ -6,9 +6,12 @@ are then complete only where they are selected.
 
 from __future__ import annotations
 
+import multiprocessing
+import signal
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TypeVar, cast
 
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES
@@ -21,6 +24,7 @@ from bloomish.runtime.evaluator import Row, TickFailed
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.selection import Comparison, Selection
 
+Result = TypeVar("Result")
 MIRRORED = {"==": "==", "!=": "!=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 """Each comparison with its sides exchanged."""
 FEW = 8
@@ -36,7 +40,7 @@ class Views:
     def __init__(
         self, program: ir.Program, wanted: Sequence[Selection], is_held: Callable[[str], bool]
     ) -> None:
-        self._program = program
+        self._program, self._wanted = program, wanted
         self._values = Values(program.lattices)
         self._collections = {one.name: one for one in program.collections}
         self._rules: dict[str, list[ir.Rule]] = {}
@@ -106,8 +110,9 @@ class Views:
         externals: Callable[[ir.Program], Externals],
         node: str,
         rosters: Mapping[str, Sequence[str]],
-    ) -> Callable[[str], list[Row]]:
-        """Return what gives the rows of a view.  `rows` are those of `needed`."""
+        seconds: float | None,
+    ) -> list[list[Row]]:
+        """Return the rows of the wanted selections.  `rows` are those of `needed`."""
         tables: dict[str, list[Row]] = defaultdict(list)
         for selection, found in zip(self.needed, rows, strict=True):
             tables[selection.collection] += found
@@ -133,12 +138,53 @@ class Views:
         )
         evaluator = make_evaluator(program, externals(program), node=node, rosters=rosters)
         evaluator.keep_to_itself()
-        evaluator.load(tables)
+
+        def compute() -> list[list[Row]] | BloomishError:
+            evaluator.load(tables)
+            try:
+                evaluator.tick(time.time())
+            except TickFailed as failure:
+                return BloomishError(f"the query fails: {failure}")
+            return [one.of(evaluator.contents(one.collection)) for one in self._wanted]
+
+        found = compute() if seconds is None else _within(seconds, compute)
+        if isinstance(found, BloomishError):
+            raise found
+        return found
+
+
+def _within(seconds: float, compute: Callable[[], Result]) -> Result:
+    """Compute in a process of its own, because nothing can interrupt a tick of the engine."""
+
+    def child() -> None:
+        for number in (signal.SIGALRM, signal.SIGINT):
+            signal.signal(number, signal.SIG_DFL)
+        signal.setitimer(signal.ITIMER_REAL, min(seconds, 1e6))
+        result = compute()
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        sender.send(result)
+
+    context = multiprocessing.get_context("fork")
+    receiver, sender = context.Pipe(duplex=False)
+    process = context.Process(target=child, daemon=True)
+    with receiver:
+        with sender:
+            process.start()
         try:
-            evaluator.tick(time.time())
-        except TickFailed as failure:
-            raise BloomishError(f"the query fails: {failure}") from None
-        return evaluator.contents
+            return cast(Result, receiver.recv())
+        except EOFError:
+            raise too_long(seconds) from None
+        finally:
+            process.kill()
+            process.join()
+
+
+def too_long(seconds: float) -> BloomishError:
+    """Return the error for a query that was given up."""
+    return BloomishError(
+        f"the query is too big: it was not computed within {seconds:g} s\n"
+        "  help: look for a join without a shared column, or allow more `--seconds`"
+    )
 
 
 def comparison(
