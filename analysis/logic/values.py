@@ -2,7 +2,8 @@
 
 A bool is a formula.  Every other value is a number: each type has its own one-to-one numbering,
 which keeps the order if the type is *ordered*.  Ints and floats are themselves.  A `Max`, `Min` or
-`Bool` of an ordered type is its plain value, with a flag for the bottom, None.
+`Bool` of an ordered type is its plain value, with a flag for the bottom, None.  An Enum is any str
+or int.  Nothing is known about `T | None` and lists, except that equal values have equal numbers.
 
 Any other lattice value is the number of a set of *atoms*, and merging is the union of these sets.
 The atoms of a set are its elements.  Those of a map are its keys, each with an atom of its value.
@@ -12,6 +13,7 @@ Every lattice has such atoms: take for a value all values that are not above it.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
+from decimal import Decimal
 from fractions import Fraction
 from math import isfinite
 from typing import NamedTuple
@@ -38,7 +40,8 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
 from bloomish.checks.type_relations import constant as type_of
-from bloomish.lattices.structure import expand
+from bloomish.ir.scalars import BY_CLASS
+from bloomish.lattices.structure import expand, takes_none
 
 INFINITY = 10**400
 """The number of the float `inf`: it is greater than every other float."""
@@ -65,7 +68,7 @@ def is_ordered(type_: ir.Type) -> bool:
     """Return whether `==` and `<` on a type are those of its numbers.  On `Any`, 1 equals 1.0."""
     if isinstance(type_, ir.TupleOf):
         return all(map(is_ordered, type_.items))
-    return isinstance(type_, ir.Plain) and type_ != ANY
+    return isinstance(type_, ir.Plain) and type_ != ANY and type_.of is None
 
 
 def is_chain(type_: ir.Type) -> bool:
@@ -77,7 +80,9 @@ def is_chain(type_: ir.Type) -> bool:
 def carrier(type_: ir.Type) -> ir.Type:
     """Return the type whose numbering the values of a column use."""
     if isinstance(type_, ir.Plain):
-        return STR if type_ == ADDRESS else type_
+        if type_.of is not None:
+            return ir.Plain(type_.name, carrier(type_.of))
+        return STR if type_ == ADDRESS else ir.Plain(type_.name)
     if isinstance(type_, ir.TupleOf):
         return ir.TupleOf(tuple(map(_inside, type_.items)))
     if is_chain(type_):
@@ -129,6 +134,9 @@ class Values:
         if isinstance(value, (int, float)) and kind is not bool and plain == FLOAT:
             exact = Fraction(float(value)) if isfinite(value) else INFINITY * (2 * (value > 0) - 1)
             return Value(number(exact), plain)
+        scalar = BY_CLASS.get(Decimal if kind is int else kind)
+        if scalar is not None and plain == ir.Plain(scalar.name):
+            return Value(number(Fraction(scalar.to_number(value))), plain)
         if isinstance(value, tuple) and isinstance(plain, ir.TupleOf) and is_ordered(plain):
             if len(value) == len(plain.items):
                 return self.tuple_of([*map(self.constant, value, plain.items)])
@@ -205,7 +213,7 @@ class Values:
         certain = is_ordered(value.type) and value.bottom == FALSE
         if plain == ANY and certain:
             return Value(self._one_to_one(("any", value.type), [value.term]), ANY)
-        optional = plain != ANY and not isinstance(plain, ir.Lattice)
+        optional = not takes_none(plain)
         return self.unknown("cast", [value], plain, bottom=optional and not certain)
 
     def same(self, left: Value, right: Value) -> Term:

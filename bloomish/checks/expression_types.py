@@ -20,22 +20,36 @@ from bloomish.checks.type_relations import (
     NUMBERS,
     STR,
     TEXTS,
+    choices_of,
     comparable,
     constant,
     fits,
+    items_of,
     join,
     meet,
     plain,
 )
 from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
 from bloomish.ir.schema import Schema, schema_of
-from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.lattices.methods import NoSuchMethod, method_of
 from bloomish.lattices.plain_methods import OF_TEXT, plain_methods
-from bloomish.lattices.structure import ARITY, expand
+from bloomish.lattices.structure import ARITY, expand, is_optional, item_of, leaves
 from bloomish.lattices.values import Misfit, Values
 
 COMPARISONS = ("==", "!=", "<", "<=", ">", ">=")
+_AMOUNTS = tuple(map(ir.Plain, AMOUNTS))
+_FIXES = {
+    ("Decimal", "float"): 'a float is not exact: write `Decimal("0.1")`, and declare Decimal',
+    ("datetime", "float"): "the time as a datetime is `now().to_datetime()`; add a `timedelta`",
+    ("date", "float"): "today is `now().to_date()`",
+    ("date", "datetime"): "the day of a datetime `t` is `t.date()`",
+    ("date", "int"): "for `n` days write `n * timedelta(days=1)`",
+    ("datetime", "int"): "for `n` seconds write `n * timedelta(seconds=1)`",
+    ("float", "timedelta"): "the seconds of a timedelta `d` are `d.total_seconds()`",
+}
+"""What to do about two types that do not go together, by their sorted names."""
 
 
 class Clash(Exception):
@@ -70,7 +84,7 @@ class ExpressionChecker:
                 return constant(value)
             case ir.Unary("-", operand):
                 type_ = plain(self.expr(operand, variables))
-                if type_ in NUMBERS or type_ == ANY:
+                if type_ in (*NUMBERS, *_AMOUNTS, ANY):
                     return type_
                 raise Clash(
                     "TYP05",
@@ -130,12 +144,19 @@ class ExpressionChecker:
         if op in COMPARISONS:
             if not (comparable(one, two) or self._literal_fits(left, one, right, two)):
                 fix = "compare values of the same type; convert in a function marked @function"
+                fix = _fix(one, two) or fix
                 for side, type_ in ((left, one), (right, two)):
                     if isinstance(type_, ir.Lattice) and plain(type_) == type_:
                         fix = f"the number of its elements is `size({expr_text(side)})`"
                 raise Clash(
                     "TYP04", f"`{text}` compares {type_text(one)} with {type_text(two)}", fix
                 )
+            for side, type_ in ((left, two), (right, one)):
+                if op in ("==", "!=") and isinstance(side, ir.Const) and side.value is not None:
+                    if (choices := choices_of(type_)) and side.value not in choices:
+                        what = f"`{text}`: {type_text(type_)} has no value {expr_text(side)}"
+                        fix = f"its values are {', '.join(map(value_text, choices))}"
+                        raise Clash("TYP04", what, fix)
             if op not in ("==", "!=") and _is_set(one) and _is_set(two):
                 part, whole = (left, right) if op in ("<", "<=") else (right, left)
                 raise Clash(
@@ -166,14 +187,19 @@ class ExpressionChecker:
             if op == "/" or FLOAT in (one, two):
                 return FLOAT
             return INT
+        if result := ARITHMETIC.get((type_text(one), op, type_text(two))):
+            return ir.Plain(result)
         if op == "+":
+            for listed, other in ((one, two), (two, one)):
+                if item_of(listed) and items_of(other) is not None:
+                    return listed if set(items_of(other) or ()) <= {item_of(listed)} else ANY
             if one in TEXTS and two in TEXTS:
                 return STR
             if one == BYTES and two == BYTES:
                 return BYTES
             if isinstance(one, ir.TupleOf) and isinstance(two, ir.TupleOf):
                 return ir.TupleOf(one.items + two.items)
-        fix = "arithmetic takes numbers; `+` also joins two str, bytes or tuples"
+        fix = _fix(one, two) or "arithmetic takes numbers; `+` also joins two str, bytes or tuples"
         if BOOL in (one, two):
             fix = "a bool is not a number; count rows with `count()`"
         elif isinstance(one, ir.Lattice) or isinstance(two, ir.Lattice):
@@ -207,7 +233,11 @@ class ExpressionChecker:
         if one == two:
             return one
         for type_, other in ((plain(one), expr.otherwise), (plain(two), expr.then)):
-            if self.misfit(other, type_, variables) is None:
+            is_none = other == ir.Const(None)
+            if type_ != ANY and (is_none or self.misfit(other, type_, variables) is None):
+                if is_none or is_optional(one) or is_optional(two):
+                    has_lattice = any(isinstance(part, ir.Lattice) for part in leaves(type_))
+                    return ANY if has_lattice else ir.Plain("Optional", type_)
                 return type_
         return join(one, two)
 
@@ -238,7 +268,7 @@ class ExpressionChecker:
         args = tuple(self.expr(arg, variables) for arg in expr.args)
         text = expr_text(expr.receiver)
         if not isinstance(receiver, ir.Lattice):
-            return self._plain_method(expr, receiver, variables)
+            return self._plain_method(expr, plain(receiver), variables)
         try:
             method = method_of(self.schema.lattices, receiver, expr.name)
         except NoSuchMethod as error:
@@ -293,11 +323,11 @@ class ExpressionChecker:
                 raise Clash("LAT03", what, f"use a value of type {type_text(type_)}")
         if expr.name == "format":
             _check_template(expr.receiver, given)
-        return method.result
+        return INT if expr.name == "round" and not given else method.result
 
     def _field(self, expr: ir.Field, variables: Mapping[str, ir.Type]) -> ir.Type:
         of, text = plain(self.expr(expr.of, variables)), expr_text(expr.of)
-        if of == ANY:
+        if of == ANY or item_of(of):
             return expr.type
         if not isinstance(of, ir.TupleOf):
             raise Clash(
@@ -330,7 +360,9 @@ class ExpressionChecker:
                 raise Clash("TYP10", f"`size({of})`: `{of}` is not a roster of this program")
             return INT
         type_ = self.expr(of, variables)
-        if type_ in (ANY, BYTES, *TEXTS) or isinstance(type_, ir.TupleOf):
+        if isinstance(type_, ir.Plain):
+            type_ = plain(type_)
+        if type_ in (ANY, BYTES, *TEXTS) or items_of(type_) is not None:
             return INT
         if isinstance(type_, ir.Lattice):
             core = expand(type_)
@@ -354,8 +386,10 @@ class ExpressionChecker:
             except Misfit:
                 return "no value" if expr.value is None else type_text(constant(expr.value))
             return None
-        if isinstance(column, ir.TupleOf) and isinstance(expr, ir.TupleExpr):
-            return self._parts(expr, expr.items, column.items, variables)
+        if isinstance(expr, ir.TupleExpr) and not isinstance(column, ir.Lattice):
+            if (types := items_of(inner := plain(column))) is not None:
+                types *= len(expr.items) if item_of(inner) else 1
+                return self._parts(expr, expr.items, types, variables)
         if isinstance(column, ir.Lattice):
             core = expand(column)
             match core.name, expr:
@@ -402,6 +436,8 @@ class ExpressionChecker:
                 return ANY
             case "sum" | "avg":
                 value = plain(value)
+                if value in _AMOUNTS:
+                    return value
                 if value not in (*NUMBERS, ANY):
                     raise Clash(
                         "AGG07",
@@ -429,6 +465,11 @@ class ExpressionChecker:
                 return self.elements(plain(type_), each)
             else:
                 raise _no_elements(text, type_)
+        elif is_optional(type_):
+            return self.elements(plain(type_), each)
+        elif item := item_of(type_):
+            pairs = len(each.items) == 2 and isinstance(item, ir.TupleOf)
+            items = (items_of(item) or ()) if pairs else (item,)
         elif isinstance(type_, ir.TupleOf):
             first = type_.items[0] if type_.items else ANY
             for item in type_.items[1:]:
@@ -463,6 +504,11 @@ def _check_template(template: ir.Expr, values: int) -> None:
         if not number.isdecimal() or int(number) >= values or "{" in (spec or ""):
             what = f"the template {expr_text(template)} has no value for `{{{name}}}`"
             raise Clash("LAT03", what, fix)
+
+
+def _fix(one: ir.Type, two: ir.Type) -> str:
+    first, second = sorted(type_text(plain(type_)) for type_ in (one, two))
+    return _FIXES.get((first, second), "")
 
 
 def _no_elements(text: str, type_: ir.Type) -> Clash:

@@ -9,6 +9,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.structure import ARITY, expand
 from bloomish.lattices.values import Values
 
@@ -51,7 +52,7 @@ class Elements:
 
     def _enumerate(self, type_: ir.Type) -> Iterator[Any]:
         if isinstance(type_, ir.Plain):
-            yield from _SMALL[type_.name]
+            yield from self._plain(type_)
             return
         if isinstance(type_, ir.TupleOf):
             yield from _product(map(self.small, type_.items), self._limit)
@@ -81,6 +82,14 @@ class Elements:
                 for pair in _product(parts, self._limit):
                     yield conform(pair)
 
+    def _plain(self, type_: ir.Plain) -> Iterable[Any]:
+        if type_.of is not None:
+            inner = self.small(type_.of)
+            return (None, *inner) if type_.name == "Optional" else _subsets(inner[:3])
+        if scalar := BY_NAME.get(type_.name):
+            return map(scalar.example, _SMALL["int"])
+        return type_.choices or _SMALL[type_.name]
+
     def _users(self, type_: ir.Lattice) -> Iterator[Any]:
         operations = self._values.operations(type_)
         conform = self._values.conform(type_)
@@ -94,6 +103,8 @@ class Elements:
     def draw(self, type_: ir.Type, rng: random.Random) -> Any:
         """Return a random element, often larger than the small ones."""
         if isinstance(type_, ir.Plain):
+            if type_.choices or type_.name not in _SMALL:
+                return rng.choice(self.small(type_))
             return _random_plain(type_.name, rng)
         if isinstance(type_, ir.TupleOf):
             return tuple(self.draw(item, rng) for item in type_.items)

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.lattices.structure import expand
+from bloomish.ir.scalars import BY_CLASS
+from bloomish.lattices.structure import expand, is_optional, item_of
 
 ANY = ir.Plain("Any")
 INT = ir.Plain("int")
@@ -14,18 +15,45 @@ STR = ir.Plain("str")
 BYTES = ir.Plain("bytes")
 BOOL = ir.Plain("bool")
 ADDRESS = ir.Plain("Address")
+DECIMAL = ir.Plain("Decimal")
 NUMBERS = (INT, FLOAT)
 TEXTS = (STR, ADDRESS)
 
 
 def plain(type_: ir.Type) -> ir.Type:
-    """Return the type that a value has in comparisons and arithmetic: Max(int) counts as int."""
+    """Return the type that a value has in comparisons and arithmetic.
+
+    `Max(int)`, `int | None` and an Enum of ints count as int.
+    """
+    if isinstance(type_, ir.Plain):
+        if type_.of is not None and is_optional(type_):
+            return plain(type_.of)
+        return ir.Plain(type_.name) if type_.choices else type_
     if isinstance(type_, ir.Lattice):
         if type_.name in ("Max", "Min") and type_.args:
             return plain(type_.args[0])
         if type_.name == "Bool":
             return BOOL
     return type_
+
+
+def _required(type_: ir.Type) -> ir.Type:
+    """Return the `T` of `T | None`, and any other type as it is."""
+    return type_.of if isinstance(type_, ir.Plain) and is_optional(type_) and type_.of else type_
+
+
+def choices_of(type_: ir.Type) -> tuple[str | int, ...]:
+    """Return the values of an Enum or a Literal, which may be optional; () for any other type."""
+    inner = _required(type_)
+    return inner.choices if isinstance(inner, ir.Plain) else ()
+
+
+def items_of(type_: ir.Type) -> tuple[ir.Type, ...] | None:
+    """Return the types that the items of a tuple or list have; None for any other type."""
+    if isinstance(type_, ir.TupleOf):
+        return type_.items
+    item = item_of(type_)
+    return item and (item,)
 
 
 def meet(one: ir.Type, two: ir.Type) -> ir.Type | None:
@@ -40,6 +68,16 @@ def meet(one: ir.Type, two: ir.Type) -> ir.Type | None:
         return one if meet(plain(one), plain(two)) is not None else None
     if isinstance(two, ir.Lattice) and plain(two) != two:
         return two if meet(one, plain(two)) is not None else None
+    if is_optional(one) or is_optional(two):
+        inner = meet(_required(one), _required(two))
+        return inner and ir.Plain("Optional", inner)
+    if plain(one) != one or plain(two) != two:
+        mine, theirs = choices_of(one), choices_of(two)
+        apart = mine and theirs and set(mine).isdisjoint(theirs)
+        return None if apart else meet(plain(one), plain(two))
+    for listed, other in ((one, two), (two, one)):
+        if (item := item_of(listed)) and (others := items_of(other)) is not None:
+            return listed if all(meet(item, part) for part in others) else None
     if isinstance(one, ir.TupleOf) and isinstance(two, ir.TupleOf):
         if len(one.items) != len(two.items):
             return None
@@ -60,6 +98,9 @@ def join(one: ir.Type, two: ir.Type) -> ir.Type:
         return one
     if one in TEXTS and two in TEXTS:
         return STR
+    if plain(one) == plain(two) and isinstance(one, ir.Plain) and isinstance(two, ir.Plain):
+        optional = is_optional(one) or is_optional(two)
+        return ir.Plain("Optional", plain(one)) if optional else plain(one)
     return ANY
 
 
@@ -70,20 +111,29 @@ def comparable(one: ir.Type, two: ir.Type) -> bool:
         return True
     if isinstance(one, ir.TupleOf) and isinstance(two, ir.TupleOf):
         pairs = zip(one.items, two.items, strict=False)
-        return all(comparable(a, b) for a, b in pairs)
+        # Inside tuples, all ints come before all Decimals.
+        return all(comparable(a, b) and {plain(a), plain(b)} != {INT, DECIMAL} for a, b in pairs)
+    if {one, two} == {INT, DECIMAL}:
+        return True
     return meet(one, two) is not None
 
 
 def fits(value: ir.Type, column: ir.Type) -> bool:
-    """Return whether a value of this type can go into a column."""
+    """Return whether a value of this type can go into a column.
+
+    It may still be None, or none of the column's choices: `narrow.py` checks that.
+    """
     if value == column or column == ANY:
         return True
     if isinstance(column, ir.Lattice):
         return _lifts(value, column)
-    value = plain(value)
+    value, column = plain(value), plain(column)
+    if (item := item_of(column)) is not None:
+        items = items_of(value)
+        return value == ANY or (items is not None and all(fits(one, item) for one in items))
     if value == column or (value in TEXTS and column in TEXTS):
         return True
-    if value == INT and column == FLOAT:
+    if value == INT and column in (FLOAT, DECIMAL):
         return True
     if isinstance(value, ir.TupleOf) and isinstance(column, ir.TupleOf):
         return len(value.items) == len(column.items) and all(
@@ -125,6 +175,8 @@ def constant(value: object) -> ir.Type:
         return STR
     if isinstance(value, bytes):
         return BYTES
+    if scalar := BY_CLASS.get(type(value)):
+        return ir.Plain(scalar.name)
     if isinstance(value, tuple):
         return ir.TupleOf(tuple(constant(item) for item in value))
     if isinstance(value, frozenset):

@@ -12,10 +12,10 @@ from typing import assert_never
 
 from bloomish import ir
 from bloomish.checks.expression_types import Clash, ExpressionChecker
-from bloomish.checks.type_relations import NUMBERS, comparable, fits, meet, plain
+from bloomish.checks.type_relations import NUMBERS, choices_of, comparable, fits, meet, plain
 from bloomish.ir.binding import assigned, is_positive, order
 from bloomish.ir.schema import Schema
-from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.lattices.structure import expand
 
 Give = Callable[[str, ir.Type, str], None]
@@ -110,7 +110,8 @@ class RuleChecker(ExpressionChecker):
                             "TYP02",
                             f"the column `{column.name}` of `{collection}` is "
                             f"{type_text(column.type)}, but `{expr_text(arg)}` is {problem}",
-                            f"compare it with a value of type {type_text(column.type)}",
+                            _choices(column)
+                            or f"compare it with a value of type {type_text(column.type)}",
                         )
             case ir.Condition(test):
                 self.condition(test, variables, "a body")
@@ -155,10 +156,17 @@ class RuleChecker(ExpressionChecker):
                 )
 
 
+def _choices(column: ir.Column) -> str:
+    choices = ", ".join(map(value_text, choices_of(column.type)))
+    return choices and f"its values are {choices}"
+
+
 def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
     text = expr_text(arg)
     if problem == "no value":
-        return "if there is no value, leave the row out; only some lattices start at None"
+        return f"declare `{type_text(column.type)} | None`, or leave the row out"
+    if choices := _choices(column):
+        return choices
     if problem == "Any":
         return (
             f"declare the column that it comes from as {type_text(column.type)}, or convert it in "

@@ -2,8 +2,8 @@
 
 A node becomes an object of its fields, with its class under "is".  Fields with their default values
 are left out.  Values of the language keep their kind: a tuple is {"tuple": [...]}, a set
-{"set": [...]} in the order of values, bytes {"bytes": hex}, an infinite float {"float": "inf"}; 1
-is an int and 1.0 a float.
+{"set": [...]} in the order of values, bytes {"bytes": hex}, an infinite float {"float": "inf"}, a
+date {"$date": "2030-01-31"}; 1 is an int and 1.0 a float.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import from_tagged, to_tagged
+from bloomish.ir.sets import set_of
 
 FORMAT = 1
 
@@ -88,7 +90,7 @@ def encode_value(value: object) -> Any:
         return {"bytes": value.hex()}
     if isinstance(value, float) and math.isinf(value):
         return {"float": "inf" if value > 0 else "-inf"}
-    return value
+    return to_tagged(value) or value
 
 
 def decode_value(data: Any) -> object:
@@ -98,7 +100,7 @@ def decode_value(data: Any) -> object:
         if kind == "tuple" and isinstance(inside, list):
             return tuple(map(decode_value, inside))
         if kind == "set" and isinstance(inside, list):
-            return frozenset(map(decode_value, inside))
+            return set_of(map(decode_value, inside))
         if kind == "bytes" and isinstance(inside, str):
             try:
                 return bytes.fromhex(inside)
@@ -106,6 +108,11 @@ def decode_value(data: Any) -> object:
                 raise BloomishError(f"not an IR: bytes {inside!r} are not hexadecimal") from None
         if kind == "float" and inside in ("inf", "-inf"):
             return float(inside)
+        try:
+            if (scalar := from_tagged(data)) is not None:
+                return scalar
+        except ValueError as fault:
+            raise BloomishError(str(fault)) from None
     if isinstance(data, (dict, list)):
         raise BloomishError(f"not an IR: {data!r} is not a value")
     return data

@@ -29,22 +29,33 @@ class Span:
 
 # ---------------------------------------------------------------------- types
 
-PlainName = OneOf["int", "float", "str", "bytes", "bool", "Address", "Any"]
+PlainName = str
+"""int, float, str, bytes, bool, Address, Any, Optional, List, or a name in `scalars.TABLE`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plain:
-    """A plain column type.  An `int` has 64 bits; an `Address` is the name of a node."""
+    """A plain column type.  An `int` has 64 bits; an `Address` is the name of a node.
+
+    An `Optional` is None or a value of the type `of`, and a `List` is a tuple of any number of such
+    values.  That type has no lattice in it.  A str or int with `choices` has only these values.
+
+    Users' Python gets the values as the class `python`: `list`, or an Enum with these `members`.
+    """
 
     name: PlainName
+    of: Type | None = field(default=None, repr=False)
+    choices: tuple[str | int, ...] = field(default=(), repr=False)
+    python: str = field(default="", compare=False, repr=False)
+    members: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class TupleOf:
     """A tuple type, with a type for each item.
 
-    A record, which is a NamedTuple class, also has its name and those of its `fields`.  Names do
-    not change the values, so types that differ only in names are equal.
+    A record, which is a NamedTuple or a dataclass, also has its name and those of its `fields`.
+    Names do not change the values, so types that differ only in names are equal.
     """
 
     items: tuple[Type, ...]
@@ -82,7 +93,7 @@ class Wild:
 
 @dataclass(frozen=True, slots=True)
 class Const:
-    """A constant: int, float, str, bytes, bool, or a tuple or frozenset of these."""
+    """A constant: a built-in value, a scalar, or a tuple or frozenset of these."""
 
     value: object
 

@@ -1,13 +1,18 @@
 """The order of values, which decides every tie, sort, frame and rank.
 
-None < bool < number < str < bytes < tuple < set.  Ints and floats compare numerically, and an int
-comes before an equal float.  Strings compare by code points, which is the order of their UTF-8
-bytes.  Tuples compare item by item, and sets as the sorted tuples of their elements.
+None < bool < number < str < bytes < tuple < set < the types of `scalars.TABLE`.  Ints and floats
+compare numerically, and an int comes before an equal float.  Strings compare by code points, which
+is the order of their UTF-8 bytes.  Tuples compare item by item, and sets as the sorted tuples of
+their elements.
 """
 
 from __future__ import annotations
 
+from dataclasses import fields, is_dataclass
+from enum import Enum
 from typing import Any
+
+from bloomish.ir.scalars import BY_CLASS
 
 Key = tuple[Any, ...]
 
@@ -35,4 +40,22 @@ def order_key(value: object) -> Key:
         return (4, value)
     if isinstance(value, frozenset):
         return (6, tuple(sorted(map(order_key, value))))
+    if scalar := BY_CLASS.get(kind):
+        return (7, scalar.code, value)
+    if (inside := bare(value)) is not value:
+        return order_key(inside)
     raise TypeError(f"{value!r} ({kind.__name__}) is not a value of the language")
+
+
+def bare(value: Any) -> Any:
+    """Return an Enum's member, a dataclass or a list as the value that evaluators hold for it.
+
+    Its parts stay as they are, and so does any other value.
+    """
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, list):
+        return tuple(value)
+    if is_dataclass(type(value)):
+        return tuple(getattr(value, one.name) for one in fields(value))
+    return value

@@ -5,10 +5,13 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.ir.order import order_key
+from bloomish.ir.order import bare, order_key
+from bloomish.ir.scalars import scalar_of
 
 _AGGREGATES = {"sum": "sum_", "min": "min_", "max": "max_"}
 
@@ -40,6 +43,14 @@ class Writer:
         """Return the text that refers to a user's function."""
         return self.word(name)
 
+    def python(self, name: str) -> str:
+        """Return the text that refers to one of `scalars.NAMES`."""
+        return name
+
+    def value(self, value: object, hashed: bool = False) -> str:
+        """Return the text of a value."""
+        return _constant(value, hashed, self.python)[0]
+
     def type(self, type_: ir.Type) -> str:
         """Return the text of a type."""
         return type_text(type_)
@@ -63,7 +74,7 @@ class Writer:
             case ir.Wild():
                 return self.word("_"), _PRIMARY
             case ir.Const(value):
-                return _constant(value)
+                return _constant(value, False, self.python)
             case ir.Unary("-", operand):
                 return f"-{self._term(operand, _UNARY)}", _UNARY
             case ir.Unary(_, operand):
@@ -113,7 +124,7 @@ class Writer:
         """Return an element of a set or a key of a map, which must be hashable in Python."""
         match expr:
             case ir.Const(value):
-                return _constant(value, True)[0]
+                return self.value(value, True)
             case ir.TupleExpr(items):
                 inside = ", ".join(map(self._hashed, items))
                 return f"({inside}{',' if len(items) == 1 else ''})"
@@ -189,7 +200,8 @@ def _is_python(expr: ir.Expr) -> bool:
     return isinstance(expr, (ir.Const, ir.TupleExpr, ir.SetExpr, ir.MapExpr))
 
 
-def _constant(value: object, hashed: bool = False) -> Text:
+def _constant(value: object, hashed: bool = False, python: Callable[[str], str] = str) -> Text:
+    value = bare(value)
     if isinstance(value, float) and value in (float("inf"), float("-inf")):
         return f'float("{value}")', _PRIMARY
     if isinstance(value, (int, float)) and not isinstance(value, bool):
@@ -198,14 +210,18 @@ def _constant(value: object, hashed: bool = False) -> Text:
     if isinstance(value, str):
         return _string(value), _PRIMARY
     if isinstance(value, tuple):
-        inside = ", ".join(_constant(item, hashed)[0] for item in value)
+        inside = ", ".join(_constant(item, hashed, python)[0] for item in value)
         return f"({inside}{',' if len(value) == 1 else ''})", _PRIMARY
     if isinstance(value, (frozenset, set)):
-        inside = ", ".join(_constant(item, True)[0] for item in sorted(value, key=order_key))
+        items = sorted(value, key=order_key)
+        inside = ", ".join(_constant(item, True, python)[0] for item in items)
         text = "{" + inside + "}" if value else ""
         if hashed:  # a set within a set must be hashable
             return f"frozenset({text})", _PRIMARY
         return text or "set()", _PRIMARY
+    if scalar := scalar_of(value):
+        source = scalar.source(value)
+        return re.sub(r"^\w+|\bUTC\b", lambda name: python(name[0]), source), _PRIMARY
     return repr(value), _PRIMARY
 
 
@@ -242,11 +258,23 @@ __all__ = [
 def type_text(type_: ir.Type) -> str:
     """Return a type as text."""
     if isinstance(type_, ir.Plain):
-        return type_.name
+        return plain_type_text(type_, type_text)
     if isinstance(type_, ir.TupleOf):
         inside = ", ".join(map(type_text, type_.items))
         return type_.record or (f"({inside},)" if len(type_.items) == 1 else f"({inside})")
     return f"{type_.name}({', '.join(map(type_text, type_.args))})"
+
+
+def plain_type_text(type_: ir.Plain, annotation: Callable[[ir.Type], str]) -> str:
+    """Return a plain type as text, given a function that writes the type inside it."""
+    if type_.choices:
+        return type_.python or f"Literal[{', '.join(map(value_text, type_.choices))}]"
+    if type_.of is None:
+        return type_.name
+    inside = annotation(type_.of)
+    if type_.name == "Optional":
+        return f"{inside} | None"
+    return f"list[{inside}]" if type_.python else f"tuple[{inside}, ...]"
 
 
 def collection_text(collection: ir.Collection) -> str:

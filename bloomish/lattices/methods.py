@@ -23,6 +23,7 @@ from typing import Any, Literal, Protocol
 
 from bloomish import ir
 from bloomish.ir.order import order_key
+from bloomish.ir.sets import set_of, union
 from bloomish.lattices.operations import Operations, above, sorted_pairs
 from bloomish.lattices.records import with_records
 from bloomish.lattices.structure import ADDRESS, ANY, ARITY, BOOL, FLOAT, INT, expand, lattice
@@ -277,11 +278,9 @@ _method("SetUnion", "intersect", "morphism", "++", (_set_of_first,), _set_of_fir
 _method("SetUnion", "difference", "morphism", "+-", (_set_of_first,), _set_of_first)(
     _simple(lambda a, b: a - b)
 )
-_method("SetUnion", "union", "monotone", "++", (_set_of_first,), _set_of_first)(
-    _simple(lambda a, b: a | b)
-)
+_method("SetUnion", "union", "monotone", "++", (_set_of_first,), _set_of_first)(_simple(union))
 _method("SetUnion", "add", "monotone", "+0", (_first,), _set_of_first)(
-    _simple(lambda a, x: a | {x})
+    _simple(lambda a, x: union(a, frozenset({x})))
 )
 _method("SetUnion", "contains_all", "monotone", "+-", (_set_of_first,), TRUTH)(
     _simple(lambda a, b: a >= b)
@@ -298,7 +297,7 @@ ANY_SET = lattice("SetUnion", ANY)
 
 @_method("SetUnion", "product", "morphism", "++", (ANY_SET,), _PRODUCT)
 def _product(domain: Domain, type_: ir.Lattice) -> Function:
-    return lambda a, b: frozenset((x, y) for x in a for y in b)
+    return lambda a, b: set_of((x, y) for x in a for y in b)
 
 
 def _place(x: Any, i: int) -> Any:
@@ -315,14 +314,14 @@ def _eqjoin(domain: Domain, type_: ir.Lattice) -> Function:
         theirs: dict[Any, list[Any]] = {}
         for y in b:
             theirs.setdefault(order_key(_place(y, j)), []).append(y)
-        return frozenset((x, y) for x in a for y in theirs.get(order_key(_place(x, i)), ()))
+        return set_of((x, y) for x in a for y in theirs.get(order_key(_place(x, i)), ()))
 
     return eqjoin
 
 
 @_method("SetUnion", "project", "morphism", "+0", (INT,), ANY_SET, _is_tuple)
 def _project(domain: Domain, type_: ir.Lattice) -> Function:
-    return lambda a, i: frozenset(_place(x, i) for x in a)
+    return lambda a, i: set_of(_place(x, i) for x in a)
 
 
 @_method(
@@ -369,7 +368,7 @@ _method("MapUnion", "contains_key", "morphism", "+0", (_first,), TRUTH)(
     _simple(lambda a, key: _lookup(a, key, _ABSENT) is not _ABSENT)
 )
 _method("MapUnion", "key_set", "morphism", "+", (), _set_of_first)(
-    _simple(lambda a: frozenset(k for k, _ in a))
+    _simple(lambda a: set_of(k for k, _ in a))
 )
 _method("MapUnion", "size", "monotone", "+", (), NUMBER_OF)(_simple(len))
 _method("MapUnion", "items", "plain", "0", (), ANY)(_simple(lambda a: a))
@@ -378,7 +377,7 @@ _method("MapUnion", "items", "plain", "0", (), ANY)(_simple(lambda a: a))
 @_method("MapUnion", "filter", "morphism", "+", (), _set_of_first, lambda k, v: v == TRUTH)
 def _filter(domain: Domain, type_: ir.Lattice) -> Function:
     """Return the keys whose value, a Bool, is true."""
-    return lambda a: frozenset(k for k, v in a if v is True)
+    return lambda a: set_of(k for k, v in a if v is True)
 
 
 @_method("MapUnion", "merged", "morphism", "+", (), _second)
@@ -444,7 +443,7 @@ def _top(domain: Domain, type_: ir.Lattice) -> Function:
 
 
 _method("Antichain", "values", "plain", "0", (), lambda v, t: lattice("SetUnion", t))(
-    _simple(lambda a: frozenset(value for _, value in a))
+    _simple(lambda a: set_of(value for _, value in a))
 )
 _method("Antichain", "versions", "plain", "0", (), lambda v, t: lattice("SetUnion", v))(
     _simple(lambda a: frozenset(version for version, _ in a))
@@ -523,7 +522,7 @@ _method("ORSet", "contains", "plain", "00", (_first,), BOOL)(
     _simple(lambda a, x: any(order_key(y) == order_key(x) for y, _ in a[0] - a[1]))
 )
 _method("ORSet", "elements", "plain", "0", (), _set_of_first)(
-    _simple(lambda a: frozenset(x for x, _ in a[0] - a[1]))
+    _simple(lambda a: set_of(x for x, _ in a[0] - a[1]))
 )
 _method("ORSet", "size", "plain", "0", (), INT)(
     _simple(lambda a: len({order_key(x) for x, _ in a[0] - a[1]}))
@@ -531,7 +530,7 @@ _method("ORSet", "size", "plain", "0", (), INT)(
 _method("ORSet", "adds", "morphism", "+", (), _tagged)(_simple(lambda a: a[0]))
 _method("ORSet", "removes", "morphism", "+", (), _tagged)(_simple(lambda a: a[1]))
 _method("ORSet", "tags", "morphism", "+0", (_first,), _tagged)(
-    _simple(lambda a, x: frozenset(pair for pair in a[0] if order_key(pair[0]) == order_key(x)))
+    _simple(lambda a, x: set_of(pair for pair in a[0] if order_key(pair[0]) == order_key(x)))
 )
 
 

@@ -13,7 +13,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.lattices.structure import expand
+from bloomish.ir.sets import set_of, union
+from bloomish.lattices.structure import expand, has_any
 
 Merge = Callable[[Any, Any], Any]
 Normalise = Callable[[Any], Any]
@@ -113,7 +114,7 @@ def _set_union(type_: ir.Lattice, parts: Parts) -> _Built:
     def merge(a: Any, b: Any) -> Any:
         return a | b
 
-    return frozenset(), merge, unchanged
+    return frozenset(), union if has_any(type_) else merge, unchanged
 
 
 def sorted_pairs(items: dict[Any, Any]) -> tuple[tuple[Any, Any], ...]:
@@ -182,10 +183,10 @@ def _antichain(type_: ir.Lattice, parts: Parts) -> _Built:
             return any(not same(version, other) and versions.leq(version, other) for other in known)
 
         dropped = {version for version in known if overtaken(version)}
-        return frozenset(pair for pair in pairs if pair[0] not in dropped)
+        return set_of(pair for pair in pairs if pair[0] not in dropped)
 
     def merge(a: Any, b: Any) -> Any:
-        return normalise(a | b)
+        return normalise(union(a, b))
 
     return frozenset(), merge, normalise
 

@@ -1,12 +1,16 @@
-"""The methods of values that are no lattices: texts and tuples.  They work as in Python."""
+"""The methods of values that are no lattices: texts, tuples, numbers and times.  Python's own."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from decimal import ROUND_HALF_EVEN, Decimal
+from functools import partial
 from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
+from bloomish.lattices.structure import FLOAT, INT, item_of
 
 _ANY, _BOOL, _STR = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("str")
 
@@ -30,9 +34,9 @@ def _contains(whole: Any, part: Any) -> bool:
     if isinstance(whole, str):
         return isinstance(part, str) and part in whole
     items = whole if isinstance(whole, (tuple, frozenset)) else ()
-    numbers = (int, float)
-    if type(part) in numbers:
-        return any(type(item) in numbers and item == part for item in items)
+    for numbers in ((int, float), (int, Decimal)):
+        if type(part) in numbers and any(type(one) in numbers and one == part for one in items):
+            return True
     return order_key(part) in map(order_key, items)
 
 
@@ -55,7 +59,7 @@ OF_TEXT = {
     "removesuffix": PlainMethod(str.removesuffix, (_STR,), _STR),
     "replace": PlainMethod(str.replace, (_STR, _STR), _STR),
     "rstrip": PlainMethod(str.rstrip, (_STR,), _STR, optional=1),
-    "split": PlainMethod(_split, (_STR,), _ANY, optional=1, total=False),
+    "split": PlainMethod(_split, (_STR,), ir.Plain("List", _STR), optional=1, total=False),
     "startswith": PlainMethod(str.startswith, (_STR,), _BOOL),
     "strip": PlainMethod(str.strip, (_STR,), _STR, optional=1),
     "title": PlainMethod(str.title, (), _STR),
@@ -63,10 +67,43 @@ OF_TEXT = {
 }
 
 
+def _quantize(value: Decimal, like: Decimal, rounding: str = ROUND_HALF_EVEN) -> Decimal:
+    return value.quantize(EXACT.normalize(like), rounding, EXACT)
+
+
+def _round(value: Decimal, places: int | None = None) -> Decimal | int:
+    return round(value) if places is None else _quantize(value, EXACT.scaleb(1, -places))
+
+
+def _attribute(name: str, value: Any) -> Any:
+    found = getattr(value, name)
+    return found() if callable(found) else found
+
+
+_DECIMAL = ir.Plain("Decimal")
+_OF_NUMBERS = {
+    _DECIMAL: {
+        "quantize": PlainMethod(_quantize, (_DECIMAL, _STR), _DECIMAL, optional=1, total=False),
+        "round": PlainMethod(_round, (INT,), _DECIMAL, optional=1, total=False),
+    },
+    FLOAT: {
+        "round": PlainMethod(round, (INT,), FLOAT, optional=1, total=False),
+        "to_date": PlainMethod(lambda x: (EPOCH + SECOND * x).date(), (), ir.Plain("date")),
+        "to_datetime": PlainMethod(lambda x: EPOCH + SECOND * x, (), ir.Plain("datetime")),
+    },
+}
+
+
 def plain_methods(type_: ir.Type) -> dict[str, PlainMethod]:
     """Return the methods of a type that is no lattice."""
     if type_ in (_STR, ir.Plain("Address")):
         return OF_TEXT
-    if isinstance(type_, ir.TupleOf) or type_ == _ANY:
+    if isinstance(type_, ir.TupleOf) or type_ == _ANY or item_of(type_):
         return {"contains": CONTAINS}
-    return {}
+    if not isinstance(type_, ir.Plain):
+        return {}
+    results = BY_NAME[type_.name].methods if type_.name in BY_NAME else {}
+    return _OF_NUMBERS.get(type_, {}) | {
+        name: PlainMethod(partial(_attribute, name), (), ir.Plain(result))
+        for name, result in results.items()
+    }

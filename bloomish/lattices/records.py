@@ -1,47 +1,102 @@
-"""Records: tuples whose items have names.
+"""Records and Enums: values that have names.
 
-Evaluators, stores and frames know only plain tuples.  A value gets its names where it is handed to
-a user's Python: to a function, or to a client.
+Evaluators, stores and frames know only plain tuples, str and int.  A value gets its class where it
+is handed to a user's Python: to a function, or to a client.
 """
 
 from __future__ import annotations
 
 from collections import namedtuple
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import fields, is_dataclass
+from enum import Enum, IntEnum, StrEnum
+from functools import partial
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.sets import set_of
 from bloomish.lattices.structure import ARITY, expand
 
 Naming = Callable[[Any], Any]
 
-_classes: dict[tuple[str, tuple[str, ...]], type[Any]] = {}
-"""Name and fields -> the class of such records that this process has declared last."""
+_classes: dict[tuple[str, tuple[object, ...]], type[Any]] = {}
+"""Name and fields -> the record or Enum that this process has declared last."""
+
+
+class _List(list[Any]):
+    """The value of a `list[T]` column.  Rows are kept in sets, so it has a hash."""
+
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash(tuple(self))
+
+
+def fields_of(cls: type[Any]) -> tuple[str, ...] | None:
+    """Return the fields of a NamedTuple or a dataclass; None for any other class."""
+    if is_dataclass(cls):
+        return tuple(one.name for one in fields(cls))
+    return getattr(cls, "_fields", None) if issubclass(cls, tuple) else None
+
+
+def _names(cls: type[Any]) -> tuple[object, ...] | None:
+    if issubclass(cls, Enum):
+        return tuple((member.name, member.value) for member in cls)
+    return fields_of(cls)
 
 
 def declare(cls: type[Any]) -> None:
-    """Remember a user's NamedTuple class, so that values become instances of that very class."""
-    _classes[cls.__name__, cls._fields] = cls
+    """Remember a user's record or Enum, so that values become instances of that very class."""
+    _classes[cls.__name__, _names(cls) or ()] = cls
 
 
-def _class_of(type_: ir.TupleOf, near: Mapping[str, Any]) -> type[Any]:
-    own = near.get(type_.record)
-    if isinstance(own, type) and getattr(own, "_fields", None) == type_.fields:
+def _class_of(
+    name: str, names: tuple[Any, ...], near: Mapping[str, Any], make: Callable[..., Any]
+) -> type[Any]:
+    own = near.get(name)
+    if isinstance(own, type) and _names(own) == names:
         return own
-    if (type_.record, type_.fields) not in _classes:
-        declare(namedtuple(type_.record, type_.fields))
-    return _classes[type_.record, type_.fields]
+    if (name, names) not in _classes:
+        _classes[name, names] = make(name, names)
+    return _classes[name, names]
+
+
+def _maker(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:
+    """Return the function that makes a record of its items."""
+    cls = _class_of(type_.record, type_.fields, near, partial(namedtuple, rename=True))
+    if issubclass(cls, tuple):
+        return cls._make  # type: ignore[attr-defined, no-any-return]
+
+    def make(items: Iterable[Any]) -> Any:
+        record = object.__new__(cls)  # as pickle does: `__post_init__` has run once already
+        for name, item in zip(type_.fields, items, strict=True):
+            object.__setattr__(record, name, item)
+        return record
+
+    return make
+
+
+def _plain_naming(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:
+    if type_.members:
+        members = tuple(zip(type_.members, type_.choices, strict=True))
+        cls = _class_of(type_.python, members, near, StrEnum if type_.name == "str" else IntEnum)
+        return lambda value: None if value is None else cls(value)
+    inner = naming(type_.of, {}, near) if type_.of else None
+    if inner is None and not type_.python:
+        return None
+    part, make = inner or _same, _List if type_.python else tuple
+    if type_.name == "Optional":
+        return lambda value: None if value is None else part(value)
+    return lambda value: None if value is None else make(map(part, value))
 
 
 def naming(
     type_: ir.Type, lattices: Mapping[str, ir.LatticeDecl], near: Mapping[str, Any]
 ) -> Naming | None:
-    """Return the function that turns the records in a value into named tuples; None without any.
+    """Return the function that gives the parts of a value their classes; None if none has one.
 
     `near` has the global names of the code that gets the value.  Its classes go first.
     """
     if isinstance(type_, ir.Plain):
-        return None
+        return _plain_naming(type_, near)
     if isinstance(type_, ir.Lattice) and type_.name not in ARITY:
         decl = lattices.get(type_.name)
         return naming(decl.carrier, lattices, near) if decl else None
@@ -52,7 +107,7 @@ def naming(
     if not is_record and not any(found):
         return None
     parts = [part or _same for part in found]
-    make = _class_of(core, near)._make if isinstance(core, ir.TupleOf) and is_record else tuple
+    make = _maker(core, near) if isinstance(core, ir.TupleOf) and is_record else tuple
 
     def items(value: Any) -> Any:
         if value is None:  # the bottom of a Max, Min or Lex
@@ -63,9 +118,9 @@ def naming(
         case ir.Lattice("Max" | "Min"):
             return parts[0]
         case ir.Lattice("SetUnion"):
-            return lambda value: frozenset(map(parts[0], value))
+            return lambda value: set_of(map(parts[0], value))
         case ir.Lattice("Antichain"):
-            return lambda value: frozenset(map(items, value))
+            return lambda value: set_of(map(items, value))
         case ir.Lattice("MapUnion"):
             return lambda value: tuple(map(items, value))
     return items
@@ -78,7 +133,7 @@ def _same(value: Any) -> Any:
 def with_records(
     function: Callable[..., Any], params: Sequence[ir.Type], lattices: Mapping[str, ir.LatticeDecl]
 ) -> Callable[..., Any]:
-    """Return a user's function so that it gets named tuples where its parameters have records."""
+    """Return a user's function so that it gets the classes that its parameters name."""
     near = getattr(function, "__globals__", {})
     found = [naming(param, lattices, near) for param in params]
     if not any(found):

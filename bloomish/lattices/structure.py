@@ -9,6 +9,8 @@ See "Logic and Lattices" (Conway et al., SoCC 2012), section 3, and "A comprehen
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from bloomish import ir
 
 ADDRESS = ir.Plain("Address")
@@ -37,6 +39,32 @@ NAMED = {
     "ORSet": 1,
 }
 ARITY = PRIMITIVE | NAMED
+
+
+def is_optional(type_: ir.Type) -> bool:
+    """Return whether a type is `T | None`."""
+    return isinstance(type_, ir.Plain) and type_.name == "Optional"
+
+
+def takes_none(type_: ir.Type) -> bool:
+    """Return whether a head gives None to a column of this type.  If not, it derives no row."""
+    return isinstance(type_, ir.Lattice) or type_ == ANY or is_optional(type_)
+
+
+def item_of(type_: ir.Type) -> ir.Type | None:
+    """Return the type of the items of a `list[T]` or `tuple[T, ...]`; None for any other type."""
+    return type_.of if isinstance(type_, ir.Plain) and type_.name == "List" else None
+
+
+def leaves(type_: ir.Type) -> Iterator[ir.Plain | ir.Lattice]:
+    """Yield the lattices and the plain types without parts that a type is made of."""
+    if isinstance(type_, ir.TupleOf):
+        for item in type_.items:
+            yield from leaves(item)
+    elif isinstance(type_, ir.Plain) and type_.of is not None:
+        yield from leaves(type_.of)
+    else:
+        yield type_
 
 
 def lattice(name: str, *args: ir.Type) -> ir.Lattice:
@@ -78,3 +106,14 @@ def _within(type_: ir.Type) -> ir.Type:
     if isinstance(type_, ir.TupleOf):
         return ir.TupleOf(tuple(_within(item) for item in type_.items))
     return type_
+
+
+def has_any(type_: ir.Type) -> bool:
+    """Return whether a column of this type can hold values of several kinds."""
+    if isinstance(type_, ir.Plain):
+        return has_any(type_.of) if type_.of else type_.name == "Any"
+    if isinstance(type_, ir.TupleOf):
+        return any(map(has_any, type_.items))
+    if type_.name in ("LWWRegister", "ORSet"):
+        return True
+    return any(map(has_any, type_.args))

@@ -2,16 +2,22 @@
 
 Every value passes through `conform`: rows from clients, frames and facts, results of users'
 functions, and the values that rules put into columns.  `conform` is lenient where no meaning is
-lost: it takes a list for a tuple or a set, a dict for a map, and an int for a float.
+lost: it takes a list for a tuple or a set, a dict for a map, and an int for a float or a
+Decimal.  It takes a dataclass for a tuple, and the member of an Enum for its value.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from decimal import Decimal
+from functools import partial
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.text import type_text
+from bloomish.ir.order import bare
+from bloomish.ir.scalars import TABLE, Scalar, scalar_of
+from bloomish.ir.sets import set_of
+from bloomish.ir.text import type_text, value_text
 from bloomish.lattices.operations import Operations, primitive
 from bloomish.lattices.records import with_records
 from bloomish.lattices.structure import ARITY, expand
@@ -97,20 +103,34 @@ class Values:
 
     def _conforming(self, type_: ir.Type) -> Conform:
         if isinstance(type_, ir.Plain):
-            return _PLAIN[type_.name]
+            if type_.of is not None:
+                return self._around(type_, self.conform(type_.of))
+            return partial(_choice, type_) if type_.choices else _PLAIN[type_.name]
         if isinstance(type_, ir.TupleOf):
             return self._tuple(type_)
         if type_.name not in ARITY:
             return self.conform(self.declaration(type_).carrier)
         return self._lattice(type_)
 
+    def _around(self, type_: ir.Plain, inner: Conform) -> Conform:
+        def optional(value: object) -> Any:
+            return None if value is None else inner(value)
+
+        def listed(value: object) -> Any:
+            if not isinstance(value, (tuple, list)):
+                raise _misfit(value, type_)
+            return tuple(map(inner, value))
+
+        return optional if type_.name == "Optional" else listed
+
     def _tuple(self, type_: ir.TupleOf) -> Conform:
         places = tuple(self.conform(item) for item in type_.items)
 
         def conform(value: object) -> Any:
-            if not isinstance(value, (tuple, list)) or len(value) != len(places):
+            items = value if isinstance(value, (tuple, list)) else bare(value)
+            if not isinstance(items, (tuple, list)) or len(items) != len(places):
                 raise _misfit(value, type_)
-            return tuple(place(part) for place, part in zip(places, value, strict=True))
+            return tuple(place(part) for place, part in zip(places, items, strict=True))
 
         return conform
 
@@ -128,7 +148,7 @@ class Values:
             return value
 
         def set_union(value: object) -> Any:
-            return frozenset(map(parts[0], _elements(value, type_)))
+            return set_of(map(parts[0], _elements(value, type_)))
 
         def map_union(value: object) -> Any:
             pairs = value.items() if isinstance(value, dict) else _elements(value, type_)
@@ -143,7 +163,7 @@ class Values:
             return None if value is None else normalise(two(value))
 
         def antichain(value: object) -> Any:
-            return normalise(frozenset(two(pair) for pair in _elements(value, type_)))
+            return normalise(set_of(two(pair) for pair in _elements(value, type_)))
 
         shapes: dict[str, Conform] = {
             "Max": chain,
@@ -220,6 +240,26 @@ def _bool(value: object) -> Any:
     return value
 
 
+def _choice(type_: ir.Plain, value: object) -> Any:
+    plain = bare(value)
+    if type(plain) is type(type_.choices[0]) and plain in type_.choices:
+        return plain
+    listed = ", ".join(map(value_text, type_.choices))
+    raise Misfit(f"{shortened(value)} is not one of {listed}")
+
+
+def _scalar(scalar: Scalar, value: object) -> Any:
+    if type(value) is int and scalar.cls is Decimal:
+        value = Decimal(_int(value))
+    if type(value) is not scalar.cls and scalar_of(value) is not scalar:
+        example = scalar.source(scalar.example(1))
+        raise _misfit(value, ir.Plain(scalar.name), f"such a value is `{example}`")
+    try:
+        return scalar.normal(value)
+    except ValueError as fault:
+        raise _misfit(value, ir.Plain(scalar.name), str(fault)) from None
+
+
 def _any(value: object, depth: int = 0) -> Any:
     if value is None or type(value) is bool:
         return value
@@ -231,10 +271,14 @@ def _any(value: object, depth: int = 0) -> Any:
     if isinstance(value, (tuple, list)):
         return tuple(_any(part, depth + 1) for part in value)
     if isinstance(value, (frozenset, set)):
-        return frozenset(_any(part, depth + 1) for part in value)
+        return set_of(_any(part, depth + 1) for part in value)
+    if (inside := bare(value)) is not value:
+        return _any(inside, depth)
     for kind in (str, bytes):
         if isinstance(value, kind):
             return _ANY[kind](value)
+    if scalar := scalar_of(value):
+        return _scalar(scalar, value)
     raise _misfit(
         value,
         ir.Plain("Any"),
@@ -245,6 +289,7 @@ def _any(value: object, depth: int = 0) -> Any:
 
 _str = _text("str")
 _ANY: dict[type, Conform] = {int: _int, float: _float, str: _str, bytes: _bytes}
+_ANY |= {one.cls: partial(_scalar, one) for one in TABLE}
 _PLAIN: dict[str, Conform] = {
     "int": _int,
     "float": _float,
@@ -253,4 +298,5 @@ _PLAIN: dict[str, Conform] = {
     "bool": _bool,
     "Address": _text("Address"),
     "Any": _any,
+    **{one.name: _ANY[one.cls] for one in TABLE},
 }

@@ -6,12 +6,17 @@ import keyword
 import types
 import typing
 from dataclasses import replace
+from enum import Enum, Flag
 from functools import cache
 from typing import Any, Generic, TypeVar
 
 from bloomish import ir
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.order import bare
+from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import type_text
 from bloomish.lattices import records
+from bloomish.lattices.structure import is_optional, leaves
 from bloomish.lattices.values import Misfit, Values
 from bloomish.notation.source import fail
 
@@ -68,14 +73,17 @@ _PLAIN: dict[Any, ir.PlainName] = {
     Any: "Any",
     object: "Any",
     tuple: "Any",
+    **{one.cls: one.name for one in TABLE},
 }
+_ANY = ir.Plain("Any")
+_open: list[type] = []
+"""The records whose fields are being read."""
 
 
 def column_type(written: Any) -> ir.Type:
     """Return `int`, `(int, str)`, `tuple[int, str]`, `SetUnion(Address)`, ... as data.
 
-    A tuple of unknown length (`tuple`, `tuple[int, ...]`, `(int, ...)`) is `Any`.  Lattices have a
-    method `__ir_type__` for this.
+    Lattices have a method `__ir_type__` for this.
     """
     if isinstance(written, (ir.Plain, ir.TupleOf, ir.Lattice)):
         return written
@@ -89,13 +97,20 @@ def column_type(written: Any) -> ir.Type:
         if not written:
             fail("COL07", "a tuple type needs a type for each item", "write `(int, str)`")
         if written[1:] == (Ellipsis,):
-            return ir.Plain("Any")
+            return _any_number_of(written[0])
         return ir.TupleOf(tuple(column_type(item) for item in written))
-    if isinstance(written, types.GenericAlias) and written.__origin__ is tuple:
-        items = written.__args__
-        if len(items) == 2 and items[1] is Ellipsis:
-            return ir.Plain("Any")
-        return ir.TupleOf(tuple(column_type(item) for item in items))
+    origin, args = typing.get_origin(written), typing.get_args(written)
+    if origin is tuple:
+        return column_type(args) if args else ir.TupleOf(())
+    if origin is list and len(args) == 1:
+        return ir.Plain("List", _inside(args[0], written), python="list")
+    if origin is typing.Literal:
+        return _literal(args)
+    if origin in (typing.Union, types.UnionType) and len(args) == 2 and types.NoneType in args:
+        inner = _inside(args[args[0] is types.NoneType], written)
+        return inner if inner == _ANY or is_optional(inner) else ir.Plain("Optional", inner)
+    if isinstance(written, type) and issubclass(written, Enum):
+        return _enum(written)
     if is_record(written):
         return _record(written)
     lattice = getattr(written, "__ir_type__", None)
@@ -116,7 +131,7 @@ def column_type(written: Any) -> ir.Type:
     ):  # fmt: skip
         name = getattr(written, "__name__", repr(written))
         fix = {
-            "list": "a list can change and a row cannot: use a tuple, `(int, str)`, or `Any`",
+            "list": "name the type of its items: `list[str]`",
             "dict": "use a lattice, `MapUnion(str, Max(int))`, or a table with a Key",
         }.get(name, "use a lattice, `SetUnion(str)`, or one row for each element")
         fail("COL07", f"{name} is not a column type", fix)
@@ -124,14 +139,58 @@ def column_type(written: Any) -> ir.Type:
         fail(
             "COL07",
             f"{written} is not a column type, because a column has one type",
-            "use `Any` for values of several types; if there is no value, leave the row out",
+            "use `Any` for values of several types; `int | None` is a type, too",
         )
     shown = getattr(written, "__name__", None) or repr(written)
     fail(
         "COL07",
         f"{shown} is not a column type",
-        "use int, float, str, bytes, bool, Address, Any, a tuple of these, or a lattice",
+        f"use int, float, str, bytes, bool, {', '.join(one.name for one in TABLE)}, Address, Any, "
+        "an Enum, a record, a tuple or list of these, or a lattice",
     )
+
+
+def _inside(written: Any, whole: object) -> ir.Type:
+    """Return the `T` of `T | None` or `list[T]`."""
+    type_ = column_type(written)
+    if any(isinstance(part, ir.Lattice) for part in leaves(type_)):
+        fail("COL07", f"{whole} has a lattice in it", "give the lattice a column of its own")
+    return type_
+
+
+def _any_number_of(written: Any) -> ir.Type:
+    """Return `tuple[T, ...]`.  It is `Any` if `T` is no type that can be checked."""
+    try:
+        item = _inside(written, written)
+    except ProgramError:
+        return _ANY
+    return _ANY if item == _ANY else ir.Plain("List", item)
+
+
+def _choices(values: tuple[Any, ...], shown: str) -> ir.Plain:
+    for kind in (str, int):
+        if values and all(type(value) is kind and _fits(value, _ANY) for value in values):
+            return ir.Plain(kind.__name__, choices=values)
+    fail(
+        "COL07",
+        f"{shown} is not a column type, because its values are not all str or all int",
+        'give each choice a text: `PAID = "paid"`',
+    )
+
+
+def _literal(values: tuple[Any, ...]) -> ir.Type:
+    shown = f"Literal[{', '.join(map(repr, values))}]"
+    type_ = _choices(tuple(bare(value) for value in values if value is not None), shown)
+    return ir.Plain("Optional", type_) if None in values else type_
+
+
+def _enum(cls: type[Enum]) -> ir.Plain:
+    if issubclass(cls, Flag):
+        fix = "use an Enum, and a list or a SetUnion of its members"
+        fail("COL07", f"{cls.__name__} is not a column type, because it is a Flag", fix)
+    type_ = _choices(tuple(member.value for member in cls), cls.__name__)
+    records.declare(cls)
+    return replace(type_, python=cls.__name__, members=tuple(member.name for member in cls))
 
 
 def annotated_type(written: Any) -> ir.Type:
@@ -146,13 +205,13 @@ def annotated_type(written: Any) -> ir.Type:
 
 
 def is_record(written: Any) -> bool:
-    """Return whether this is a NamedTuple class."""
-    return isinstance(written, type) and issubclass(written, tuple) and hasattr(written, "_fields")
+    """Return whether this is a NamedTuple class or a dataclass."""
+    return isinstance(written, type) and records.fields_of(written) is not None
 
 
 @cache  # each `Line(...)` in a rule asks
 def _field_types(cls: Any) -> tuple[Any, ...]:
-    """Return the annotations of a NamedTuple class; a field without one is `Any`."""
+    """Return the annotations of a record; a field without one is `Any`."""
     try:
         hints = typing.get_type_hints(cls)
     except Exception as error:
@@ -161,18 +220,25 @@ def _field_types(cls: Any) -> tuple[Any, ...]:
             f"the annotations of {cls.__name__} cannot be read: {error}",
             "declare the classes that they name at the top level of the module",
         )
-    return tuple(hints.get(name, Any) for name in cls._fields)
+    return tuple(hints.get(name, Any) for name in records.fields_of(cls) or ())
 
 
 def _record(cls: Any) -> ir.TupleOf:
-    if not cls._fields:
+    names = records.fields_of(cls)
+    if not issubclass(cls, tuple) and not cls.__dataclass_params__.frozen:
+        fix = "write `@dataclass(frozen=True)`"
+        fail("COL07", f"{cls.__name__} can change, and a row cannot", fix)
+    if not names:
         fail("COL07", f"{cls.__name__} has no fields", "declare one: `item: str`")
+    if cls in _open:
+        fail("COL07", f"{cls.__name__} contains itself", "declare that field as `Any`")
+    _open.append(cls)
     try:
         items = tuple(map(annotated_type, _field_types(cls)))
-    except RecursionError:
-        fail("COL07", f"{cls.__name__} contains itself", "declare that field as `Any`")
+    finally:
+        _open.remove(cls)
     records.declare(cls)
-    return ir.TupleOf(items, cls.__name__, cls._fields)
+    return ir.TupleOf(items, cls.__name__, names)
 
 
 def column(name: str, written: Any) -> ir.Column:
@@ -205,6 +271,8 @@ def column(name: str, written: Any) -> ir.Column:
             f"the default of `{name}` is {default[0]!r}, which is no {type_text(type_)}",
             f"write a value of this type, as in `{name}=Default(int, 0)`",
         )
+    if default and _fits(default[0], _ANY):
+        default = (Values().lift(default[0], _ANY),)  # an Enum's value, a dataclass as a tuple
     return ir.Column(name, type_, key, default, was)
 
 
@@ -258,7 +326,9 @@ def lattice_classes(written: Any) -> frozenset[type[Any]]:
     if isinstance(written, type) and hasattr(written, "__ir_decl__"):
         return frozenset({written})
     inside = written if isinstance(written, tuple) else getattr(written, "__ir_args__", ())
-    if isinstance(written, types.GenericAlias):
+    if typing.get_origin(written) is tuple and Ellipsis in typing.get_args(written):
+        return frozenset()  # its items are no lattices, but may be the record itself
+    if isinstance(written, types.GenericAlias) or typing.get_origin(written) is tuple:
         inside = written.__args__
     elif is_record(written):
         inside = _field_types(written)

@@ -49,7 +49,7 @@ def one_of(value: Any, values: Any) -> Term:
 
 def joined(separator: Any, texts: Any) -> Term:
     """Join a tuple of texts: `joined(", ", names)` is Python's `", ".join(names)`."""
-    return lift(separator).join(tuple(texts) if isinstance(texts, list) else texts)
+    return lift(separator).join(texts)
 
 
 def formatted(template: str, *values: Any) -> Term:

@@ -11,12 +11,14 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.checks.expression_types import Clash
 from bloomish.checks.safety import order_body
-from bloomish.checks.type_relations import ANY, plain
+from bloomish.checks.type_relations import ANY, choices_of, plain
 from bloomish.checks.types import RuleChecker
 from bloomish.ir import transform
+from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.walk import walk
+from bloomish.lattices.plain_methods import plain_methods
 from bloomish.notation.columns import column_type
 from bloomish.notation.patterns import Records
 
@@ -34,8 +36,7 @@ def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir
 
     def change(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.Method) and expr.name[0] == ".":
-            found = checker.named(expr, types)
-            return replace(found, of=transform.expr(found.of, change))
+            return transform.expr(checker.named(expr, types), change)
         return None
 
     try:
@@ -57,13 +58,14 @@ class _Checker(RuleChecker):
 
     def expr(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
         if isinstance(expr, ir.Method) and expr.name[0] == ".":
-            return self.named(expr, variables).type
+            found = self.named(expr, variables)
+            return found.type if isinstance(found, ir.Field) else self.expr(found, variables)
         if expr in self.records:
             return column_type(self.records[expr])
         return super().expr(expr, variables)
 
-    def named(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Field:
-        """Return the field that `x.name` means; raise Clash."""
+    def named(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Expr:
+        """Return what `x.name` means: a field, a part of a date, an Enum's value; raise Clash."""
         name, of, text = expr.name[1:], expr.receiver, expr_text(expr)
         written = self.expr(of, variables)
         type_ = plain(written)
@@ -79,7 +81,13 @@ class _Checker(RuleChecker):
                 case ir.Field(ir.TupleExpr((value,)), 0):  # `as_record(value, Line)`
                     of = value
             return ir.Field(of, place, type_.items[place])
-        if isinstance(written, ir.Lattice):
+        if isinstance(written, ir.Plain) and isinstance(type_, ir.Plain):
+            if name == "value" and choices_of(written):
+                return of
+            scalar = BY_NAME.get(type_.name)
+            if scalar and name in scalar.methods and not callable(getattr(scalar.cls, name)):
+                return ir.Method(name, of)
+        if isinstance(written, ir.Lattice) or name in plain_methods(type_):
             raise Clash("FUN01", f"`{text}` is not called", f"write `{text}(...)`")
         raise Clash(
             "TYP17",

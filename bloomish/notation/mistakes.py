@@ -58,13 +58,11 @@ def misplaced_mark(mark: str, shown: str, condition: bool) -> NoReturn:
 
 def not_a_value(value: Any) -> NoReturn:
     """Refuse a Python object that the language has no value for."""
-    if isinstance(value, list):
-        fail("TYP14", f"{value!r}: a list cannot be a value of a row", "use a tuple")
     if not callable(value):
         fail(
             "TYP14",
             f"{value!r} ({type(value).__name__}) cannot be a value of a row",
-            "values are int, float, str, bytes, bool, and tuples and sets of these",
+            "use a value of a column type: a number, a text, a time, an Enum, a tuple, ...",
         )
     name = getattr(value, "__name__", repr(value))
     if isinstance(value, FunctionType) and value.__module__.startswith("bloomish.notation."):

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import bloomish
 from bloomish import ir
-from bloomish.ir.text import Writer, value_text
+from bloomish.ir.scalars import BY_NAME, module_of
+from bloomish.ir.text import Writer, plain_type_text, value_text
 from bloomish.ir.walk import walk
 from bloomish.notation.layout import Layout, can_name_collection
 
@@ -31,7 +32,7 @@ class Names(Writer):
         self.attributes: dict[str, str] = {}
         """Collection that Python cannot name -> the attribute that it is assigned to."""
         self.records: dict[tuple[str, str], str] = {}
-        """Name and fields of a record -> its class in this file."""
+        """Name and text of a record or an Enum -> its class in this file."""
         self.sources = sources
         """Function or lattice -> where it is found."""
         self.taken = {name for layout in layouts for name in _names(layout)} | sources.keys()
@@ -87,7 +88,7 @@ class Names(Writer):
     def type(self, type_: ir.Type) -> str:
         """Return the text of a column's type; import what it names."""
         if isinstance(type_, ir.Plain):
-            return self.word(type_.name) if type_.name in ("Address", "Any") else type_.name
+            return self._plain(type_)
         if isinstance(type_, ir.TupleOf) and type_.record:
             return self._record(type_)
         if isinstance(type_, ir.TupleOf):
@@ -96,17 +97,37 @@ class Names(Writer):
         name = self.word(type_.name)
         return f"{name}({', '.join(map(self.type, type_.args))})" if type_.args else name
 
+    def python(self, name: str) -> str:
+        """Name a class of Python's library, or `UTC`; import it."""
+        return self.imported(module_of(name), name)
+
+    def _plain(self, type_: ir.Plain) -> str:
+        if type_.members:
+            members = zip(type_.members, map(value_text, type_.choices), strict=True)
+            body = "".join(f"\n    {name} = {value}" for name, value in members)
+            return self._declared(type_.python, self.imported("enum", "Enum"), body)
+        text = plain_type_text(type_, self._annotation)
+        if type_.choices:
+            return self.imported("typing", "Literal") + text.removeprefix("Literal")
+        if text in BY_NAME:
+            return self.python(text)
+        return self.word(text) if text in ("Address", "Any") else text
+
     def _record(self, type_: ir.TupleOf) -> str:
-        """Name the NamedTuple class of a record; write it, unless the same is there already."""
         fields = zip(type_.fields, map(self._annotation, type_.items), strict=True)
         body = "".join(f"\n    {name}: {written}" for name, written in fields)
-        if (type_.record, body) not in self.records:
-            known = _identifier(type_.record)
+        return self._declared(type_.record, self.imported("typing", "NamedTuple"), body)
+
+    def _declared(self, name: str, base: str, body: str) -> str:
+        """Name the class of a record or an Enum; write it, unless the same is there already."""
+        key = (name, f"({base}):{body}")
+        if key not in self.records:
+            known = _identifier(name)
             while known in self.taken:
                 known += "_"
             self.taken.add(known)
-            self.records[type_.record, body] = known
-        return self.records[type_.record, body]
+            self.records[key] = known
+        return self.records[key]
 
     def _annotation(self, type_: ir.Type) -> str:
         if isinstance(type_, ir.TupleOf) and not type_.record:
@@ -115,10 +136,7 @@ class Names(Writer):
 
     def declared_records(self) -> list[str]:
         """Return the classes of the records that the file has named, inner ones first."""
-        return [
-            f"class {name}({self.imported('typing', 'NamedTuple')}):{body}"
-            for (_, body), name in self.records.items()
-        ]
+        return [f"class {name}{rest}" for (_, rest), name in self.records.items()]
 
     def declared_variables(self) -> list[str]:
         """Return the lines that declare the variables."""
@@ -181,8 +199,8 @@ _WORDS: dict[type, set[str]] = {
 
 def _type_words(type_: ir.Type) -> set[str]:
     match type_:
-        case ir.Plain(name):
-            return {name}
+        case ir.Plain(name, of):
+            return {name} if of is None else {"list", "tuple", *_type_words(of)}
         case ir.TupleOf(items):
             return set().union(*map(_type_words, items))
         case ir.Lattice(name, args):

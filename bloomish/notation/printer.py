@@ -185,7 +185,7 @@ class _File(Names):
                 name = self.collection(collection)
                 if at is not None:
                     name = f"{self.word('at')}({at}, {name})"
-                return _broken(f"{name} <= [", [value_text(row) for row in rows], "]")
+                return _broken(f"{name} <= [", [self.value(row) for row in rows], "]")
             case ir.Rule():
                 return self._rule(item)
         raise TypeError(f"not an item of a class: {item!r}")
@@ -238,7 +238,7 @@ class _File(Names):
         """Return a column's type as it is written, with what it is in older data."""
         written = self.type(column.type)
         if column.default:
-            return f"{self.word('Default')}({written}, {value_text(column.default[0])})"
+            return f"{self.word('Default')}({written}, {self.value(column.default[0])})"
         if column.was:
             return f"{self.word('Renamed')}({written}, {value_text(column.was)})"
         return written

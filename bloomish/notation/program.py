@@ -15,6 +15,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
+from bloomish.checks.narrow import narrow
 from bloomish.checks.passes import check
 from bloomish.deprecated.programs import moved_collection, repaired
 from bloomish.ir.errors import BloomishError, ProgramError
@@ -205,6 +206,7 @@ class ProgramMeta(type):
         if options == DEDALUS:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
+        narrow(result.program)
         result = with_service(cls, result)
         type.__setattr__(cls, "_bloomish_compiled", result)
         return cls

@@ -6,9 +6,13 @@ A term holds the `ir` expression that it means, and what that expression refers 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from enum import Enum
 from typing import Any, NoReturn
 
 from bloomish import ir
+from bloomish.ir.order import bare
+from bloomish.ir.scalars import scalar_of
+from bloomish.ir.sets import set_of
 from bloomish.ir.text import expr_text
 from bloomish.notation import mistakes, scope
 from bloomish.notation.columns import is_record
@@ -115,6 +119,9 @@ class Term(Operand):
         term = operand(self, "`-`")
         return Expression(ir.Unary("-", term._expr), term._uses)
 
+    def __round__(self, places: Any = None) -> Term:
+        return self.round() if places is None else self.round(places)
+
     def __abs__(self) -> Term:
         return when(self < -self, -self, self)
 
@@ -220,9 +227,6 @@ class Term(Operand):
 
     def __xor__(self, other: Any) -> NoReturn:
         self._no_such("`^`")
-
-    def __round__(self, digits: Any = None) -> NoReturn:
-        self._no_such("`round`")
 
     def __int__(self) -> int:
         self._no_such("`int`")
@@ -348,7 +352,7 @@ class Aggregate(Term):
 
 
 class Built(Reference):
-    """`Line(item=i, qty=n)`: a tuple in a rule, and the NamedTuple class that it is written as."""
+    """`Line(item=i, qty=n)`: a tuple in a rule, and the class that it is written as."""
 
     __slots__ = ("cls", "expr")
 
@@ -362,6 +366,14 @@ def lift(value: Any) -> Term:
     if isinstance(value, Operand):
         term: Term = value._as_value()
         return term
+    if isinstance(value, Enum):
+        return lift(value.value)
+    if scalar := scalar_of(value):
+        try:
+            return Expression(ir.Const(scalar.normal(value)))
+        except ValueError as fault:
+            what, _, fix = str(fault).partition("\n  help: ")
+            fail("TYP15", f"{value!r} cannot be a value of a row: {what}", fix or "use another")
     if value is None or isinstance(value, (bool, int, float, str, bytes)):
         return Expression(ir.Const(_scalar(value)))
     if isinstance(value, Variables):
@@ -371,8 +383,8 @@ def lift(value: Any) -> Term:
             f"`({names})` are several variables in one name",
             f'name each of them: `{names} = variables("{" ".join(map(repr, value))}")`',
         )
-    if isinstance(value, tuple):
-        term = _gather(value, ir.TupleExpr, tuple)
+    if isinstance(value, (tuple, list)) or is_record(type(value)):
+        term = _gather(bare(value), ir.TupleExpr, tuple)
         if is_record(type(value)):
             return Expression(term._expr, term._uses | {Built(term._expr, type(value))})
         return term
@@ -431,7 +443,7 @@ def _set(values: set[Any] | frozenset[Any]) -> Term:
     # Sorted by text, because a Python set's order differs from run to run.
     terms = [operand(value, "a set") for value in values]
     terms.sort(key=lambda t: expr_text(t._expr))
-    return _gather(tuple(terms), ir.SetExpr, frozenset)
+    return _gather(tuple(terms), ir.SetExpr, set_of)
 
 
 def operand(value: Any, of: str) -> Term:

@@ -14,7 +14,9 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.type_relations import plain
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.walk import variables_of
 from bloomish.notation.collections import Collection
 from bloomish.notation.literals import Body, as_body
@@ -79,8 +81,8 @@ def with_zeros(
     scratch = ir.Collection(name, "scratch", tuple(one for one, _ in group), span=stated.span)
     args = tuple(arg for _, arg in group)
     zeros = tuple(
-        ir.Const(_OF_NO_ROWS[arg.name]) if isinstance(arg, ir.Aggregate) else arg
-        for arg in stated.args
+        _zero(arg, column) if isinstance(arg, ir.Aggregate) else arg
+        for column, arg in zip(stated.head.columns, stated.args, strict=True)
     )
     unmatched = (*rest, ir.Atom(name, args, negated=True, span=stated.span))
     return (
@@ -88,6 +90,13 @@ def with_zeros(
         replace(stated, head=Collection(scratch), args=args, op="<=", rule=None),
         replace(stated, args=zeros, body=unmatched, rule=None),
     )
+
+
+def _zero(aggregate: ir.Aggregate, column: ir.Column) -> ir.Const:
+    type_ = plain(column.type)
+    if aggregate.name == "sum" and isinstance(type_, ir.Plain) and type_.name in AMOUNTS:
+        return ir.Const(BY_NAME[type_.name].example(0))
+    return ir.Const(_OF_NO_ROWS[aggregate.name])
 
 
 def _wrong(stated: Stated, what: str, fix: str) -> ProgramError:

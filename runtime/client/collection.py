@@ -64,7 +64,7 @@ class CollectionInfo:
         ]
 
     def received(self, rows: list[Row]) -> list[Row]:
-        """Return received rows with sets and named tuples where they belong."""
+        """Return received rows with sets, records and Enums where they belong."""
         forms = self._forms
         if not forms:
             return rows
@@ -77,8 +77,12 @@ UNKNOWN = CollectionInfo("", ())
 
 def _type(plain: Any) -> ir.Type:
     if isinstance(plain, str):
-        return ir.Plain(plain)  # type: ignore[arg-type]
+        return ir.Plain(plain)
     name, *args = plain
+    if name == "choices":
+        return ir.Plain(args[0], None, tuple(args[1]), args[2], tuple(args[3]))
+    if name == "of":
+        return ir.Plain(args[0], _type(args[1]), python=args[2])
     if name == "record":
         record, fields, *items = args
         return ir.TupleOf(tuple(map(_type, items)), record, tuple(fields.split()))

@@ -13,8 +13,9 @@ from unicodedata import normalize
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.scalars import BY_NAME, module_of
 from bloomish.ir.service import ANSWER, Written, part
-from bloomish.ir.text import value_text
+from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import structure
 from bloomish.runtime.node.questions import REQUEST
@@ -23,7 +24,7 @@ PLAIN = {"Address": "str", "Any": "Any"}
 """Types of columns that have another name in Python."""
 _TAKEN = (
     *("Any", "NamedTuple", "RemoteNode", "Watch", "AsyncIterator", "Iterator", "TypedDict"),
-    *("Unpack", "Ok", "CallOptions", "QueryOptions"),
+    *("Unpack", "Ok", "CallOptions", "QueryOptions", "Literal", "IntEnum", "StrEnum", *BY_NAME),
 )
 _OPTIONS = """
 
@@ -41,8 +42,9 @@ class QueryOptions(TypedDict, total=False):
 
 def methods(program: ir.Program, target: str, blocking: bool) -> str:
     """Return the module.  With `blocking`, it is for programs without an event loop."""
+    types = _Types(program)
     if program.service is not None:
-        return _module(program, _service_lines(program, blocking), target, blocking)
+        return _module(program, types, _service_lines(program, types, blocking), target, blocking)
     inputs = [one for one in program.collections if one.kind == "input"]
     outputs = [one for one in program.collections if one.kind == "output"]
     watched = [one for one in outputs if not _in_dialogue(one)]
@@ -51,15 +53,15 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
     classes = {one.name: name for one, name in zip(outputs, class_names, strict=True)}
     served = [*inputs, *watched]
     names = _identifiers((one.name for one in served), ("node", "self", "timeout"))
-    lines = [line for one in outputs for line in _row_class(one, classes[one.name])]
+    lines = [line for one in outputs for line in _row_class(one, classes[one.name], types)]
     lines += _client_class(client, program)
     for one, name in zip(served, names, strict=True):
         if one.kind == "input":
-            answers = [(a.name, classes[a.name]) for a in answers_to(program, one.name)]
-            lines += _input_method(one, name, answers, blocking)
+            answers = [(a, classes[a.name]) for a in answers_to(program, one.name)]
+            lines += _input_method(one, name, answers, types, blocking)
         else:
-            lines += _output_method(one, name, classes[one.name])
-    return _module(program, lines, target, blocking)
+            lines += _output_method(one, name, classes[one.name], types)
+    return _module(program, types, lines, target, blocking)
 
 
 def _client_class(name: str, program: ir.Program) -> list[str]:
@@ -74,7 +76,7 @@ def _client_class(name: str, program: ir.Program) -> list[str]:
     ]
 
 
-def _service_lines(program: ir.Program, blocking: bool) -> list[str]:
+def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[str]:
     """Return a method for each operation and query of a service, and one to watch each query."""
     service = Written(program)
     called = [one for one in service.operations.values() if one.kind in ("operation", "query")]
@@ -86,7 +88,7 @@ def _service_lines(program: ir.Program, blocking: bool) -> list[str]:
     rows = dict(zip(answers, row_names, strict=True))
     lines = _OPTIONS.splitlines()
     for name, answer in answers.items():
-        lines += _row_class(answer, rows[name], dialogue=False) if answer else ()
+        lines += _row_class(answer, rows[name], types, dialogue=False) if answer else ()
     lines += _client_class(client, program)
     names = _identifiers(answers, ("node", "self"))
     watches = _identifiers((f"watch_{name}" for name in names), names)
@@ -94,14 +96,18 @@ def _service_lines(program: ir.Program, blocking: bool) -> list[str]:
     for one, name, watch in zip(called, names, watches, strict=True):
         declared, row = service.collections[one.name], rows[one.name] if answers[one.name] else ""
         labels = _identifiers((c.name for c in declared.columns), ("self", "options", "ok", row))
-        types = (_python_type(c.type, given=True) for c in declared.columns)
+        annotations = (types.annotation(c.type, given=True) for c in declared.columns)
         parameters = "".join(
-            f"{label}: {type_}, " for label, type_ in zip(labels, types, strict=True)
+            f"{label}: {type_}, " for label, type_ in zip(labels, annotations, strict=True)
         )
         options = "QueryOptions" if one.kind == "query" else "CallOptions"
         signature = f"        self, {parameters}**options: Unpack[{options}]"
         arguments = ", ".join((value_text(one.name), *labels, "**options"))
-        typed = f"Ok(ok.id, [{row}(*row) for row in ok.rows], ok.token)" if row else "Ok(*ok)"
+        typed = "Ok(*ok)"
+        if answer := answers[one.name]:
+            typed = (
+                f"Ok(ok.id, [{types.row(row, answer.columns, 'row')} for row in ok.rows], ok.token)"
+            )
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
         lines.append(f"        {_summary(declared, f'Call the {one.kind}')}")
@@ -117,9 +123,17 @@ def _service_lines(program: ir.Program, blocking: bool) -> list[str]:
     return lines
 
 
-def _module(program: ir.Program, lines: Sequence[str], target: str, blocking: bool) -> str:
-    body = "\n".join([*lines, ""])
+def _module(
+    program: ir.Program, types: _Types, lines: Sequence[str], target: str, blocking: bool
+) -> str:
+    body = "\n".join([*types.lines, *lines, ""])
     words = set(re.findall(r"\w+", body))
+    modules = {
+        "collections.abc": words & {"AsyncIterator", "Iterator"},
+        "typing": words & {"Any", "NamedTuple", "TypedDict", "Unpack"},
+    }
+    for module, name in types.imports:
+        modules.setdefault(module, set()).add(name)
     command = f"bloomish client {target}{' --blocking' * blocking}"
     return "\n".join(
         [
@@ -130,8 +144,7 @@ def _module(program: ir.Program, lines: Sequence[str], target: str, blocking: bo
             "",
             "from __future__ import annotations",
             "",
-            *_imports("collections.abc", words & {"AsyncIterator", "Iterator"}),
-            *_imports("typing", words & {"Any", "NamedTuple", "TypedDict", "Unpack"}),
+            *(line for module in sorted(modules) for line in _imports(module, modules[module])),
             "",
             *_imports("bloomish", words & {"Ok", "RemoteNode", "Watch"}),
             body,
@@ -150,30 +163,36 @@ def _in_dialogue(collection: ir.Collection) -> bool:
 
 
 def _columns(
-    collection: ir.Collection, taken: Iterable[str] = (), dialogue: bool = True
+    collection: ir.Collection, types: _Types, taken: Iterable[str] = (), dialogue: bool = True
 ) -> dict[str, str]:
     """Return the names and annotations of the columns that a client sees."""
     columns = collection.columns[dialogue and _in_dialogue(collection) :]
     names = _identifiers((one.name for one in columns), ("self", "timeout", *taken))
-    return {name: _python_type(one.type) for name, one in zip(names, columns, strict=True)}
+    return {name: types.annotation(one.type) for name, one in zip(names, columns, strict=True)}
 
 
-def _row_class(output: ir.Collection, name: str, dialogue: bool = True) -> Iterator[str]:
+def _row_class(
+    output: ir.Collection, name: str, types: _Types, dialogue: bool = True
+) -> Iterator[str]:
     yield from ("", "", f"class {name}(NamedTuple):")
     yield f"    {_docstring(f'A row of `{output.name}`.')}"
-    fields = _columns(output, dialogue=dialogue)
-    names = _identifiers(f"field{one}" if one[0] == "_" else one for one in fields)
+    fields = _columns(output, types, dialogue=dialogue)
+    names = _fields(fields)
     columns = [f"    {one}: {type_}" for one, type_ in zip(names, fields.values(), strict=True)]
     yield from ("", *columns) if columns else ()
 
 
 def _input_method(
-    one: ir.Collection, name: str, answers: Sequence[tuple[str, str]], blocking: bool
+    one: ir.Collection,
+    name: str,
+    answers: Sequence[tuple[ir.Collection, str]],
+    types: _Types,
+    blocking: bool,
 ) -> Iterator[str]:
     """Yield the method of an input.  `answers` has its outputs, with their classes."""
     define, wait = ("def", "") if blocking else ("async def", "await ")
     classes = [class_name for _, class_name in answers]
-    columns = _columns(one, classes)
+    columns = _columns(one, types, classes)
     parameters = "".join(f", {column}: {type_}" for column, type_ in columns.items())
     values = "".join(f", {column}" for column in columns)
     if not _in_dialogue(one):
@@ -189,16 +208,19 @@ def _input_method(
     yield f"    ) -> {' | '.join(classes) or 'None'}:"
     yield f"        {_summary(one, 'Ask, and return the answer')}"
     yield f"        {answer} = {wait}self.node.ask({value_text(one.name)}{values}, timeout=timeout)"
-    for output, class_name in answers[:-1]:
-        yield f"        if {answer}.collection == {value_text(output)}:"
-        yield f"            return {class_name}(*{answer})"
-    yield f"        return {classes[-1]}(*{answer})" if classes else "        return None"
+    rows = [types.row(class_name, output.columns[1:], answer) for output, class_name in answers]
+    for (output, _), row in zip(answers[:-1], rows, strict=False):
+        yield f"        if {answer}.collection == {value_text(output.name)}:"
+        yield f"            return {row}"
+    yield f"        return {rows[-1] if rows else None}"
 
 
-def _output_method(output: ir.Collection, name: str, row: str) -> Iterator[str]:
+def _output_method(output: ir.Collection, name: str, row: str, types: _Types) -> Iterator[str]:
     yield from ("", f"    def {name}(self) -> Watch[{row}]:")
     yield f"        {_summary(output, 'Watch the rows')}"
-    yield f"        return self.node.watch({value_text(output.name)}, row={row})"
+    made = types.row(row, output.columns, "row")
+    make = row if made == f"{row}(*row)" else f"lambda *row: {made}"
+    yield f"        return self.node.watch({value_text(output.name)}, row={make})"
 
 
 def _summary(collection: ir.Collection, otherwise: str) -> str:
@@ -233,29 +255,104 @@ def _class_name(collection: ir.Collection) -> str:
     return "".join(word[:1].upper() + word[1:] for word in re.split(r"[\W_]", collection.name))
 
 
-def _python_type(type_: ir.Type, given: bool = False) -> str:
-    """Return the annotation for the values of a column; with `given`, for what a caller passes."""
-    if isinstance(type_, ir.Plain):
-        return PLAIN.get(type_.name, type_.name)
-    if isinstance(type_, ir.TupleOf):
-        return f"tuple[{', '.join(map(_python_type, type_.items))}]"
-    core = structure(type_)
-    arguments = ", ".join(map(_python_type, core.args))
-    match core.name:
-        case "SetUnion" if given:
-            return f"set[{arguments}] | frozenset[{arguments}]"
-        case "MapUnion" if given:
-            return f"dict[{arguments}]"
-        case "SetUnion" | "Antichain":
-            return f"frozenset[{arguments}]"
-        case "MapUnion":
-            return f"tuple[tuple[{arguments}], ...]"
-        case "Max" | "Min":
-            return arguments
-        case "Bool":
-            return "bool"
-        case _:
-            return "Any"
+class _Types:
+    """Writes the types of columns.  The module gets its own class for each Enum and record."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self.lines: list[str] = []
+        self.imports: set[tuple[str, str]] = set()
+        self._classes: dict[tuple[str, ...], str] = {}
+        rows = [_class_name(one) for one in program.collections]
+        self._taken = {*_TAKEN, program.name, *(f"{one}Row" for one in rows)}
+        self._taken |= {_class_name(one) for one in program.collections if one.kind == "output"}
+
+    def annotation(self, type_: ir.Type, given: bool = False) -> str:
+        """Return the annotation for a column's values; with `given`, for what a caller passes."""
+        if isinstance(type_, ir.Plain):
+            return self._plain(type_)
+        if isinstance(type_, ir.TupleOf):
+            items = [*map(self.annotation, type_.items)]
+            if not type_.record:
+                return f"tuple[{', '.join(items)}]"
+            body = map("{}: {}".format, _fields(type_.fields), items)
+            return self._class(type_.record, "typing", "NamedTuple", body)
+        core = structure(type_)
+        arguments = ", ".join(map(self.annotation, core.args))
+        match core.name:
+            case "SetUnion" if given:
+                return f"set[{arguments}] | frozenset[{arguments}]"
+            case "MapUnion" if given:
+                return f"dict[{arguments}]"
+            case "SetUnion" | "Antichain":
+                return f"frozenset[{arguments}]"
+            case "MapUnion":
+                return f"tuple[tuple[{arguments}], ...]"
+            case "Max" | "Min":
+                return arguments
+            case "Bool":
+                return "bool"
+            case _:
+                return "Any"
+
+    def _plain(self, type_: ir.Plain) -> str:
+        if type_.members:
+            names = _identifiers(type_.members)
+            body = map("{} = {}".format, names, map(value_text, type_.choices))
+            return self._class(type_.python, "enum", f"{type_.name.title()}Enum", body)
+        if type_.choices:
+            self.imports.add(("typing", "Literal"))
+        elif type_.name in BY_NAME:
+            self.imports.add((module_of(type_.name), type_.name))
+        return PLAIN.get(type_.name) or plain_type_text(type_, self.annotation)
+
+    def _class(self, name: str, module: str, base: str, body: Iterable[str]) -> str:
+        key = (name, *body)
+        if key not in self._classes:
+            (self._classes[key],) = _identifiers([name], (*self._taken, *self._classes.values()))
+            self.imports.add((module, base))
+            self.lines += ["", "", f"class {self._classes[key]}({base}):"]
+            self.lines += [f"    {line}" for line in key[1:]]
+        return self._classes[key]
+
+    def row(self, name: str, columns: Sequence[ir.Column], row: str) -> str:
+        """Return the expression that makes an instance of a class of a received row."""
+        cells = [f"{row}[{place}]" for place in range(len(columns))]
+        own = [self._own(column.type, cell) for column, cell in zip(columns, cells, strict=True)]
+        return f"{name}(*{row})" if own == cells else f"{name}({', '.join(own)})"
+
+    def _own(self, type_: ir.Type, value: str) -> str:
+        """Return the expression that gives a received value the classes of this module."""
+        match structure(type_) if isinstance(type_, ir.Lattice) else type_:
+            case ir.Plain(members=members) if members:
+                return f"{self.annotation(type_)}({value}.value)"
+            case ir.TupleOf(items, record, fields) if record:
+                parts = map(self._own, items, (f"{value}.{field}" for field in fields))
+                return f"{self.annotation(type_)}({', '.join(parts)})"
+            case ir.TupleOf(items):
+                cells = [f"{value}[{place}]" for place in range(len(items))]
+                own = [*map(self._own, items, cells)]
+                return value if own == cells else f"({', '.join(own)},)"
+            case ir.Plain("Optional", ir.Plain() | ir.TupleOf() as inner) | ir.Lattice(
+                "Max" | "Min", (inner,)
+            ):
+                made = self._own(inner, value)
+                return value if made == value else f"None if {value} is None else {made}"
+            case ir.Plain(_, ir.Plain() | ir.TupleOf() as item, python=python):
+                return self._each(python or "tuple", item, value)
+            case ir.Lattice("SetUnion", (element,)):
+                return self._each("frozenset", element, value)
+            case ir.Lattice("MapUnion", pair):
+                return self._each("tuple", ir.TupleOf(pair), value)
+        return value
+
+    def _each(self, whole: str, item: ir.Type, value: str) -> str:
+        made = self._own(item, "one")
+        return value if made == "one" else f"{whole}({made} for one in {value})"
+
+
+def _fields(names: Iterable[str]) -> list[str]:
+    """Return names that the fields of a NamedTuple may have."""
+    return _identifiers(f"field{one}" if one[0] == "_" else one for one in names)
 
 
 def answers_to(program: ir.Program, question: str) -> Iterator[ir.Collection]:

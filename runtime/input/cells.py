@@ -6,12 +6,16 @@ import json
 import re
 import unicodedata
 from collections.abc import Callable
+from datetime import timedelta
 from decimal import Decimal
 from functools import partial
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.scalars import BY_NAME, from_tagged
+from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import DEPTH, shortened
+from bloomish.runtime.input.json_values import INFINITIES, shape
 
 _TRUE = "true t yes y 1 wahr ja vrai oui verdadero verdadeiro vero waar sant prawda истина"
 _FALSE = "false f no n 0 falsch nein faux non falso onwaar falskt fałsz ложь"
@@ -75,6 +79,10 @@ class Numbers:
                 pass
         return float(self._read(cell, "a float"))
 
+    def exact(self, cell: str) -> Decimal:
+        """Return a cell as a Decimal, or raise ValueError."""
+        return self._read(cell, "a Decimal")
+
     def _read(self, cell: str, kind: str) -> Decimal:
         readings = _readings(cell)
         if not readings:
@@ -120,21 +128,32 @@ def _readings(cell: str) -> dict[str, Decimal]:
     return readings
 
 
+def _unless_null(column: ir.Column) -> ir.Type | None:
+    """Return the type of the other values of a column whose cells may be empty."""
+    return shape(column.type)[1][0] if is_optional(column.type) else column.nullable
+
+
 def cell_parser(column: ir.Column, numbers: Numbers) -> Callable[[str], object]:
     """Return the function that reads a cell of a column, or raises ValueError."""
-    if column.nullable is None:
+    inner = _unless_null(column)
+    if inner is None:
         return _parser(column.type, numbers)
-    parse = _parser(column.nullable, numbers)
-    words = _NULLS_OF_NUMBERS if column.nullable.name in ("int", "float", "bool") else ()
+    parse = _parser(inner, numbers)
+    is_text = isinstance(inner, ir.Plain) and inner.name in ("str", "Address", "bytes", "Any")
+    words = () if is_text else _NULLS_OF_NUMBERS
     return lambda cell: None if cell in _NULLS or cell.lower() in words else parse(cell)
 
 
 def holds_numbers(column: ir.Column) -> bool:
     """Return whether the cells of a column are numbers."""
-    type_ = column.nullable or column.type
+    type_ = _unless_null(column) or column.type
     if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
         type_ = type_.args[0]
-    return isinstance(type_, ir.Plain) and type_.name in ("int", "float")
+    return (
+        isinstance(type_, ir.Plain)
+        and type_.name in ("int", "float", "Decimal")
+        and not type_.choices
+    )
 
 
 def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
@@ -143,6 +162,10 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
         return lambda cell: parse(cell) if cell else None
     if isinstance(type_, ir.TupleOf):
         return partial(_json, type_=type_)
+    if isinstance(type_, ir.Plain) and type_.choices:
+        spelled = dict(zip(type_.members, type_.choices, strict=False))
+        spelled |= {str(choice): choice for choice in type_.choices}
+        return lambda cell: spelled.get(cell, spelled.get(cell.strip(), cell))
     parsers: dict[str, Callable[[str], object]] = {
         "str": str,
         "Address": str,
@@ -152,8 +175,10 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
         "bool": _bool,
         "Bool": _bool,
         "Any": _any,
+        **{name: scalar.read for name, scalar in BY_NAME.items()},
+        "Decimal": numbers.exact,
     }
-    return parsers.get(type_.name, _json)
+    return parsers.get(type_.name, partial(_json, type_=type_))
 
 
 def _bool(cell: str) -> bool:
@@ -186,7 +211,21 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-JSON = json.JSONDecoder(object_pairs_hook=_object)
+class _Long(float):
+    """A number in JSON with more digits than a float keeps.  A Decimal gets them all."""
+
+    digits: str
+
+
+def _fraction(digits: str) -> float:
+    if len(digits) <= 16:
+        return float(digits)
+    number = _Long(digits)
+    number.digits = digits
+    return number
+
+
+JSON = json.JSONDecoder(object_pairs_hook=_object, parse_float=_fraction)
 """Refuses an object that has a key twice, where `json.loads` would keep the last value."""
 
 
@@ -199,20 +238,50 @@ def parse_json(text: str) -> Any:
 
 
 def typed_json(value: object, type_: ir.Type | None) -> object:
-    """Turn a JSON value into one for a type.  An object for a record names its fields."""
-    if not isinstance(type_, ir.TupleOf):
-        return from_json(value)
-    if isinstance(value, dict) and type_.fields:
-        if set(value) != set(type_.fields):
+    """Turn a JSON value into one for a type.  Raise ValueError.
+
+    An object for a record names its fields, and may leave out the optional ones.
+    """
+    if isinstance(type_, ir.Plain) and type_.of is None:
+        return _plain_json(value, type_.name)
+    kind, parts = shape(type_)
+    if kind == "optional":
+        return None if value is None else typed_json(value, parts[0])
+    if isinstance(value, dict) and isinstance(type_, ir.TupleOf) and type_.fields:
+        fields = dict(zip(type_.fields, parts, strict=True))
+        if not all(name in fields and is_optional(fields[name]) for name in value.keys() ^ fields):
             raise ValueError(f"a {type_.record} has the fields {', '.join(type_.fields)}")
-        value = [value[field] for field in type_.fields]
-    if isinstance(value, list) and len(value) == len(type_.items):
-        return tuple(map(typed_json, value, type_.items))
+        value = [value.get(field) for field in type_.fields]
+    elif isinstance(value, dict) and isinstance(type_, ir.Lattice) and type_.name == "MapUnion":
+        value = [*value.items()]
+    elif isinstance(value, dict) and isinstance(type_, ir.Plain):
+        raise ValueError(f"{shortened(value)} is not an array")
+    if isinstance(value, (list, tuple)):
+        if kind == "tuple" and len(value) == len(parts):
+            return tuple(map(typed_json, value, parts))
+        if kind in ("list", "object"):
+            item = parts[0] if kind == "list" else ir.TupleOf(parts)
+            return tuple([typed_json(one, item) for one in value])
+    return from_json(value)
+
+
+def _plain_json(value: object, name: str) -> object:
+    if name == "float" and isinstance(value, str):
+        return INFINITIES.get(value, value)
+    if scalar := BY_NAME.get(name):
+        if isinstance(value, str):
+            return scalar.read(value)
+        if name in ("Decimal", "timedelta") and type(value) in (int, float, _Long):
+            number = BY_NAME["Decimal"].read(getattr(value, "digits", None) or repr(value))
+            try:
+                return number if name == "Decimal" else timedelta(seconds=float(number))
+            except OverflowError:
+                raise ValueError(f"{value} seconds are too long for a timedelta") from None
     return from_json(value)
 
 
 def from_json(value: object, depth: int = 0) -> object:
-    """Turn a JSON value into a value of the language.  An object is a map, or bytes.
+    """Turn a JSON value into a value of the language.  An object is a map, bytes or a scalar.
 
     Raise ValueError if the hexadecimal text of bytes is invalid, or the value is far too deep.
     """
@@ -228,5 +297,7 @@ def from_json(value: object, depth: int = 0) -> object:
                 raise ValueError(
                     f"{shortened(value['bytes'])} is not bytes in hexadecimal"
                 ) from None
+        if (scalar := from_tagged(value)) is not None:
+            return scalar
         return tuple([(key, from_json(item, depth + 1)) for key, item in value.items()])
-    return value
+    return float(value) if type(value) is _Long else value

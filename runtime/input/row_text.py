@@ -22,9 +22,9 @@ from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, shortened
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.cells import Ambiguous, Numbers, cell_parser, holds_numbers, typed_json
+from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.input.layout import Layout, Names, Unclear, find_layout, folded, listed
 from bloomish.runtime.input.records import Dialect, Line, Record, json_records
-from bloomish.runtime.trace.trace import plain_value
 
 Format = Literal["csv", "tsv", "json", "jsonl", ""]
 """What the suffix of a file says.  Without one, the first line decides."""
@@ -271,7 +271,7 @@ class _Table:
         if headed and self._sums:
             numbers: Any = row
             for at, above in self._sums.items():
-                if number := numbers[at]:
+                if number := float(numbers[at] or 0):
                     is_sum = self._count > 1 and math.isclose(number, above)
                     if is_sum and any(map(_TOTAL.fullmatch, cells)):
                         fix = "delete it; if it is a row, move it to the top"
@@ -302,4 +302,4 @@ def _conforming(column: ir.Column, values: Values) -> Conform:
 
 def row_json(row: Row) -> list[object]:
     """Return a row as JSON can hold it."""
-    return [plain_value(value) for value in row]
+    return [json_value(value, strict=False) for value in row]

@@ -17,7 +17,8 @@ from typing import Any, cast
 
 import msgpack
 
-from bloomish.ir.order import order_key
+from bloomish.ir.order import bare, order_key
+from bloomish.ir.scalars import from_extension, to_extension
 from bloomish.runtime.evaluator import FRAME_MAXIMUM
 
 PROTOCOL = 1
@@ -62,13 +63,22 @@ class Malformed(ValueError):
 
 def pack(message: object) -> bytes:
     """Pack a message into the body of a frame.  Sets become sorted arrays."""
-    return bytes(msgpack.packb(message, default=_sorted_set, use_bin_type=True))
+    return bytes(msgpack.packb(message, default=_packable, use_bin_type=True))
 
 
-def _sorted_set(value: object) -> object:
+def _packable(value: object) -> object:
     if isinstance(value, (frozenset, set)):
         return sorted(value, key=order_key)
-    raise TypeError(f"{value!r} ({type(value).__name__}) cannot be sent")
+    if (inside := bare(value)) is not value:
+        return inside if isinstance(inside, (tuple, str, int)) else _packable(inside)
+    return msgpack.ExtType(*to_extension(value))
+
+
+def _extension(code: int, data: bytes) -> object:
+    try:
+        return from_extension(code, data)
+    except ValueError:
+        return msgpack.ExtType(code, data)
 
 
 def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
@@ -77,7 +87,9 @@ def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
     Unless it is `strict`, a map may have keys that are not text.
     """
     try:
-        message = msgpack.unpackb(body, use_list=False, raw=False, strict_map_key=strict)
+        message = msgpack.unpackb(
+            body, use_list=False, raw=False, strict_map_key=strict, ext_hook=_extension
+        )
     except (ValueError, TypeError, OverflowError, RecursionError) as fault:
         raise Malformed(f"not MessagePack: {fault}") from fault
     if not isinstance(message, tuple) or not message or type(message[0]) is not int:

@@ -595,6 +595,10 @@ def _halved_until_small(
 def _plain_type(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> object:
     """Return a column's type as plain data, and a user's lattice as the type that carries it."""
     if isinstance(type_, ir.Plain):
+        if type_.choices:
+            return ["choices", type_.name, type_.choices, type_.python, type_.members]
+        if type_.of is not None:
+            return ["of", type_.name, _plain_type(type_.of, carriers), type_.python]
         return type_.name
     if isinstance(type_, ir.TupleOf):
         kind = ["record", type_.record, " ".join(type_.fields)] if type_.record else ["tuple"]

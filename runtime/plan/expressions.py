@@ -11,6 +11,7 @@ from collections.abc import Callable, Container, Mapping
 from typing import Any, assert_never
 
 from bloomish import ir
+from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.structure import ARITY, structure
 from bloomish.lattices.values import Values
 from bloomish.runtime.plan.data import Data
@@ -91,7 +92,12 @@ class CallbackTable:
 def type_data(values: Values, type_: ir.Type) -> Data:
     """Return a type as nested tuples of plain types and primitive lattices."""
     if isinstance(type_, ir.Plain):
-        return (PLAIN[type_.name],)
+        if type_.of is not None:
+            return (type_.name, type_data(values, type_.of))
+        if type_.choices:
+            return ("choices", *type_.choices)
+        scalar = BY_NAME.get(type_.name)
+        return ("scalar", scalar.code) if scalar else (PLAIN[type_.name],)
     if isinstance(type_, ir.TupleOf):
         return ("tuple", *(type_data(values, item) for item in type_.items))
     if type_.name not in ARITY:
@@ -105,7 +111,7 @@ def type_data(values: Values, type_: ir.Type) -> Data:
 
 def equals_exactly(type_: ir.Type) -> bool:
     """Return whether `==` on values of this type means that they are the same value."""
-    return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float")
+    return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float") and not type_.of
 
 
 class Compiler:
@@ -160,7 +166,7 @@ class Compiler:
             case ir.MapExpr(items):
                 return ("map", [(self(key), self(value)) for key, value in items])
             case ir.Field(of, place, type_):
-                known = self._callbacks.expressions.lattice(of, self._types) is not None
+                known = self._callbacks.expressions.may_be_none(of, self._types)
                 misfit = self._callbacks.field(place, type_, known)
                 data = type_data(self._callbacks.values, type_)
                 return ("field", place, data, misfit, known, self(of))
@@ -179,6 +185,8 @@ class Compiler:
             case ir.Method() if (lookup := self._lookup(expr)) is not None:
                 return lookup
             case ir.Method(name, receiver, args):
+                if spelled := self._callbacks.expressions.spelled_out(expr, self._types):
+                    return self(spelled)
                 method = self._callbacks.expressions.method(
                     expr, self._types, is_normal=receiver in self._stored
                 )
@@ -270,6 +278,9 @@ class Compiler:
 
     def _size(self, of: ir.Expr) -> Data:
         lattice = self._callbacks.expressions.lattice(of, self._types)
+        if self._callbacks.expressions.is_optional(of, self._types):
+            is_none = ("binary", "==", self(of), ("const", None))
+            return ("when", is_none, ("const", None), ("size", self(of)))
         if lattice is None or structure(lattice).name in MEASURED:
             return ("size", self(of))
         return self._python("size", ir.Size(ir.Var("_0")), (of,))

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple
 from bloomish import ir
 from bloomish.ir.binding import assigned, is_positive, order
 from bloomish.ir.walk import mentions, variables_of
+from bloomish.lattices.structure import leaves, takes_none
 from bloomish.runtime.plan.data import (
     DELTA,
     PRIMARY,
@@ -64,10 +65,9 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
 
 
 def _never_converts(type_: ir.Type) -> bool:
-    """Return whether a column takes values as they are.  A column of floats converts ints."""
-    if isinstance(type_, ir.TupleOf):
-        return all(map(_never_converts, type_.items))
-    return isinstance(type_, ir.Plain) and type_.name != "float"
+    """Return whether a column takes values as they are.  Floats and Decimals are made of ints."""
+    parts = leaves(type_)
+    return all(isinstance(one, ir.Plain) and one.name not in ("float", "Decimal") for one in parts)
 
 
 def derives_once(planned: PlannedRule) -> bool:
@@ -117,7 +117,7 @@ def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
         return HeadValue(data, known=False)
     misfit = planned.callbacks.misfit(source.head, f"{place}", type_)
     conformed = ("conform", planned.type_data(type_), misfit, data)
-    return HeadValue(conformed, known=not isinstance(type_, ir.Lattice))
+    return HeadValue(conformed, known=not takes_none(type_))
 
 
 def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
@@ -126,9 +126,9 @@ def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
         case ir.Here():
             return type_ == ir.Plain("Address")
         case ir.Const(value):
-            return isinstance(type_, ir.Plain) and type_.name == type(value).__name__
+            return type_ == ir.Plain(type(value).__name__)
         case ir.Field(of, _, ir.Plain() as given) if given == type_:
-            return planned.callbacks.expressions.lattice(of, planned.rule.types) is None
+            return not planned.callbacks.expressions.may_be_none(of, planned.rule.types)
     return False
 
 

@@ -116,8 +116,7 @@ def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
     if isinstance(expr, ir.Var):
         return types.get(expr.name) == type_
     if isinstance(expr, ir.Const):
-        wanted = {"int": int, "bool": bool, "bytes": bytes}.get(type_.name, str)
-        return type(expr.value) is wanted
+        return type(expr.value).__name__ == ("str" if type_.name == "Address" else type_.name)
     return False
 
 
@@ -130,7 +129,7 @@ def _is_quick(expr: ir.Expr) -> bool:
 def _is_sum(part: ir.HeadArg) -> bool:
     """Return whether an expression is arithmetic that fails by overflow alone."""
     match part:
-        case ir.Binary("+" | "-" | "*"):
+        case ir.Binary("+" | "-" | "*") | ir.Method("to_datetime"):
             return True
         case ir.Binary("//" | "%", _, ir.Const(divisor)):
             return divisor not in (0, -1)

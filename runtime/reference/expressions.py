@@ -11,20 +11,23 @@ import math
 import operator
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from functools import partial
 from hashlib import blake2b
 from typing import Any, assert_never
 
 from bloomish import ir
 from bloomish.checks.expression_types import Clash, ExpressionChecker
-from bloomish.checks.type_relations import ANY, plain
-from bloomish.ir import limits
+from bloomish.checks.type_relations import ANY, BOOL, plain
+from bloomish.ir import limits, scalars
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
+from bloomish.ir.sets import set_of, union
 from bloomish.ir.text import type_text
 from bloomish.lattices.methods import method_of
-from bloomish.lattices.plain_methods import plain_methods
+from bloomish.lattices.plain_methods import PlainMethod, plain_methods
 from bloomish.lattices.records import with_records
+from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit, Values, shortened
 
 Match = tuple[Any, ...]
@@ -110,6 +113,8 @@ class Expressions:
                 return lambda match: yes(match) if truth(holds(match)) else no(match)
             case ir.Call(function, args):
                 return _apply(self._function(function), *map(sub, args))
+            case ir.Method() if (spelled := self.spelled_out(expr, types)) is not None:
+                return sub(spelled)
             case ir.Method(_, receiver, args):
                 return _apply(self.method(expr, types), sub(receiver), *map(sub, args))
             case ir.Size(of):
@@ -129,14 +134,14 @@ class Expressions:
             case ir.TupleExpr(items):
                 return _apply(lambda *parts: parts, *map(sub, items))
             case ir.SetExpr(items):
-                return _apply(lambda *parts: frozenset(parts), *map(sub, items))
+                return _apply(lambda *parts: set_of(parts), *map(sub, items))
             case ir.MapExpr(items):
                 pairs = [(sub(key), sub(value)) for key, value in items]
                 return lambda match: tuple(
                     sorted(((key(match), value(match)) for key, value in pairs), key=order_key)
                 )
             case ir.Field(of, place, type_):
-                known = self.lattice(of, types) is not None
+                known = self.may_be_none(of, types)
                 return _apply(self.field(place, type_, known), sub(of))
             case ir.Wild():
                 raise TypeError("`_` has no value")
@@ -183,10 +188,10 @@ class Expressions:
         """
         name, lattice = expr.name, self.lattice(expr.receiver, types)
         if lattice is None:
-            found = plain_methods(self.type(expr.receiver, types)).get(name)
+            found = plain_methods(plain(self.type(expr.receiver, types))).get(name)
             if found is None:
                 raise TypeError(f"{name}: its receiver is not of a lattice type")
-            return partial(_call, name, found.run)
+            return self._plain_method(name, found, self.type(expr, types))
         spec = method_of(self.values.declared, lattice, name)
         function = spec.bind(self.values, lattice)
         result = self.values.conform(self.type(expr, types))
@@ -197,6 +202,33 @@ class Expressions:
             return _revealed(name, result, _call(name, function, receiver, *arguments))
 
         return method
+
+    def _plain_method(self, name: str, found: PlainMethod, result: ir.Type) -> Callable[..., Any]:
+        """Return a method of a plain value.  Like arithmetic, it makes None of None."""
+        conform, of_none = self.values.conform(result), False if result == BOOL else None
+
+        def method(value: Any, *arguments: Any) -> Any:
+            if value is None:
+                return of_none
+            return _revealed(name, conform, _call(name, found.run, value, *arguments))
+
+        return method
+
+    def spelled_out(self, expr: ir.Method, types: Mapping[str, ir.Type]) -> ir.Expr | None:
+        """Return `x.to_datetime()` as arithmetic, which the engine computes once for equal `x`."""
+        if expr.name != "to_datetime" or self.lattice(expr.receiver, types) is not None:
+            return None
+        since = ir.Binary("*", ir.Const(scalars.SECOND), expr.receiver)
+        return ir.Binary("+", ir.Const(scalars.EPOCH), since)
+
+    def may_be_none(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
+        """Return whether a tuple may be a bottom, or an optional one.  Its items are then None."""
+        return self.lattice(expr, types) is not None or self.is_optional(expr, types)
+
+    def is_optional(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
+        """Return whether an expression is a `T | None`, or an item of one."""
+        inside = isinstance(expr, ir.Field) and self.is_optional(expr.of, types)
+        return inside or is_optional(self.type(expr, types))
 
     def field(self, place: int, type_: ir.Type, lattice: bool) -> Callable[[Any], Any]:
         """Return the function that reads an item of a tuple.
@@ -222,6 +254,8 @@ class Expressions:
 
     def _size(self, of: ir.Expr, inner: Compiled, types: Mapping[str, ir.Type]) -> Compiled:
         lattice = self.lattice(of, types)
+        if self.is_optional(of, types):
+            return _apply(lambda value: None if value is None else _length(value), inner)
         if lattice is None:
             return _apply(_length, inner)
         spec = method_of(self.values.declared, lattice, "size")
@@ -260,13 +294,15 @@ def pack(value: Any) -> bytes:
     """Return a value as MessagePack; a set becomes a sorted array."""
     import msgpack  # late, because the engine hardly ever needs it and starts faster without it
 
-    return bytes(msgpack.packb(value, default=_sorted_set, use_bin_type=True))
+    return bytes(msgpack.packb(value, default=_packable, use_bin_type=True))
 
 
-def _sorted_set(value: Any) -> Any:
+def _packable(value: Any) -> Any:
+    import msgpack
+
     if isinstance(value, frozenset):
         return sorted(value, key=order_key)
-    raise TypeError(f"{value!r} cannot be packed")
+    return msgpack.ExtType(*scalars.to_extension(value))
 
 
 def truth(value: Any) -> bool:
@@ -337,12 +373,20 @@ def number(value: Any) -> Any:
     return value + 0.0
 
 
+def _of_scalars(function: Callable[[str, Sequence[Any]], Any], name: str, *values: Any) -> Any:
+    try:
+        result = function(name, values)
+    except ValueError as fault:
+        raise Failure(str(fault)) from None
+    return number(result) if is_number(result) else result
+
+
 def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
     def apply(a: Any, b: Any) -> Any:
         if a is None or b is None:
             return None
         if not (is_number(a) and is_number(b)):
-            raise Failure(f"{a!r} {name} {b!r}: not two numbers")
+            return _of_scalars(scalars.computed, name, a, b)
         try:
             return number(function(a, b))
         except ZeroDivisionError:
@@ -372,13 +416,13 @@ def _negative(value: Any) -> Any:
     if value is None:
         return None
     if not is_number(value):
-        raise Failure(f"-{value!r}: not a number")
+        return _of_scalars(scalars.computed, "-", value)
     return number(-value)
 
 
 def _union(a: Any, b: Any) -> Any:
     if isinstance(a, frozenset) and isinstance(b, frozenset):
-        return a | b
+        return union(a, b)
     raise Failure(f"{a!r} | {b!r}: not two values of one lattice")
 
 
@@ -393,9 +437,16 @@ _ADD = _arithmetic("+", operator.add)
 # ----------------------------------------------------------------- comparison
 
 
+def _by_value(a: Any, b: Any) -> bool:
+    """Return whether two values compare as numbers.  A Decimal and a float do not."""
+    if is_number(a) and is_number(b):
+        return True
+    return (type(a), type(b)) in ((int, Decimal), (Decimal, int))
+
+
 def equal(a: Any, b: Any) -> bool:
     """Return whether `a == b` in rules: 1 == 1.0, but other kinds are different."""
-    if is_number(a) and is_number(b):
+    if _by_value(a, b):
         return bool(a == b)
     return order_key(a) == order_key(b)
 
@@ -404,7 +455,7 @@ def _comparison(holds: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]
     def compare(a: Any, b: Any) -> bool:
         if a is None or b is None:
             return False
-        if is_number(a) and is_number(b):
+        if _by_value(a, b):
             return holds(a, b)
         return holds(order_key(a), order_key(b))
 
@@ -452,6 +503,8 @@ def aggregate(
             return max(pairs, key=lambda pair: (order_key(pair[1]), order_key(pair[0])))[0]
         case "argmin":
             return min(pairs, key=lambda pair: (order_key(pair[1]), order_key(pair[0])))[0]
+        case "sum" | "avg" if any(type(value) in scalars.BY_CLASS for value in known):
+            return _of_scalars(scalars.total, name, *known)
         case "sum":
             return _sum(known) if known else None
         case "avg":

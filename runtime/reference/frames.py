@@ -11,6 +11,7 @@ from typing import Any
 
 import msgpack
 
+from bloomish.ir.scalars import from_extension
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, FRAME_VERSION, Refusal, Row
 from bloomish.runtime.reference.expressions import pack
@@ -28,13 +29,20 @@ class _Map:
 
 
 class _Extension:
-    """A MessagePack extension, which no value of the language uses."""
+    """A MessagePack extension, that is not a value of the language."""
 
-    def __init__(self, code: int, data: bytes) -> None:
+    def __init__(self, code: int) -> None:
         self.code = code
 
     def __repr__(self) -> str:
         return f"extension {self.code}"
+
+
+def _extension(code: int, data: bytes) -> object:
+    try:
+        return from_extension(code, data)
+    except ValueError:
+        return _Extension(code)
 
 
 def encode(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> list[bytes]:
@@ -87,7 +95,7 @@ def decode(
             raw=False,
             unicode_errors="surrogateescape",
             object_pairs_hook=_Map,
-            ext_hook=_Extension,
+            ext_hook=_extension,
             use_list=False,
             strict_map_key=False,
         )

@@ -15,6 +15,7 @@ from bloomish.ir import limits
 from bloomish.ir.binding import Names, assigned, firmness, is_positive, order, ranged
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import mentions, variables_of
+from bloomish.lattices.structure import has_any
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.reference.expressions import (
@@ -28,7 +29,7 @@ from bloomish.runtime.reference.expressions import (
     equal,
     truth,
 )
-from bloomish.runtime.reference.relation import CollectionSchema, Relation, has_any
+from bloomish.runtime.reference.relation import CollectionSchema, Relation
 
 Lookup = Callable[[ir.Atom], Relation]
 Step = Callable[[list[Match], Lookup], list[Match]]

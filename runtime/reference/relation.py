@@ -8,6 +8,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
+from bloomish.lattices.structure import has_any
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 
@@ -184,14 +185,3 @@ def difference(new: Relation, old: Relation) -> tuple[list[Row], list[Row]]:
     removed = [row for identity, row in before.items() if identity not in after]
     added = [row for identity, row in after.items() if identity not in before]
     return sorted(removed, key=order_key), sorted(added, key=order_key)
-
-
-def has_any(type_: ir.Type) -> bool:
-    """Return whether a column of this type can hold values of several kinds."""
-    if isinstance(type_, ir.Plain):
-        return type_.name == "Any"
-    if isinstance(type_, ir.TupleOf):
-        return any(map(has_any, type_.items))
-    if type_.name in ("LWWRegister", "ORSet"):
-        return True
-    return any(map(has_any, type_.args))

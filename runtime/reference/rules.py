@@ -19,6 +19,7 @@ from bloomish import ir
 from bloomish.ir import limits
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import mentions
+from bloomish.lattices.structure import takes_none
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import Row, TickFailed
 from bloomish.runtime.reference.expressions import (
@@ -33,7 +34,6 @@ from bloomish.runtime.reference.expressions import (
 from bloomish.runtime.reference.matches import BodyPlan, Lookup, TooManyMatches
 from bloomish.runtime.reference.relation import CollectionSchema, Relation
 
-ANY = ir.Plain("Any")
 MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
 """What differs from tick to tick, even if no row does."""
 
@@ -142,7 +142,7 @@ class RuleEvaluator:
     def _row(self, plan: BodyPlan, match: Match, values: list[Any]) -> Row | None:
         """Return the head row, or None if a plain column would be a bottom."""
         for value, type_ in zip(values, self.head.types, strict=True):
-            if value is None and not isinstance(type_, ir.Lattice) and type_ != ANY:
+            if value is None and not takes_none(type_):
                 return None
         try:
             return self.head.row(values)

@@ -8,7 +8,7 @@ from hashlib import blake2b
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.order import order_key
+from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import SERVING
 from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.serving import records
@@ -84,7 +84,8 @@ def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
 
 def _plain(value: Any) -> Any:
     """Return a value with tuples for its lists, sets and maps, and these in their order."""
-    if isinstance(value, (tuple, list)):
+    value = bare(value)
+    if isinstance(value, tuple):
         return tuple(map(_plain, value))
     if isinstance(value, (set, frozenset, dict)):
         items = value.items() if isinstance(value, dict) else value

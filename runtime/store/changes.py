@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgpack
 
+from bloomish.ir.scalars import from_extension, to_extension
+from bloomish.ir.sets import set_of
 from bloomish.runtime.evaluator import Row
 
 Changes = Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
@@ -81,7 +83,7 @@ def unpack_changes(joined: bytes) -> list[tuple[str, tuple[Sequence[Row], Sequen
     gc.disable()  # it would look for garbage many times, and there is none
     try:
         unpacker = msgpack.Unpacker(
-            use_list=False, raw=False, ext_hook=_unmarked_set, max_buffer_size=0
+            use_list=False, raw=False, ext_hook=_unmarked, max_buffer_size=0
         )
         unpacker.feed(joined)
         return list(zip(unpacker, unpacker, strict=True))
@@ -91,15 +93,16 @@ def unpack_changes(joined: bytes) -> list[tuple[str, tuple[Sequence[Row], Sequen
 
 
 def _pack(value: object) -> bytes:
-    return bytes(msgpack.packb(value, default=_marked_set, use_bin_type=True))
+    return bytes(msgpack.packb(value, default=_marked, use_bin_type=True))
 
 
-def _marked_set(value: object) -> msgpack.ExtType:
+def _marked(value: object) -> msgpack.ExtType:
     if isinstance(value, frozenset):
         return msgpack.ExtType(SET, _pack(tuple(value)))
-    raise TypeError(f"{value!r} cannot be stored")
+    return msgpack.ExtType(*to_extension(value))
 
 
-def _unmarked_set(mark: int, packed: bytes) -> object:
-    assert mark == SET
-    return frozenset(msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=_unmarked_set))
+def _unmarked(mark: int, packed: bytes) -> object:
+    if mark != SET:
+        return from_extension(mark, packed)
+    return set_of(msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=_unmarked))

@@ -2,8 +2,9 @@
 
 People should be able to open a node's store with any SQLite tool.  So each collection is
 an SQL table, and ints, floats, strings, bytes and bools are columns of their own SQL
-types.  Other values are JSON text: tuples are arrays, maps are arrays of pairs, sets are
-`{"set": array}`, and bytes are `{"bytes": hex}`.
+types.  Decimals, times and UUIDs are their usual text, and None is NULL.  Other values are
+JSON text: tuples are arrays, maps are arrays of pairs, sets are `{"set": array}`, bytes are
+`{"bytes": hex}`, and a date is `{"$date": text}`.
 
 The digest reveals changed rows, because SQLite does not check the content of its pages.
 A row's digest covers the table's name and the row's values.  A table's digest is the sum
@@ -23,6 +24,9 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import TABLE, from_tagged, to_tagged
+from bloomish.ir.sets import set_of
+from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import engine_built
@@ -138,9 +142,12 @@ def quoted(name: str) -> str:
 
 def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> StoredTable:
     """Return the SQL table of a durable collection."""
-    columns = tuple(_column(column.type, values) for column in collection.columns)
-    names = [quoted(name) for name in sql_names([c.name for c in collection.columns]).values()]
     keys = _keys(collection)
+    columns = tuple(
+        _column(column.type, values, place in keys)
+        for place, column in enumerate(collection.columns)
+    )
+    names = [quoted(name) for name in sql_names([c.name for c in collection.columns]).values()]
     parts = [
         f"{name} {column.sql_type}".rstrip() for name, column in zip(names, columns, strict=True)
     ]
@@ -194,10 +201,12 @@ def _exact(value: object) -> object:
     return value if type(value) is str else order_key(value)
 
 
-def _column(type_: ir.Type, values: Values) -> SqlColumn:
+def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
     plain: ir.Type = type_
     if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
         plain = type_.args[0]  # their bottom is None, which is NULL in SQL
+    elif isinstance(type_, ir.Plain) and type_.of and is_optional(type_) and not key:
+        plain = type_.of  # a primary key cannot be NULL
     if isinstance(plain, ir.Plain) and plain.name in _PLAIN:
         return _PLAIN[plain.name]
     conform = values.conform(type_)
@@ -205,6 +214,7 @@ def _column(type_: ir.Type, values: Values) -> SqlColumn:
 
 
 _EXACT = [ir.Plain(name) for name in ("int", "float", "str", "Address", "bytes", "bool")]
+_EXACT += [ir.Plain(one.name) for one in TABLE]
 """Types whose values differ if Python says so."""
 
 
@@ -221,6 +231,10 @@ def _without_negative_zero(value: float | None) -> float | None:
     return None if value is None else value + 0.0
 
 
+def _unless_none(function: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    return lambda value: None if value is None else function(value)
+
+
 _TEXT = SqlColumn("TEXT", _unchanged, _unchanged, _unchanged)
 _PLAIN: dict[str, SqlColumn] = {
     "int": SqlColumn("INTEGER", _unchanged, _unchanged, _unchanged),
@@ -229,6 +243,10 @@ _PLAIN: dict[str, SqlColumn] = {
     "Address": _TEXT,
     "bytes": SqlColumn("BLOB", _unchanged, _unchanged, _unchanged),
     "bool": SqlColumn("INTEGER", _unchanged, _as_bool, _as_bool),
+    **{
+        one.name: SqlColumn("TEXT", _unless_none(one.text), _unless_none(one.read), _unchanged)
+        for one in TABLE
+    },
 }
 
 
@@ -238,6 +256,8 @@ def _json_default(value: object) -> object:
         return {"set": sorted(value, key=order_key)}
     if isinstance(value, bytes):
         return {"bytes": value.hex()}
+    if tagged := to_tagged(value):
+        return tagged
     raise TypeError(f"{value!r} cannot be stored")
 
 
@@ -247,8 +267,8 @@ _json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=_jso
 def _from_json(value: object) -> object:
     if isinstance(value, dict):
         if "set" in value:
-            return frozenset(map(_from_json, value["set"]))
-        return bytes.fromhex(value["bytes"])
+            return set_of(map(_from_json, value["set"]))
+        return bytes.fromhex(value["bytes"]) if "bytes" in value else from_tagged(value)
     if isinstance(value, list):
         return tuple(map(_from_json, value))
     return value

@@ -36,7 +36,7 @@ log = logging.getLogger("bloomish.store")
 
 OFFERED = "offered"
 """The note with the versions of the program that a replica has offered to its log."""
-WIDER = {("int", "float")}
+WIDER = {("int", "float"), ("int", "Decimal")}
 """Plain types whose values also fit another type."""
 
 
@@ -318,8 +318,25 @@ def _misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
 
 
 def _fits(old: ir.Type, new: ir.Type) -> bool:
-    plain = isinstance(old, ir.Plain) and isinstance(new, ir.Plain)
-    return old == new or new == ir.Plain("Any") or (plain and (old.name, new.name) in WIDER)  # type: ignore[union-attr]
+    """Return whether a new type has all values of an old one."""
+    match old, new:
+        case _ if new in (old, ir.Plain("Any")):
+            return True
+        case ir.Plain("Any"), ir.Plain("List", python=""):
+            return True  # earlier releases read `tuple[T, ...]` as `Any`
+        case ir.TupleOf(before), ir.TupleOf(after):
+            return len(before) == len(after) and all(map(_fits, before, after))
+        case ir.Lattice(name, before), ir.Lattice(same, after) if name == same:
+            return all(map(_fits, before, after))
+        case ir.Plain(name, was), ir.Plain(same, inner) if name == same and was and inner:
+            return _fits(was, inner)
+        case _, ir.Plain("Optional", inner) if inner:
+            return _fits(old, inner)
+        case ir.Plain(), ir.Plain() if new.choices:
+            return bool(old.choices) and set(old.choices) <= set(new.choices)
+        case ir.Plain(), ir.Plain():
+            return (old.name, new.name) in WIDER or (old.name == new.name and bool(old.choices))
+    return False
 
 
 def _converted(
@@ -328,13 +345,19 @@ def _converted(
     """Return rows of an old table with the columns of the new one."""
     sources = [None if one is None else old.columns.index(one) for one in _sources(old, new)]
     forms = [values.conform(column.type) for column in new.columns]
-    converted = [
-        tuple(
-            form(column.default[0] if place is None else row[place])
-            for form, column, place in zip(forms, new.columns, sources, strict=True)
-        )
-        for row in rows
-    ]
+    try:
+        converted = [
+            tuple(
+                form(column.default[0] if place is None else row[place])
+                for form, column, place in zip(forms, new.columns, sources, strict=True)
+            )
+            for row in rows
+        ]
+    except Misfit as misfit:
+        raise UpgradeRefused(
+            f"a row of {new.name} does not fit its columns: {misfit}\n"
+            "  help: declare that column as `Any`"
+        ) from None
     keys = [place for place, column in enumerate(new.columns) if column.key]
     if keys and len({tuple(row[place] for place in keys) for row in converted}) < len(converted):
         raise UpgradeRefused(

@@ -224,11 +224,12 @@ def test_one_statement_may_name_several_collections() -> None:
     assert stated == ["first", "second"]
 
 
-def test_a_tuple_of_any_length_may_hold_anything() -> None:
+def test_a_tuple_of_any_length_has_the_type_of_its_items() -> None:
     class Paths(Program):
-        path = table(nodes=(str, ...), costs=tuple[int, ...])
+        path = table(nodes=(str, ...), costs=tuple[int, ...], rest=tuple[object, ...])
 
-    assert [column.type for column in Paths.ir.collections[0].columns] == [ir.Plain("Any")] * 2
+    listed = [ir.Plain("List", ir.Plain(name)) for name in ("str", "int")]
+    assert [column.type for column in Paths.ir.collections[0].columns] == [*listed, ir.Plain("Any")]
 
 
 def test_columns_by_keyword_and_whole_collections() -> None:

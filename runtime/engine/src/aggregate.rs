@@ -6,11 +6,13 @@
 
 use crate::env::Env;
 use crate::exec::{Fail, Mode, Run};
+use crate::expr::Arith;
 use crate::interner::Interner;
 use crate::maintain::{Fixpoint, Source};
 use crate::plan::{AggregateColumn, AggregateName, AggregatePlan, BoundPlan, RULES};
 use crate::relation::Relation;
-use crate::values::{Value, Word, NONE};
+use crate::scalar::{self, Scalar};
+use crate::values::{handle_of, Value, Word, NONE};
 use hashbrown::HashMap;
 use std::cmp::Ordering;
 
@@ -199,11 +201,14 @@ impl Fixpoint<'_, '_> {
     }
 }
 
+const INTS: Word = 0;
+
 /// The matches that groups gained and lost.
 struct Tallies {
     groups: Relation,
     counts: Vec<Tally>,
-    /// For each group and column: the change of a sum, and the best value gained.
+    /// For each group and column: the change of a sum, and the best value gained. For a sum, `best`
+    /// tells what was added: `INTS`, or one of the scalars.
     sums: Vec<i128>,
     best: Vec<Word>,
     /// The values lost, each with its group and column.
@@ -245,8 +250,16 @@ impl Tallies {
             let (value, at) = (found[column.value], group * width + place);
             match (column.name, interner.value(value)) {
                 (AggregateName::Count, _) => {}
-                (AggregateName::Sum, Value::Int(int)) => {
+                (AggregateName::Sum, Value::Int(int)) if matches!(self.best[at], NONE | INTS) => {
                     self.sums[at] += i128::from(int) * i128::from(sign);
+                    self.best[at] = INTS;
+                }
+                (AggregateName::Sum, Value::Scalar(_)) if handle_of(value).is_none() => {
+                    let (small, other) = (Scalar::of_word(value), self.best[at]);
+                    let same = other == NONE || scalar::alike(value, other);
+                    tally.unsure |= !same || !small.adds_up();
+                    self.sums[at] += small.number * i128::from(sign);
+                    self.best[at] = value;
                 }
                 (AggregateName::Min | AggregateName::Max, _) if sign < 0 => {
                     let _ = self.gone.insert(&[group as Word, place as Word, value], 0);
@@ -293,6 +306,21 @@ impl Tallies {
             let known = old.map_or(NONE, |row| row[plain + place]);
             let value = match (column.name, env.interner.value(known)) {
                 (AggregateName::Count, _) => env.interner.int(count),
+                (AggregateName::Sum, _) if self.best[at] != INTS => {
+                    let change = Scalar { number: self.sums[at], ..Scalar::of_word(self.best[at]) };
+                    let sum = match old {
+                        None => change,
+                        Some(_) if scalar::alike(known, self.best[at]) => Scalar {
+                            number: Scalar::of_word(known).number + change.number,
+                            ..change
+                        },
+                        Some(_) => return None,
+                    };
+                    if sum.number == 0 && tally.count < tally.gained {
+                        return None; // if only bottoms are left, the sum is a bottom
+                    }
+                    env.interner.scalar_word(sum.checked()?)
+                }
                 (AggregateName::Sum, Value::Int(int)) => {
                     let sum = i64::try_from(i128::from(int) + self.sums[at]).ok()?;
                     if sum == 0 && tally.count < tally.gained {
@@ -471,6 +499,12 @@ fn sum(env: &mut Env, values: &[Word], mean: bool) -> Result<Word, String> {
     if values.is_empty() {
         return Ok(NONE);
     }
+    if values.iter().any(|&value| matches!(env.interner.value(value), Value::Scalar(_))) {
+        return match sum_of_scalars(env.interner, values).filter(|_| !mean) {
+            Some(total) => Ok(env.interner.scalar_word(total)),
+            None => env.with_scalars("total", if mean { "avg" } else { "sum" }, values),
+        };
+    }
     let mut total = 0i128;
     let mut floats = Vec::new();
     for &value in values {
@@ -499,4 +533,14 @@ fn sum(env: &mut Env, values: &[Word], mean: bool) -> Result<Word, String> {
         return Err("the result is not a number (NaN)".to_string());
     }
     Ok(env.interner.float(value))
+}
+
+/// Return the sum of scalars of one type, unless Python has to compute it.
+fn sum_of_scalars(interner: &Interner, values: &[Word]) -> Option<Scalar> {
+    let mut all = values.iter().map(|&word| match interner.value(word) {
+        Value::Scalar(_) => Some(interner.scalar(word)).filter(|value| value.adds_up()),
+        _ => None,
+    });
+    let first = all.next()??;
+    all.try_fold(first, |total, value| total.compute(Arith::Add, value?, (false, false)))
 }

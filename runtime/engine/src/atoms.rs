@@ -160,7 +160,7 @@ impl<'a> Exec<'a, '_> {
                 continue;
             };
             let rank = |bound: Option<Operand>| {
-                bound.and_then(|bound| sorted::rank(self.env.interner.value(regs.operand(bound))))
+                bound.and_then(|bound| sorted::rank(self.env.interner, regs.operand(bound)))
             };
             let ranks = rank(order.least).unwrap_or(0)..=rank(order.most).unwrap_or(u64::MAX);
             let mut rows = index.rows(bucket, ranks);

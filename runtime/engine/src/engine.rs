@@ -355,6 +355,7 @@ impl Engine {
                 now,
                 tick: number,
                 last_union: [NONE; 3],
+                last_computed: None,
                 derived: 0,
                 allowed,
             },

@@ -1,9 +1,10 @@
 //! What a tick may use besides rows: values, Python functions and the clock.
 
+use crate::expr::Arith;
 use crate::interner::Interner;
 use crate::lattice::{self, Callbacks, Lattice, Type};
 use crate::limits::Limits;
-use crate::python::{from_python, to_python, Converted};
+use crate::python::{from_python, row_to_python, to_python, Converted};
 use crate::relation::Relation;
 use crate::values::{Value, Word};
 use pyo3::prelude::*;
@@ -34,6 +35,9 @@ pub struct Env<'a> {
     pub tick: i64,
     /// Two sets and their union. One voter is often added to the same voters in many rows.
     pub last_union: [Word; 3],
+    /// The last operation on scalars that Python computed, and its result. Many matches of a tick
+    /// make a `datetime` of the same `now()`.
+    pub last_computed: Option<((Arith, Word, Word), Word)>,
     /// How many values this tick has derived, and how many it may derive on an empty node.
     pub derived: usize,
     pub allowed: usize,
@@ -154,6 +158,26 @@ impl Env<'_> {
         };
         let value = run().map_err(|error| error.value(self.py).to_string())?;
         Ok(self.interner.float(value))
+    }
+
+    /// Apply an operator to values that the engine cannot compute with itself.
+    pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> Result<Word, String> {
+        if let Some((_, result)) = self.last_computed.filter(|last| last.0 == (op, a, b)) {
+            return Ok(result);
+        }
+        let result = self.with_scalars("computed", op.text(), &[a, b])?;
+        self.last_computed = Some(((op, a, b), result));
+        Ok(result)
+    }
+
+    /// Call a function of `bloomish.ir.scalars` with the name of an operation, and its operands.
+    pub fn with_scalars(&mut self, name: &str, op: &str, words: &[Word]) -> Result<Word, String> {
+        let run = || -> PyResult<Bound<'_, PyAny>> {
+            let operands = row_to_python(self.py, self.interner, words)?;
+            self.py.import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
+        };
+        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        from_python(self.interner, &value)
     }
 
     /// Divide two ints that are too large for a float, and round once.

@@ -7,6 +7,7 @@ use crate::batch::{Batch, Lanes, Registers};
 use crate::env::Env;
 use crate::interner::Interner;
 use crate::lattice::{self, Lattice, Type};
+use crate::scalar::{Scalar, DECIMAL};
 use crate::turns;
 use crate::values::{
     bool_word, cmp_at_sight, cmp_int_float, is_small_int, Value, Word, FALSE, NONE, OBJ, TAG, TRUE,
@@ -107,7 +108,7 @@ pub enum Arith {
 }
 
 impl Arith {
-    fn text(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             Arith::Add => "+",
             Arith::Sub => "-",
@@ -217,6 +218,7 @@ impl Expr {
                     Value::None => Ok(NONE),
                     Value::Int(value) => whole(env.interner, -i128::from(value)),
                     Value::Float(value) => Ok(env.interner.float(-value)),
+                    Value::Scalar(_) => env.with_scalars("computed", "-", &[word]),
                     _ => Err(format!("-{}: not a number", env.repr(word))),
                 }
             }
@@ -377,7 +379,27 @@ fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
         (Value::Int(x), Value::Float(y)) => floats(env, op, a, b, x as f64, y),
         (Value::Float(x), Value::Int(y)) => floats(env, op, a, b, x, y as f64),
         (Value::Float(x), Value::Float(y)) => floats(env, op, a, b, x, y),
+        (Value::Scalar(_), _) | (_, Value::Scalar(_)) => scalars(env, op, a, b),
         _ => Err(format!("{} {} {}: not two numbers", env.repr(a), op.text(), env.repr(b))),
+    }
+}
+
+/// Return a scalar, or an int as a decimal; and whether it was an int.
+#[inline(always)]
+fn as_scalar(interner: &Interner, word: Word) -> Option<(Scalar, bool)> {
+    match interner.value(word) {
+        Value::Scalar(_) => Some((interner.scalar(word), false)),
+        Value::Int(int) => Some((Scalar::new(DECIMAL, int.into()), true)),
+        _ => None,
+    }
+}
+
+#[inline(never)]
+fn scalars(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
+    let both = as_scalar(env.interner, a).zip(as_scalar(env.interner, b));
+    match both.and_then(|(x, y)| x.0.compute(op, y.0, (x.1, y.1))) {
+        Some(value) => Ok(env.interner.scalar_word(value)),
+        None => env.python_arithmetic(op, a, b),
     }
 }
 
@@ -456,13 +478,17 @@ fn floor_and_mod(x: f64, y: f64) -> (f64, f64) {
     (floor, modulo)
 }
 
-/// Compare two numbers by value. An int equals the float of the same value.
+/// Compare two numbers by value. An int equals the float, and the decimal, of the same value.
 fn numbers(interner: &Interner, a: Word, b: Word) -> Option<Ordering> {
     match (interner.value(a), interner.value(b)) {
         (Value::Int(x), Value::Int(y)) => Some(x.cmp(&y)),
         (Value::Float(x), Value::Float(y)) => x.partial_cmp(&y),
         (Value::Int(x), Value::Float(y)) => Some(cmp_int_float(x, y)),
         (Value::Float(x), Value::Int(y)) => Some(cmp_int_float(y, x).reverse()),
+        (Value::Scalar(_), Value::Int(_)) | (Value::Int(_), Value::Scalar(_)) => {
+            let (x, y) = (as_scalar(interner, a)?.0, as_scalar(interner, b)?.0);
+            (x.code == y.code).then(|| x.order(y))
+        }
         _ => None,
     }
 }

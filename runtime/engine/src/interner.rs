@@ -5,9 +5,10 @@
 //! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
 //! rows cost nothing. Each tick frees a part, because ten million values take a second.
 
+use crate::scalar::Scalar;
 use crate::values::{
     cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str, small_float,
-    small_int, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SHORT, TAG, TRUE,
+    small_int, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG, TRUE,
 };
 use hashbrown::HashTable;
 use std::cmp::Ordering;
@@ -24,6 +25,7 @@ pub enum Obj {
     Tuple(Box<[Word]>, u8),
     /// The elements in value order, each once, and the depth.
     Set(Box<[Word]>, u8),
+    Scalar(Box<Scalar>),
 }
 
 impl Obj {
@@ -200,6 +202,20 @@ impl Interner {
         )
     }
 
+    /// Return the word of a scalar that its type has.
+    #[inline(always)]
+    pub fn scalar_word(&mut self, value: Scalar) -> Word {
+        value.word().unwrap_or_else(|| {
+            let value = value.shortest();
+            let seed = 7 ^ u64::from(value.code) << 8 ^ (value.exponent as u64) << 16;
+            self.intern(
+                hash_bytes(seed, &value.number.to_le_bytes()),
+                |obj| matches!(obj, Obj::Scalar(known) if **known == value),
+                |_| Obj::Scalar(Box::new(value)),
+            )
+        })
+    }
+
     pub fn tuple(&mut self, items: &[Word]) -> Word {
         self.intern_tuple(self.hash_tuple(items), items)
     }
@@ -349,6 +365,7 @@ impl Interner {
             INT => Value::Int((word as i64) >> 3),
             FLOAT => Value::Float(f64::from_bits(word & !TAG)),
             SHORT => Value::Str(Text::Short(word)),
+            SCALAR => Value::Scalar(word),
             OBJ => match self.object((word >> 3) as u32) {
                 Obj::Int(value) => Value::Int(*value),
                 Obj::Float(value) => Value::Float(*value),
@@ -356,6 +373,7 @@ impl Interner {
                 Obj::Bytes(bytes) => Value::Bytes(bytes),
                 Obj::Tuple(items, _) => Value::Tuple(items),
                 Obj::Set(items, _) => Value::Set(items),
+                Obj::Scalar(_) => Value::Scalar(word),
                 Obj::Free => Value::None,
             },
             _ => match word {
@@ -363,6 +381,15 @@ impl Interner {
                 TRUE => Value::Bool(true),
                 _ => Value::None,
             },
+        }
+    }
+
+    /// Return the content of a `Value::Scalar`.
+    #[inline(always)]
+    pub fn scalar(&self, word: Word) -> Scalar {
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Scalar(value)) => **value,
+            _ => Scalar::of_word(word),
         }
     }
 
@@ -382,7 +409,7 @@ impl Interner {
     }
 
     /// Compare two values in the order of `bloomish.ir.order`: None, bools, numbers, str, bytes,
-    /// tuples, sets.
+    /// tuples, sets, scalars.
     #[inline(always)]
     pub fn cmp(&self, a: Word, b: Word) -> Ordering {
         if a == b {
@@ -406,6 +433,7 @@ impl Interner {
             (Value::Tuple(x), Value::Tuple(y)) | (Value::Set(x), Value::Set(y)) => {
                 self.cmp_rows(x, y)
             }
+            (Value::Scalar(_), Value::Scalar(_)) => self.scalar(a).order(self.scalar(b)),
             _ => rank(&left).cmp(&rank(&right)),
         }
     }
@@ -430,5 +458,6 @@ fn rank(value: &Value<'_>) -> u8 {
         Value::Bytes(_) => 4,
         Value::Tuple(_) => 5,
         Value::Set(_) => 6,
+        Value::Scalar(_) => 7,
     }
 }

@@ -5,6 +5,7 @@
 //! merged by a call into Python ([`Callbacks`]).
 
 use crate::interner::Interner;
+use crate::scalar::{self, Scalar, DECIMAL};
 use crate::values::{Value, Word, FALSE, INT, NONE, SHORT, TAG, TRUE};
 use std::cmp::Ordering;
 
@@ -19,6 +20,13 @@ pub enum Type {
     Any,
     Tuple(Vec<Type>),
     Lattice(Box<Lattice>),
+    /// The scalars with this code.
+    Scalar(u8),
+    /// Only these values: an Enum or a Literal.
+    Choices(Vec<Word>),
+    Optional(Box<Type>),
+    /// A tuple of any length.
+    List(Box<Type>),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -68,6 +76,7 @@ pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
         Type::Any => true,
         Type::Int => word & TAG == INT,
         Type::Str => word & TAG == SHORT || matches!(interner.value(word), Value::Str(_)),
+        Type::Scalar(code) => scalar::is_small(word, *code),
         _ => false,
     }
 }
@@ -98,6 +107,23 @@ pub fn conform(
                 row.push(conform(interner, calls, item, type_)?);
             }
             return Ok(interner.tuple(&row));
+        }
+        (Type::Scalar(code), Value::Scalar(_)) => interner.scalar(word).code == *code,
+        (Type::Scalar(DECIMAL), Value::Int(int)) => {
+            return Ok(interner.scalar_word(Scalar::new(DECIMAL, int.into())));
+        }
+        (Type::Choices(choices), _) => choices.contains(&word),
+        (Type::Optional(_), Value::None) => true,
+        (Type::Optional(inner), _) => return conform(interner, calls, word, inner),
+        (Type::List(inner), Value::Tuple(items)) => {
+            if items.iter().all(|&item| fits_at_sight(interner, item, inner)) {
+                return Ok(word);
+            }
+            let mut items = items.to_vec();
+            for item in &mut items {
+                *item = conform(interner, calls, *item, inner)?;
+            }
+            return Ok(interner.tuple(&items));
         }
         (Type::Lattice(lattice), _) => return conform_lattice(interner, calls, word, lattice),
         _ => false,

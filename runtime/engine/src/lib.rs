@@ -2,7 +2,7 @@
 //!
 //! The engine knows nothing of syntax or analysis. Read its files in this order:
 //!
-//! 1. `values` and `interner`: what a value is.
+//! 1. `values`, `scalar` and `interner`: what a value is.
 //! 2. `relation`, with `table` and `index`: where rows are kept.
 //! 3. `plan`: a program as data. `read` receives it from Python, and `steps` prepares it.
 //! 4. `batch`, `exec`, `atoms` and `expr`: how one join plan runs.
@@ -34,6 +34,7 @@ mod plan;
 mod python;
 mod read;
 mod relation;
+mod scalar;
 mod select;
 mod snapshot;
 mod sorted;

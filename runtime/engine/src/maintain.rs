@@ -237,7 +237,7 @@ impl Fixpoint<'_, '_> {
         for index in &steps.indexes {
             self.relations[index.relation].ensure_index(index.slot, &index.columns);
             if let Some(column) = index.order {
-                let rank = |word| sorted::rank(self.env.interner.value(word)).unwrap_or(0);
+                let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(0);
                 self.relations[index.relation].sort(index.slot, column, rank);
             }
         }

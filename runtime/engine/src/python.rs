@@ -3,9 +3,12 @@
 use crate::aggregate::Mixer;
 use crate::interner::Interner;
 use crate::lattice::{conform, NoCallbacks, Type};
+use crate::scalar::{Scalar, DECIMAL, UUID};
 use crate::values::{bool_word, handle_of, Value, Word, NONE};
 use hashbrown::hash_map::{Entry, HashMap};
+use pyo3::intern;
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
 use pyo3::types::{
     PyBool, PyBytes, PyDict, PyFloat, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple,
 };
@@ -14,6 +17,67 @@ use pyo3::types::{
 const DEEPEST: usize = 8;
 /// A value with this many items is long.
 const LONG: usize = 64;
+
+/// A row of the table in `bloomish.ir.scalars`.
+struct ScalarType {
+    code: u8,
+    class: Py<PyAny>,
+    to_number: Py<PyAny>,
+    of_number: Py<PyAny>,
+}
+
+fn scalar_types(py: Python<'_>) -> PyResult<&'static [ScalarType]> {
+    static TYPES: PyOnceLock<Vec<ScalarType>> = PyOnceLock::new();
+    let read = |row: PyResult<Bound<'_, PyAny>>| {
+        let row = row?;
+        Ok(ScalarType {
+            code: row.getattr("code")?.extract()?,
+            class: row.getattr("cls")?.unbind(),
+            to_number: row.getattr("to_number")?.unbind(),
+            of_number: row.getattr("of_number")?.unbind(),
+        })
+    };
+    let all =
+        || py.import("bloomish.ir.scalars")?.getattr("TABLE")?.try_iter()?.map(read).collect();
+    TYPES.get_or_try_init(py, all).map(Vec::as_slice)
+}
+
+/// Return the row of the value's own class, and not that of a base class.
+fn scalar_type_of(value: &Bound<'_, PyAny>) -> Option<&'static ScalarType> {
+    let class = value.get_type_ptr().cast();
+    scalar_types(value.py()).ok()?.iter().find(|row| row.class.as_ptr() == class)
+}
+
+#[inline(never)]
+fn scalar_to_python(py: Python<'_>, value: Scalar) -> PyResult<Bound<'_, PyAny>> {
+    let row = scalar_types(py)?.iter().find(|row| row.code == value.code);
+    let row = row.expect("each scalar has come from the table");
+    match value.code {
+        DECIMAL => row.class.bind(py).call1((value.text(),)),
+        _ => row.of_number.bind(py).call1((value.number,)),
+    }
+}
+
+fn scalar_from_python(value: &Bound<'_, PyAny>) -> Option<Scalar> {
+    let row = scalar_type_of(value)?;
+    if row.code == DECIMAL {
+        return Scalar::parse(value.str().ok()?.to_str().ok()?);
+    }
+    let number = row.to_number.bind(value.py()).call1((value,)).ok()?;
+    let number = number.extract::<i64>().map(i128::from).or_else(|_| number.extract());
+    let scalar = Scalar::new(row.code, number.ok()?);
+    // The engine knows the ranges of the first types only.
+    scalar.checked().or((row.code > UUID).then_some(scalar))
+}
+
+/// Return a set. Python's own would take `1`, `1.0` and `True` for one element.
+fn set_to_python<'py>(py: Python<'py>, items: &[Bound<'py, PyAny>]) -> PyResult<Bound<'py, PyAny>> {
+    let set = PyFrozenSet::new(py, items)?;
+    if set.len() == items.len() {
+        return Ok(set.into_any());
+    }
+    py.import("bloomish.ir.sets")?.call_method1("set_of", (items,))
+}
 
 pub fn to_python<'py>(
     py: Python<'py>,
@@ -33,8 +97,9 @@ pub fn to_python<'py>(
                 .iter()
                 .map(|&item| to_python(py, interner, item))
                 .collect::<PyResult<Vec<_>>>()?;
-            PyFrozenSet::new(py, items)?.into_any()
+            set_to_python(py, &items)?
         }
+        Value::Scalar(_) => scalar_to_python(py, interner.scalar(word))?,
     })
 }
 
@@ -76,9 +141,7 @@ impl Converted {
             Value::Tuple(items) if items.len() >= LONG => {
                 Ok(PyTuple::new(py, all(items)?)?.into_any())
             }
-            Value::Set(items) if items.len() >= LONG => {
-                Ok(PyFrozenSet::new(py, all(items)?)?.into_any())
-            }
+            Value::Set(items) if items.len() >= LONG => set_to_python(py, &all(items)?),
             _ => to_python(py, interner, word),
         }
     }
@@ -93,7 +156,7 @@ impl Converted {
 /// `bloomish.lattices.values` decides.
 #[inline]
 pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) -> Option<Word> {
-    // The first two cases only save time.
+    // The first cases only save time.
     match type_ {
         Type::Int if value.is_exact_instance_of::<PyInt>() => {
             value.extract::<i64>().ok().map(|int| interner.int(int))
@@ -102,12 +165,27 @@ pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) ->
             let text = value.cast_exact::<PyString>().ok()?;
             text.to_str().ok().map(|text| interner.str(text))
         }
+        Type::Scalar(code) if !value.is_exact_instance_of::<PyInt>() => {
+            let scalar = scalar_from_python(value).filter(|scalar| scalar.code == *code)?;
+            Some(interner.scalar_word(scalar))
+        }
+        Type::Optional(inner) if !value.is_none() => quick_inside(interner, value, inner),
+        Type::Choices(_) if !regular(value, 0) => {
+            let plain = value.getattr(intern!(value.py(), "_value_")).ok()?; // a member of an Enum
+            regular(&plain, 0).then(|| quick_inside(interner, &plain, type_))?
+        }
         _ if regular(value, DEEPEST) => {
             let word = from_python(interner, value).ok()?;
             conform(interner, &mut NoCallbacks, word, type_).ok()
         }
         _ => None,
     }
+}
+
+/// The same as `quick`, which could not be inlined if it called itself.
+#[inline(never)]
+fn quick_inside(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) -> Option<Word> {
+    quick(interner, value, type_)
 }
 
 /// Does the value consist of the types of the language alone, without subclasses of them?
@@ -124,6 +202,7 @@ fn regular(value: &Bound<'_, PyAny>, depth: usize) -> bool {
         || value.is_exact_instance_of::<PyBool>()
         || value.is_exact_instance_of::<PyFloat>()
         || value.is_exact_instance_of::<PyBytes>()
+        || scalar_type_of(value).is_some()
 }
 
 /// Convert any value of the language, or say why it is not one.
@@ -172,7 +251,8 @@ pub fn from_python(interner: &mut Interner, value: &Bound<'_, PyAny>) -> Result<
         let pairs: Vec<Word> = pairs.iter().map(|&(k, v)| interner.tuple(&[k, v])).collect();
         return Ok(interner.tuple(&pairs));
     }
-    Err(format!("{value} is not a value of the language"))
+    let scalar = scalar_from_python(value).map(|scalar| interner.scalar_word(scalar));
+    scalar.ok_or_else(|| format!("{value} is not a value of the language"))
 }
 
 fn items_of(interner: &mut Interner, value: &Bound<'_, PyAny>) -> Result<Vec<Word>, String> {

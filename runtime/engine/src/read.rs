@@ -40,6 +40,12 @@ pub fn read_type(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Type> 
         "bytes" => Type::Bytes,
         "bool" => Type::Bool,
         "any" => Type::Any,
+        "scalar" => Type::Scalar(items[0].extract()?),
+        "choices" => Type::Choices(
+            items.iter().map(|item| constant(item, interner)).collect::<PyResult<_>>()?,
+        ),
+        "Optional" => Type::Optional(Box::new(read_type(&items[0], interner)?)),
+        "List" => Type::List(Box::new(read_type(&items[0], interner)?)),
         "tuple" => Type::Tuple(
             items.iter().map(|item| read_type(item, interner)).collect::<PyResult<_>>()?,
         ),

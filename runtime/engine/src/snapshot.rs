@@ -233,6 +233,7 @@ fn translate(
         Value::Float(value) => into.float(value),
         Value::Str(text) => into.str(text.read(&mut [0; 9])),
         Value::Bytes(bytes) => into.bytes(bytes),
+        Value::Scalar(_) => into.scalar_word(from.scalar(word)),
     };
     known.insert(word, new);
     new

@@ -3,19 +3,21 @@
 //! Most floats and strings are in the interner, which a relation does not know. So a new row waits
 //! until a plan is about to read the index, and gets its place then.
 
+use crate::interner::Interner;
 use crate::values::{Value, Word};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 /// Return a number that never falls when a value rises. Different values may have the same one.
-pub fn rank(value: Value) -> Option<u64> {
+pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
     let of_float = |float: f64| {
         let bits = (float + 0.0).to_bits(); // -0.0 equals 0.0
         Some(if bits >> 63 == 0 { bits | 1 << 63 } else { !bits })
     };
-    match value {
+    match interner.value(word) {
         Value::Int(int) => of_float(int as f64),
         Value::Float(float) => of_float(float),
+        Value::Scalar(_) => of_float(interner.scalar(word).float()),
         Value::Str(text) => {
             let (mut first, mut room) = ([0; 8], [0; 9]);
             first.iter_mut().zip(text.bytes(&mut room)).for_each(|(to, &byte)| *to = byte);
@@ -92,9 +94,11 @@ mod tests {
     #[test]
     fn ranks_follow_the_numbers() {
         let floats = [f64::NEG_INFINITY, -2.5, -0.0, 0.5, 1.0, f64::INFINITY];
-        let ranks: Vec<_> = floats.iter().map(|&float| rank(Value::Float(float))).collect();
+        let mut interner = Interner::default();
+        let ranks = floats.map(|float| interner.float(float)).map(|word| rank(&interner, word));
         assert!(ranks.windows(2).all(|pair| pair[0] < pair[1]));
-        assert_eq!(rank(Value::Int(0)), rank(Value::Float(-0.0)));
+        let zero = interner.int(0);
+        assert_eq!(rank(&interner, zero), ranks[2]);
     }
 
     #[test]

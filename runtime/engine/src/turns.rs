@@ -4,6 +4,7 @@
 
 use crate::aggregate::Mixer;
 use crate::interner::Interner;
+use crate::scalar::DECIMAL;
 use crate::values::{Value, Word, TRUE};
 use hashbrown::HashMap;
 use std::ops::Range;
@@ -106,6 +107,7 @@ fn size_of(interner: &Interner, word: Word) -> usize {
         }
         Value::Str(text) => 5 + text.bytes(&mut [0; 9]).len(),
         Value::Bytes(bytes) => 5 + bytes.len(),
+        Value::Scalar(_) => 20,
         _ => 9,
     }
 }
@@ -117,6 +119,9 @@ fn plain(interner: &mut Interner, word: Word) -> Word {
             interner.int(float as i64)
         }
         Value::Bool(_) => interner.int(i64::from(word == TRUE)),
+        Value::Scalar(_) if interner.scalar(word).code == DECIMAL => {
+            interner.scalar(word).whole().map_or(word, |int| interner.int(int))
+        }
         Value::Tuple(items) if !items.iter().all(|&item| is_plain(interner, item)) => {
             let items: Vec<Word> =
                 items.to_vec().iter().map(|&item| plain(interner, item)).collect();
@@ -129,7 +134,7 @@ fn plain(interner: &mut Interner, word: Word) -> Word {
 /// Is the value the word that stands for all its equals?
 fn is_plain(interner: &Interner, word: Word) -> bool {
     match interner.value(word) {
-        Value::Float(_) | Value::Bool(_) => false,
+        Value::Float(_) | Value::Bool(_) | Value::Scalar(_) => false,
         Value::Tuple(items) => items.iter().all(|&item| is_plain(interner, item)),
         _ => true,
     }

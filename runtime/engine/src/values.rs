@@ -1,9 +1,10 @@
 //! Values as 64-bit words. The last three bits say what kind of value it is.
 //!
-//! Small ints, most floats, `None`, bools and short strings fit into the word. For everything else,
-//! the word is a handle of the interner. Each value has exactly one word, so two values are equal if
-//! their words are.
+//! Small ints, most floats, `None`, bools, short strings and most scalars fit into the word. For
+//! everything else, the word is a handle of the interner. Each value has exactly one word, so two
+//! values are equal if their words are.
 
+use crate::scalar;
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 
@@ -15,6 +16,7 @@ pub const OBJ: u64 = 1;
 pub const FLOAT: u64 = 2;
 const CONST: u64 = 3;
 pub const SHORT: u64 = 4;
+pub const SCALAR: u64 = 5;
 
 pub const NONE: Word = CONST;
 pub const FALSE: Word = CONST | 8;
@@ -100,6 +102,8 @@ pub enum Value<'a> {
     Bytes(&'a [u8]),
     Tuple(&'a [Word]),
     Set(&'a [Word]),
+    /// `Interner::scalar` reads it. Its number would make all values larger.
+    Scalar(Word),
 }
 
 /// A string, inside the word or in the interner.
@@ -132,14 +136,17 @@ impl Text<'_> {
     }
 }
 
-/// Compare two small ints or short strings, if their words are in the order of the values.
+/// Compare two small ints, short strings or scalars, if their words are in the order of the values.
 #[inline(always)]
 pub fn cmp_at_sight(a: Word, b: Word) -> Option<Ordering> {
     if is_small_int(a | b) {
         return Some((a as i64).cmp(&(b as i64)));
     }
     let length = |word: Word| (word >> 3 & 31).max(7);
-    (a & b & TAG == SHORT && length(a) == length(b)).then(|| a.cmp(&b))
+    if ((a ^ SHORT) | (b ^ SHORT)) & TAG == 0 {
+        return (length(a) == length(b)).then(|| a.cmp(&b));
+    }
+    scalar::alike(a, b).then(|| (a as i64).cmp(&(b as i64)))
 }
 
 /// Compare short rows. Calling memcmp would take longer than the comparison.

@@ -5,7 +5,8 @@
 //! and the reference decoder decides what to reject, and why.
 
 use crate::interner::Interner;
-use crate::lattice::Type;
+use crate::lattice::{conform, NoCallbacks, Type};
+use crate::scalar::Scalar;
 use crate::values::{bool_word, is_small_int, Text, Value, Word, NONE};
 use std::ops::Range;
 
@@ -106,7 +107,16 @@ pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
             out.extend_from_slice(bytes);
         }
         Value::Tuple(items) | Value::Set(items) => put_row(out, interner, items),
+        Value::Scalar(_) => put_scalar(out, interner.scalar(word).shortest()),
     }
+}
+
+/// Write an extension: the exponent in one byte, and the number in 8 or 16.
+#[inline(never)]
+fn put_scalar(out: &mut Vec<u8>, value: Scalar) {
+    let width = if i64::try_from(value.number).is_ok() { 8 } else { 16 };
+    out.extend_from_slice(&[0xC7, width + 1, value.code, value.exponent as u8]);
+    out.extend_from_slice(&value.number.to_be_bytes()[usize::from(16 - width)..]);
 }
 
 pub fn put_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
@@ -389,6 +399,10 @@ impl<'b> Reader<'b> {
                 Ok(interner.tuple(&items))
             }
             Type::Any | Type::Lattice(_) => self.any(interner, 0),
+            Type::Scalar(_) | Type::Choices(_) | Type::Optional(_) | Type::List(_) => {
+                let word = self.any(interner, 0)?;
+                conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
+            }
         }
     }
 
@@ -426,8 +440,21 @@ impl<'b> Reader<'b> {
                 let length = self.length(2 << (code - 0xDC))?;
                 self.items(interner, length, depth)
             }
+            0xC7 => self.scalar(interner),
             _ => Err(Odd),
         }
+    }
+
+    #[inline(never)]
+    fn scalar(&mut self, interner: &mut Interner) -> Taken<Word> {
+        let (length, code, exponent) = (self.byte()?, self.byte()?, i32::from(self.byte()? as i8));
+        let high = i128::from(self.number(8)? as i64);
+        let number = match length {
+            9 => high,
+            17 => high << 64 | i128::from(self.number(8)?),
+            _ => return Err(Odd),
+        };
+        Ok(interner.scalar_word(Scalar { code, exponent, number }.checked().ok_or(Odd)?))
     }
 
     #[inline(never)]

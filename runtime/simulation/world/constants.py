@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bloomish import ir
+from bloomish.ir.scalars import BY_CLASS
 from bloomish.ir.walk import walk
 from bloomish.runtime.simulation.world.stated import stated
 
@@ -57,7 +58,7 @@ class Constants:
         """Add constants to a column or variable."""
         group = self._group(self._top(place))
         for value in values:
-            if isinstance(value, (int, float, str, bytes)):
+            if isinstance(value, (int, float, str, bytes, *BY_CLASS)):
                 group.values[value] = None
                 if named:
                     group.named[value] = None

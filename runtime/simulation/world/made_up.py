@@ -6,6 +6,7 @@ import random
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bloomish import ir
+from bloomish.ir.scalars import BY_NAME, TABLE
 from bloomish.lattices.structure import expand
 
 STRINGS = ("x", "y", "z")
@@ -19,7 +20,11 @@ OF_TYPE: Mapping[str, tuple[type, ...]] = {
     "str": (str,),
     "bytes": (bytes,),
     "Any": (int, float, str, bytes),
+    **{one.name: (one.cls,) for one in TABLE},
 }
+
+TURN = "turn"
+"""Asks for an int that picks one of several choices, or the length of a list."""
 
 PlainValues = Callable[[ir.PlainName], object]
 """Returns a value of a plain type."""
@@ -32,7 +37,15 @@ def made_up(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.Type]) 
         return made_up(inner, plain, carriers)
 
     if isinstance(kind, ir.Plain):
-        return plain(kind.name)
+        if not (kind.choices or kind.of):
+            return plain(kind.name)
+        turn = plain(TURN)
+        assert isinstance(turn, int)
+        if kind.of is None:
+            return kind.choices[turn % len(kind.choices)]
+        if kind.name == "Optional":
+            return None if turn % 3 == 1 else part(kind.of)
+        return tuple(part(kind.of) for _ in range((turn + 1) % 3))
     if isinstance(kind, ir.TupleOf):
         return tuple(map(part, kind.items))
     if kind.name in carriers:
@@ -59,6 +72,10 @@ def drawn_values(
         known = constants_of_type(name, constants)
         if known and chance.random() < SHARE_OF_CONSTANTS:
             return chance.choice(known)
+        if name == TURN:
+            return chance.randrange(1 << 20)
+        if name in BY_NAME:
+            return BY_NAME[name].example(chance.choice((number, chance.randrange(-1, 3))))
         simple: dict[str, object] = {
             "int": chance.choice((number, chance.randrange(3))),
             "float": float(chance.randrange(3)),
@@ -80,6 +97,10 @@ def numbered_values(
 
     def take(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)
+        if name == TURN:
+            return number
+        if name in BY_NAME:
+            return known[number] if number < len(known) else BY_NAME[name].example(number + 1)
         if name == "bool":
             return number % 2 == 0
         if name in ("str", "bytes", "Address"):

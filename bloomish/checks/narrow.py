@@ -1,0 +1,182 @@
+"""Checks that a value which may be None, or any text, goes only where such a value may go.
+
+`str | None` and an Enum count as str in the other checks.  This one also reads the conditions:
+after `note != None`, a `str | None` may go into a str column.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from bloomish import ir
+from bloomish.checks.expression_types import COMPARISONS, Clash
+from bloomish.checks.type_relations import BOOL, choices_of, plain
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import assignments, is_positive
+from bloomish.ir.schema import Schema
+from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.walk import conjuncts, parts
+from bloomish.lattices.plain_methods import plain_methods
+from bloomish.lattices.structure import is_optional, item_of, takes_none
+
+Known = frozenset[ir.Expr]
+"""Expressions that are not None."""
+_NONE = ir.Const(None)
+
+
+def narrow(program: ir.Program) -> None:
+    """Raise a ProgramError for the first rule with such a value.  The types must be right."""
+    checker = RuleChecker(Schema(program))
+    types = [column.type for one in program.collections for column in one.columns]
+    types += [type_ for one in program.functions for type_ in (*one.params, one.result)]
+    if any(map(_is_narrowed, types)):
+        for rule in program.rules:
+            try:
+                _Rule(checker, rule).check()
+            except Clash as clash:
+                raise clash.at(rule.span) from None
+
+
+def _is_narrowed(type_: ir.Type) -> bool:
+    if isinstance(type_, ir.Plain):
+        return bool(type_.of or type_.choices)
+    return any(map(_is_narrowed, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
+
+
+def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
+    """Yield what is not None if a condition holds, or if it does not."""
+    match test:
+        case ir.Unary("not", inner):
+            yield from _not_none(inner, not holds)
+        case ir.Binary("and" | "or" as op, left, right):
+            one, two = set(_not_none(left, holds)), set(_not_none(right, holds))
+            yield from one | two if holds == (op == "and") else one & two
+        case ir.Binary(op, left, right) if op in COMPARISONS:
+            for side, other in ((left, right), (right, left)):
+                if op not in ("==", "!="):
+                    yield from (side,) * holds
+                elif isinstance(other, ir.Const) and (other == _NONE) != (holds == (op == "==")):
+                    yield side
+        case ir.Method(_, receiver) if holds:
+            yield receiver
+
+
+class _Rule:
+    def __init__(self, checker: RuleChecker, rule: ir.Rule) -> None:
+        self.checker, self.rule = checker, rule
+        self.types: Mapping[str, ir.Type] = checker.rule(rule)
+        self.tests = [
+            test
+            for one in rule.body
+            if isinstance(one, ir.Condition)
+            for test in conjuncts(one.test)
+        ]
+        self.columns: dict[ir.Expr, list[ir.Type]] = {}
+        """The types of the columns that a variable ranges over."""
+        for atom in filter(is_positive, rule.body):
+            declared = checker.schema.collections[atom.collection].columns
+            for arg, column in zip(atom.args, declared, strict=True):
+                self.columns.setdefault(arg, []).append(column.type)
+        self.assigned: dict[ir.Expr, ir.Expr] = {
+            ir.Var(name): value
+            for test in self.tests
+            for name, value in assignments(test)
+            if ir.Var(name) not in self.columns and not isinstance(value, ir.Var)
+        }
+
+    def check(self) -> None:
+        known = {one for test in self.tests for one in _not_none(test)}
+        known |= {one for one, types in self.columns.items() if not all(map(is_optional, types))}
+        for part in (*self.rule.body, *self.rule.args):
+            self.calls(part, frozenset(known))
+        head = self.checker.schema.collections[self.rule.head]
+        for arg, column in zip(self.rule.args, head.columns, strict=True):
+            where = f"the column `{column.name}` of `{head.name}`"
+            if not isinstance(arg, ir.Aggregate):
+                self.put(arg, column.type, frozenset(known), where)
+            elif arg.value and choices_of(column.type):
+                self.put(arg.value, column.type, frozenset({arg.value}), where)
+
+    def calls(self, node: ir.HeadArg | ir.Literal, known: Known) -> None:
+        """Check the arguments of all functions and methods in an expression."""
+        match node:
+            case ir.When(test, then, otherwise):
+                self.calls(test, known)
+                self.calls(then, known.union(_not_none(test)))
+                self.calls(otherwise, known.union(_not_none(test, False)))
+                return
+            case ir.Binary("and" | "or" as op, left, right):
+                self.calls(left, known)
+                self.calls(right, known.union(_not_none(left, op == "and")))
+                return
+            case ir.Call(name, args):
+                params = self.checker.schema.functions[name].params
+                for arg, param in zip(args, params, strict=True):
+                    self.put(arg, param, known, f"a parameter of `{name}`")
+            case ir.Method(name, receiver, args):
+                if method := plain_methods(plain(self.type(receiver))).get(name):
+                    for arg, param in zip(args, method.parameters, strict=False):
+                        self.put(arg, param, known, f"a parameter of `{name}`")
+        for part in parts(node):
+            self.calls(part, known)
+
+    def type(self, expr: ir.Expr) -> ir.Type:
+        return self.checker.expr(expr, self.types)
+
+    def put(self, expr: ir.Expr, type_: ir.Type, known: Known, where: str) -> None:
+        """Raise Clash unless the value of an expression is certainly one of a type."""
+        text = expr_text(expr)
+        if not takes_none(type_) and self.may_be_none(expr, known):
+            raise Clash(
+                "TYP18",
+                f"{where} is {type_text(type_)}, but `{text}` may be None",
+                f"add the condition `({text} != None)`, write `when({text} == None, ..., {text})`, "
+                f"or declare `{type_text(type_)} | None`",
+            )
+        inner = plain(type_)
+        match expr:
+            case ir.When(test, then, otherwise):
+                self.put(then, type_, known.union(_not_none(test)), where)
+                self.put(otherwise, type_, known.union(_not_none(test, False)), where)
+            case ir.TupleExpr(items) if isinstance(inner, ir.TupleOf):
+                for item, part in zip(items, inner.items, strict=False):
+                    self.put(item, part, known, f"an item of {where}")
+            case ir.TupleExpr(items) | ir.SetExpr(items):
+                is_set = isinstance(inner, ir.Lattice) and inner.name == "SetUnion"
+                if element := inner.args[0] if is_set else item_of(inner):  # type: ignore[union-attr]
+                    for item in items:
+                        self.put(item, element, known, f"an item of {where}")
+            case _ if choices_of(type_) and not self.is_among(expr, set(choices_of(type_))):
+                raise Clash(
+                    "TYP18",
+                    f"{where} is {type_text(type_)}, but `{text}` may be another value",
+                    f"declare the column that it comes from as {type_text(type_)}",
+                )
+
+    def may_be_none(self, expr: ir.Expr, known: Known) -> bool:
+        """Return whether an optional value may make an expression None."""
+        if expr in known:
+            return False
+        if expr in self.assigned:
+            return self.may_be_none(self.assigned[expr], known | {expr})
+        match expr:
+            case ir.When(test, then, otherwise):
+                sides = ((then, _not_none(test)), (otherwise, _not_none(test, False)))
+                return any(x == _NONE or self.may_be_none(x, known.union(y)) for x, y in sides)
+            case ir.Binary() | ir.Unary() if self.type(expr) != BOOL:
+                return any(self.may_be_none(part, known) for part in parts(expr))
+            case ir.Method(_, of) | ir.Field(of) if self.may_be_none(of, known):
+                return isinstance(expr, ir.Field) or self.type(expr) != BOOL
+        return is_optional(self.type(expr))
+
+    def is_among(self, expr: ir.Expr, choices: set[object]) -> bool:
+        """Return whether an expression is None or one of these values."""
+        if isinstance(expr, ir.Const):
+            return expr.value is None or expr.value in choices
+        if isinstance(expr, ir.When):
+            return self.is_among(expr.then, choices) and self.is_among(expr.otherwise, choices)
+        own = (choices_of(type_) for type_ in (*self.columns.get(expr, ()), self.type(expr)))
+        if any(some and choices.issuperset(some) for some in own):
+            return True
+        value = self.assigned.get(expr)
+        return value is not None and self.is_among(value, choices)

@@ -1,0 +1,114 @@
+"""Values as the JSON that users read, and the JSON Schema of each type.
+
+`cells.typed_json` is the way back.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.order import bare, order_key
+from bloomish.ir.scalars import BY_NAME, scalar_of
+from bloomish.lattices.structure import ARITY, expand, is_optional
+from bloomish.lattices.values import INT_MAX, INT_MIN
+
+_ANY = ir.Plain("Any")
+INFINITIES = {"Infinity": math.inf, "-Infinity": -math.inf}
+"""JSON has no number for these floats."""
+_SCHEMAS: dict[str, dict[str, Any]] = {
+    "int": {"type": "integer", "minimum": INT_MIN, "maximum": INT_MAX},
+    "float": {"anyOf": [{"type": "number"}, {"enum": [*INFINITIES]}]},
+    "str": {"type": "string"},
+    "Address": {"type": "string"},
+    "bool": {"type": "boolean"},
+    "bytes": {
+        "type": "object",
+        "properties": {"bytes": {"type": "string", "pattern": "^([0-9a-fA-F]{2})*$"}},
+        "required": ["bytes"],
+        "additionalProperties": False,
+    },
+}
+
+
+def shape(type_: ir.Type | None) -> tuple[str, tuple[ir.Type, ...]]:
+    """Return what the JSON of a type looks like, and the types of its parts.
+
+    It is an "optional" value, a "list", a "tuple", an "object" with any keys, or "plain".
+    """
+    match expand(type_) if isinstance(type_, ir.Lattice) else type_:
+        case ir.Plain(name, of) if of is not None:
+            return name.lower(), (of,)
+        case ir.TupleOf(items) | ir.Lattice("Pair", items):
+            return "tuple", items
+        case ir.Lattice("Max" | "Min", args):
+            return "optional", args
+        case ir.Lattice("Lex", args):
+            return "optional", (ir.TupleOf(args),)
+        case ir.Lattice("SetUnion", args):
+            return "list", args
+        case ir.Lattice("MapUnion", (ir.Plain("str" | "Address"), _) as args):
+            return "object", args
+        case ir.Lattice("MapUnion" | "Antichain", args):
+            return "list", (ir.TupleOf(args),)
+    return "plain", ()
+
+
+def json_value(value: Any, type_: ir.Type | None = None, strict: bool = True) -> Any:
+    """Return a value as JSON.  With its type, records and maps with text keys are objects.
+
+    Unless it is `strict`, an infinite float stays one.
+    """
+    value = bare(value)
+    kind, parts = shape(type_)
+    if kind == "optional":
+        return json_value(value, parts[0], strict)
+    if isinstance(value, frozenset):
+        value = tuple(sorted(value, key=order_key))
+    if isinstance(value, tuple):
+        if kind == "object":
+            return {bare(key): json_value(item, parts[1], strict) for key, item in value}
+        types = parts if kind == "tuple" else (parts or (_ANY,)) * len(value)
+        items = [json_value(item, part, strict) for item, part in zip(value, types, strict=True)]
+        named = isinstance(type_, ir.TupleOf) and type_.fields
+        return dict(zip(named, items, strict=True)) if named else items
+    if isinstance(value, bytes):
+        return {"bytes": value.hex()}
+    if strict and isinstance(value, float) and math.isinf(value):
+        return "Infinity" if value > 0 else "-Infinity"
+    if value is None or isinstance(value, (str, int, float)):
+        return value
+    return scalar.text(value) if (scalar := scalar_of(value)) else value
+
+
+def json_schema(type_: ir.Type) -> dict[str, Any]:
+    """Return the JSON Schema of what `json_value` writes for a type, and `typed_json` reads."""
+    kind, parts = shape(type_)
+    inner = [*map(json_schema, parts)]
+    if kind == "optional":
+        return {"anyOf": [inner[0], {"type": "null"}]}
+    if kind == "list":
+        return {"type": "array", "items": inner[0]}
+    if kind == "object":
+        return {"type": "object", "propertyNames": inner[0], "additionalProperties": inner[1]}
+    if isinstance(type_, ir.TupleOf) and type_.fields:
+        fields = zip(type_.fields, type_.items, strict=True)
+        return {
+            "title": type_.record,
+            "type": "object",
+            "properties": dict(zip(type_.fields, inner, strict=True)),
+            "required": [name for name, item in fields if not is_optional(item)],
+            "additionalProperties": False,
+        }
+    if kind == "tuple" or isinstance(type_, ir.TupleOf):
+        size = len(inner)
+        return {"type": "array", "prefixItems": inner, "minItems": size, "maxItems": size}
+    if isinstance(type_, ir.Lattice):
+        return dict(_SCHEMAS["bool"]) if type_.name in ARITY else {}
+    if type_.choices:
+        title = {"title": type_.python} if type_.python else {}
+        return {**title, "type": _SCHEMAS[type_.name]["type"], "enum": [*type_.choices]}
+    if scalar := BY_NAME.get(type_.name):
+        return {**scalar.schema, "examples": [scalar.text(scalar.example(1))]}
+    return dict(_SCHEMAS.get(type_.name, {}))
