@@ -40,7 +40,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
 from bloomish.checks.type_relations import constant as type_of
-from bloomish.ir.scalars import BY_CLASS
+from bloomish.ir.scalars import BY_CLASS, BY_NAME, EXACT
 from bloomish.lattices.structure import expand, takes_none
 
 INFINITY = 10**400
@@ -95,6 +95,17 @@ def _inside(type_: ir.Type) -> ir.Type:
     if isinstance(type_, ir.Lattice) and is_chain(type_):
         return ir.Lattice(type_.name, tuple(map(carrier, type_.args)))
     return carrier(type_)
+
+
+def scalar_near(name: str, point: Fraction) -> object:
+    """Return the value of a type in `scalars.TABLE` whose number is near to one of a model."""
+    scalar = BY_NAME[name]
+    try:
+        if scalar.cls is Decimal:
+            return scalar.normal(EXACT.scaleb(round(point * 10**6), -6))
+        return scalar.of_number(round(point))
+    except (ValueError, OverflowError):
+        return scalar.example(0)
 
 
 def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:

@@ -53,7 +53,7 @@ def items_of(type_: ir.Type) -> tuple[ir.Type, ...] | None:
     if isinstance(type_, ir.TupleOf):
         return type_.items
     item = item_of(type_)
-    return item and (item,)
+    return (item,) if item else None
 
 
 def meet(one: ir.Type, two: ir.Type) -> ir.Type | None:

@@ -351,7 +351,7 @@ def from_extension(code: int, data: bytes) -> Any:
 def to_tagged(value: object) -> dict[str, str] | None:
     """Return JSON that tells the type, as in `{"$date": "2030-01-31"}`; None for other values."""
     scalar = BY_CLASS.get(type(value))
-    return scalar and {f"${scalar.name}": scalar.text(value)}
+    return {f"${scalar.name}": scalar.text(value)} if scalar else None
 
 
 def from_tagged(data: Mapping[str, object]) -> Any:
