@@ -1,5 +1,7 @@
 """`bloomish repl`: one node in this process, ticked by hand, for learning and debugging.
 
+It can also attach to a running node: see `attached.py`.
+
 Users can also insert rows into tables and delete them. For this, the program gets two more inputs
 for each table, `+table` and `-table`, and the rules `table <= +table` and `table <- -table`.
 """
@@ -16,7 +18,8 @@ from typing import Any
 import click
 
 from bloomish import ir
-from bloomish.cli.options import EVALUATOR, SEED, TARGET
+from bloomish.cli.options import EVALUATOR, SEED
+from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import Writer, row_text, type_text
 from bloomish.readers.text import input_lines
@@ -46,21 +49,31 @@ class _Mistake(Exception):
 
 
 @click.command()
-@TARGET
+@click.argument("target", metavar="[TARGET]", required=False)
 @EVALUATOR
 @SEED
-def repl(target: str, evaluator: str, seed: int) -> int:
+@placed
+def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
     """Run one node step by step, and look at its rows.
 
     \b
     Examples:
         bloomish repl programs/closure.py
         printf 'help\\nquit\\n' | bloomish repl programs/kvs.py:Server
+        bloomish repl --cluster cluster.toml
 
-    Type `help` for the list of commands.
+    Type `help` for the list of commands. With `--cluster`, `--node` or `--store`, it attaches to a
+    running node or to a stopped store. Then a line is a query or a call.
 
     Exit status: 1 if the commands come from a pipe and one of them is wrong, else 0.
     """
+    if place.given:
+        from bloomish.cli.attached import attached
+
+        with attached(replace(place, program=place.program or target)) as node:
+            return _converse(node.greeting, node.names, node.do)
+    if target is None:
+        raise click.UsageError("Name a TARGET, or a running node with --cluster or --node.")
     loaded = load(target)
     if loaded.cluster is not None:
         choices = " or ".join(
@@ -83,14 +96,22 @@ def repl(target: str, evaluator: str, seed: int) -> int:
             which=evaluator,
         ),
     )
+    greeting = f"{role.program.name} on the {session.evaluator.name}"
+    return _converse(greeting, session.names, session.do)
+
+
+def _converse(greeting: str, names: Sequence[str], do: Callable[[str], None]) -> int:
+    """Carry out the lines of standard input, and return the exit status."""
     if sys.stdin.isatty():
-        print(f"{role.program.name} on the {session.evaluator.name}; help lists the commands")
+        print(f"{greeting}; help lists the commands")
     mistakes = 0
-    for line in _lines(session.names):
+    for line in map(str.strip, _lines(names)):
+        if line in ("quit", "exit"):
+            break
         try:
-            if not session.do(line):
-                break
-        except _Mistake as mistake:
+            if line and not line.startswith("#"):
+                do(line)
+        except (_Mistake, BloomishError) as mistake:
             mistakes += 1
             print(f"? {mistake}")
         sys.stdout.flush()
@@ -165,14 +186,9 @@ class Session:
         """Names of the collections, for completion."""
         return list(self._collections)
 
-    def do(self, line: str) -> bool:
-        """Carry out one line; return False if the user wants to leave."""
-        line = line.strip()
-        if not line or line.startswith("#"):
-            return True
+    def do(self, line: str) -> None:
+        """Carry out one line."""
         word, _, rest = line.partition(" ")
-        if line in ("quit", "exit"):
-            return False
         if line in self._collections:
             self._show(line)
         elif word in self._commands:
@@ -181,7 +197,6 @@ class Session:
             self._put(line)
         else:
             raise _Mistake(f"neither a collection nor a command: {word} (`help` lists both)")
-        return True
 
     # -- rows
 

@@ -9,5 +9,6 @@ A node only selects rows.  Everything else is computed in the process that asks.
 | `views.py` | computes views that are not held, from as few rows as possible |
 | `pending.py` | applies the free calls of a service that are not in its log yet |
 | `questions.py` | what `bloomish query` asks: a collection, a rule body, or SQL |
-| `rule_text.py`, `sql.py` | read these two notations, and never run them as Python |
+| `rule_text.py` | reads a rule body, and never runs it as Python |
+| `sql.py`, `decimals.py` | answer a SELECT with SQLite |
 """

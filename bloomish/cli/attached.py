@@ -1,0 +1,115 @@
+"""The commands of `bloomish repl` at a running node or a stopped store: queries and calls."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, contextmanager
+
+from bloomish.cli.answers import Changes, show
+from bloomish.cli.call import called, matched
+from bloomish.cli.query import collections
+from bloomish.cli.sources import Place
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.text import rule_text
+from bloomish.lattices.values import Values
+from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.query.questions import Question
+from bloomish.runtime.query.source import Source
+from bloomish.runtime.why.values import written_value
+
+HELP = """\
+NAME                  show the first rows of a collection
+link(x, y) & (x < y)  show the answers of a rule body
+SELECT ...            show the answer of a query in SQL
+follow QUERY          show each row that comes or goes, until Ctrl-C
+buy("ann", 2)         call an operation or a query of a service, or insert a row into an input
+limit N               show up to N rows of each answer
+collections           list the collections
+rules [NAME]          show all rules, or the rules that derive a collection
+help                  show this list
+quit                  leave; the end of the input does the same"""
+LIMIT = 100
+
+
+@contextmanager
+def attached(place: Place) -> Iterator[Attached]:
+    """Open a node or a store.  The event loop runs only while a command does."""
+    with asyncio.Runner() as runner:
+        stack = AsyncExitStack()
+        try:
+            yield Attached(runner.run(stack.enter_async_context(place.open())), runner)
+        finally:
+            runner.run(stack.aclose())
+
+
+class Attached:
+    """A node or a store, and the commands that a user can type."""
+
+    def __init__(self, source: Source, runner: asyncio.Runner) -> None:
+        self._source, self._runner = source, runner
+        self._limit = LIMIT
+        self.greeting = f"{source.program.name} at {source.node}"
+        self.names = [name for name in source.collections if "." not in name]
+
+    def do(self, line: str) -> None:
+        """Carry out one line, or raise BloomishError."""
+        try:
+            self._runner.run(self._do(line))
+        except KeyboardInterrupt:
+            print()
+
+    async def _do(self, line: str) -> None:
+        source = self._source
+        word, _, rest = line.partition(" ")
+        match "" if word in source.collections else word:
+            case "help":
+                print(HELP)
+            case "collections":
+                show(collections(source), "text")
+            case "rules":
+                heads = [source.collection(rest.strip())] if rest else source.collections.values()
+                names = {one.name for one in heads}
+                for rule in source.program.rules:
+                    if rule.head in names:
+                        print(f"  {rule_text(rule)}")
+            case "limit":
+                if not rest.strip().isdecimal():
+                    raise BloomishError("write `limit 1000` for up to a thousand rows")
+                self._limit = int(rest)
+            case "follow":
+                changes = Changes("text")
+                async for lost, gained in Question(source, rest).changes():
+                    changes.show(lost, gained)
+            case "tick" | "run" | "waiting" | "drop" if not rest or rest.isdecimal():
+                raise BloomishError(f"`{word}` is for a node of your own: `bloomish repl TARGET`")
+            case _ if (call := self._as_call(line)) is not None:
+                await self._call(call)
+            case _:
+                show(await Question(source, line, limit=self._limit).answer(), "text")
+
+    def _as_call(self, line: str) -> ast.Call | None:
+        """Return the line as a call, if it is one of an input."""
+        try:
+            call = ast.parse(line, mode="eval").body
+        except (SyntaxError, ValueError, RecursionError, MemoryError):
+            return None
+        if not isinstance(call, ast.Call):
+            return None
+        named = self._source.collections.get(ast.unparse(call.func))
+        return call if named is not None and named.kind == "input" else None
+
+    async def _call(self, call: ast.Call) -> None:
+        node, name = self._source.remote, ast.unparse(call.func)
+        if node is None:
+            raise BloomishError("a stopped store takes no calls\n  help: start the node")
+        named = [(one.arg or "**", one.value) for one in call.keywords]
+        values = {}
+        for column, given in matched(node, name, call.args, named):
+            try:
+                value = None if given is None else written_value(given)
+                values[column.name] = Values().lift(typed_json(value, column.type), column.type)
+            except (ValueError, TypeError, ArithmeticError) as fault:
+                raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
+        await called(node, name, values)

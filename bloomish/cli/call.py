@@ -1,0 +1,214 @@
+"""`bloomish call`: one call of a service, or one row for an input of a program."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import click
+
+from bloomish import ir
+from bloomish.cli.answers import FORMS, json_text, show
+from bloomish.cli.options import Seconds
+from bloomish.cli.sources import CLUSTER, NODE, Place
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import REPLY, SERVING
+from bloomish.ir.text import type_text, value_text
+from bloomish.lattices.values import Values
+from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
+from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.input.json_values import json_value
+from bloomish.runtime.node.questions import REQUEST
+from bloomish.runtime.query.questions import Answer
+from bloomish.runtime.service.answers import Failed, Refused
+from bloomish.runtime.service.wire import OWN_COLUMNS, callable_inputs
+
+REFUSED, UNKNOWN = 1, 3
+TIMEOUT = 10.0
+
+
+@click.command(context_settings={"ignore_unknown_options": True})  # so that -1 is an argument
+@click.argument("name", required=False)
+@click.argument("arguments", nargs=-1, metavar="[[PARAMETER=]VALUE]...")
+@CLUSTER
+@NODE
+@click.option(
+    "--idempotency-key",
+    metavar="KEY",
+    help="A call with the same key and arguments takes effect only once.",
+)
+@click.option("--session", metavar="TOKEN", help="See all that the call with this token has seen.")
+@click.option("--latest", is_flag=True, help="Let a query see all calls that were answered before.")
+@click.option(
+    "--timeout",
+    type=Seconds(0.001),
+    default=TIMEOUT,
+    show_default=True,
+    help="Give up after this many seconds.",
+)
+@FORMS
+def call(
+    name: str | None,
+    arguments: Sequence[str],
+    cluster_file: str | None,
+    node: str,
+    timeout: float,
+    form: str,
+    **options: Any,
+) -> int:
+    """Make one call of a service, and print its answer.
+
+    \b
+    Examples:
+        bloomish call --cluster cluster.toml restock tea 5
+        bloomish call --cluster cluster.toml buy user=ann 'lines={"tea": 2}'
+        bloomish call --cluster cluster.toml in_stock tea --latest --format json
+
+    NAME is an operation or a query. Without it, these are listed. Values are written as in a cell
+    of CSV: text as it is, and tuples, records, sets and maps as JSON.
+
+    For a program, NAME is an input, which gets one row. If its first column is `request`, the
+    command fills that in, and prints the row that answers.
+
+    Exit status: 0 if the call has succeeded, 1 if it was refused or has failed, 3 if nobody knows
+    whether it took effect.
+    """
+    for word in (name or "", *arguments):
+        if re.match(r"--\w", word):
+            raise click.UsageError(f"No such option: {word}. As a value, write PARAMETER={word}")
+    given = {key: value for key, value in options.items() if value not in (None, False)}
+
+    async def run() -> int:
+        async with Place(cluster_file, node).connect() as remote:
+            if name is None:
+                names = callable_inputs(remote.collections)
+                rows = [(one, _signature(parameters(remote, one))) for one in names]
+                show(Answer(("name", "parameters"), rows), form)
+                return 0
+            positional, named = _split(arguments, parameters(remote, name))
+            values = {
+                column.name: _value(name, column, text)
+                for column, text in matched(remote, name, positional, named)
+            }
+            return await called(remote, name, values, form, timeout, given)
+
+    return asyncio.run(run())
+
+
+def parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
+    """Return the columns that a caller fills, or raise BloomishError."""
+    known = callable_inputs(node.collections)
+    if name not in known:
+        raise BloomishError(
+            f"{node.program} has nothing to call of the name {name!r}; it has: "
+            f"{', '.join(known) or 'nothing'}\n  help: `bloomish query` shows tables and views"
+        )
+    columns = node.collections[name].columns
+    return columns[OWN_COLUMNS if REPLY in node.collections else columns[0].name == REQUEST :]
+
+
+def _signature(columns: Sequence[ir.Column]) -> str:
+    return ", ".join(f"{one.name}: {type_text(one.type)}" for one in columns)
+
+
+def _split(
+    words: Sequence[str], columns: Sequence[ir.Column]
+) -> tuple[list[str], list[tuple[str, str]]]:
+    """Return the values without and with a name.  Only a parameter's name counts as one."""
+    names = {one.name for one in columns}
+    positional, named = [], []
+    for word in words:
+        name, sign, value = word.partition("=")
+        if sign and (name in names or named):
+            named.append((name, value))
+        elif sign and name.isidentifier():
+            raise BloomishError(
+                f"{word}: there is no parameter {name!r}; there are: {_signature(columns)}\n"
+                f"  help: if all of this is the value, write PARAMETER={word}"
+            )
+        else:
+            positional.append(word)
+    return positional, named
+
+
+def matched(
+    node: RemoteNode, name: str, positional: Sequence[Any], named: Sequence[tuple[str, Any]]
+) -> list[tuple[ir.Column, Any]]:
+    """Return each parameter with its argument.  An optional one may be left out."""
+    columns, by_name = parameters(node, name), dict(named)
+    rest = [one.name for one in columns if one.name not in by_name]
+    given = by_name | dict(zip(rest, positional, strict=False))
+    optional = {one.name for one in columns if getattr(one.type, "name", "") == "Optional"}
+    if len(given) < len(named) + len(positional) or {*given, *optional} != {
+        c.name for c in columns
+    }:
+        raise BloomishError(f"{name} takes {_signature(columns) or 'no arguments'}")
+    return [(one, given.get(one.name)) for one in columns]
+
+
+def _value(name: str, column: ir.Column, text: str | None) -> object:
+    try:
+        value = None if text is None else cell_parser(column, Numbers(","))(text)
+        return Values().lift(value, column.type)
+    except ValueError as fault:
+        raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
+
+
+async def called(
+    node: RemoteNode,
+    name: str,
+    values: Mapping[str, object],
+    form: str = "text",
+    timeout: float = TIMEOUT,
+    options: Mapping[str, Any] | None = None,
+) -> int:
+    """Make a call, print what has become of it, and return the exit status."""
+    is_service, row, options = REPLY in node.collections, tuple(values.values()), options or {}
+    if options and not is_service:
+        option = next(iter(options)).replace("_", "-")
+        raise BloomishError(f"`--{option}` is for services, and {node.program} is a program")
+    answer, more = None, dict[str, Any]()
+    try:
+        if is_service:
+            ok = await node.ask(name, *row, timeout=timeout, **options)
+            more = {"id": ok.id, "token": ok.token}
+            if returns := node.collections.get(f"{SERVING}.returns.{name}"):
+                record: Any = returns.columns[0].type
+                answer = Answer.of([*map(ir.Column, record.fields, record.items)], ok.rows)
+        elif node.collections[name].names[0] == REQUEST:
+            found = await node.ask(name, *row, timeout=timeout)
+            answer = Answer.of(node.collections[found.collection].columns[1:], [found])
+        else:
+            await asyncio.wait_for(node.insert(name, [row]), timeout)
+    except Refused as refused:
+        rows = [json_value(one) for one in refused.rows]
+        shown = ", ".join(map(value_text, refused.rows[:10])) + ", ..." * (len(rows) > 10)
+        text = f"{refused.reason}: {shown}" if rows else refused.reason
+        return _not_ok(form, "refused", text, reason=refused.reason, rows=rows, token=refused.token)
+    except (Failed, RowsRejected) as failed:
+        return _not_ok(form, "failed", str(failed), reason=str(failed))
+    except (OutcomeUnknown, TimeoutError) as fault:
+        why = str(fault) or f"{name}: no answer within {timeout:g} s"
+        again = "\n  help: a call with an `--idempotency-key` can be repeated safely" * is_service
+        _not_ok(form, "unknown", why + again, reason=why)
+        return UNKNOWN
+    if form == "json":
+        rows = (
+            [dict(zip(answer.columns, one, strict=True)) for one in answer.rows] if answer else []
+        )
+        print(json_text({"outcome": "ok", "rows": rows, **more}))
+    elif answer is not None:
+        show(answer, form)
+    elif form != "csv":
+        print("ok")
+    return 0
+
+
+def _not_ok(form: str, outcome: str, text: str, **data: Any) -> int:
+    if form == "json":
+        print(json_text({"outcome": outcome, **data}))
+    else:
+        click.echo(f"{outcome}: {text}", err=form == "csv")
+    return REFUSED

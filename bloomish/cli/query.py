@@ -1,0 +1,86 @@
+"""`bloomish query`: rows of a running cluster or of a stopped store."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+import click
+
+from bloomish.cli.answers import FORMS, Changes, show
+from bloomish.cli.options import Number, Seconds
+from bloomish.cli.sources import Place, placed
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.text import type_text
+from bloomish.runtime.query.questions import SECONDS, Answer, Question
+from bloomish.runtime.query.source import Source
+
+
+@click.command()
+@click.argument("text", metavar="[QUERY]", required=False)
+@placed
+@click.option(
+    "--where",
+    "filters",
+    multiple=True,
+    metavar="COLUMN=VALUE",
+    help="Only rows of the collection with this value; also with !=, <, <=, > and >=.",
+)
+@click.option("--limit", type=Number(0), help="Print only the first rows.")
+@click.option("--follow", is_flag=True, help="Go on, and print each row that comes or goes.")
+@FORMS
+@click.option(
+    "--seconds",
+    type=Seconds(0.001),
+    default=SECONDS,
+    show_default=True,
+    help="Refuse a query whose joins take longer.",
+)
+def query(
+    text: str | None,
+    place: Place,
+    filters: Sequence[str],
+    limit: int | None,
+    follow: bool,
+    form: str,
+    seconds: float,
+) -> int:
+    """Print rows of a running cluster or of a stopped store.
+
+    \b
+    Examples:
+        bloomish query --cluster cluster.toml orders --where user=ann --limit 10
+        bloomish query --cluster cluster.toml 'stock(item, n) & (n < 5)' --follow
+        bloomish query --store state/shop-0.sqlite 'SELECT count(*) FROM orders'
+
+    QUERY is the name of a collection, a rule body, or a SELECT in the SQL of SQLite. Without it,
+    the collections are listed. The node only filters rows, and refuses to read so many that it
+    would be held up. This command computes the rest.
+
+    Exit status: 0 if the query was answered, also without rows.
+    """
+    if text is None and (filters or follow or limit is not None):
+        raise BloomishError("there is no query\n  help: name a collection, such as `orders`")
+
+    async def run() -> None:
+        async with place.open() as source:
+            if text is None:
+                return show(collections(source), form)
+            question = Question(source, text, filters, limit, seconds)
+            if not follow:
+                return show(await question.answer(), form)
+            changes = Changes(form)
+            async for lost, gained in question.changes():
+                changes.show(lost, gained)
+
+    asyncio.run(run())
+    return 0
+
+
+def collections(source: Source) -> Answer:
+    """Return the list of collections."""
+    rows = [
+        (one.name, one.kind, ", ".join(f"{c.name}: {type_text(c.type)}" for c in one.columns))
+        for one in source.listed()
+    ]
+    return Answer(("collection", "kind", "columns"), rows)

@@ -1,0 +1,228 @@
+"""Reads a rule body, or a rule with a head, from text.
+
+The text is never run.  Python only parses it, and this file applies the words and operators of the
+language to the parts.  So a query means what the same text means in a program.
+"""
+
+from __future__ import annotations
+
+import ast
+import operator
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial, reduce
+from itertools import chain, repeat
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.expression_types import Clash
+from bloomish.checks.passes import check
+from bloomish.checks.safety import order_body
+from bloomish.checks.sizes import check_rule_size
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.errors import BloomishError, ProgramError, counted
+from bloomish.ir.scalars import BY_NAME, NAMES
+from bloomish.ir.schema import Schema
+from bloomish.ir.walk import walk
+from bloomish.notation import aggregates, builtins, everyday, terms, zeros
+from bloomish.notation.collections import Collection
+from bloomish.notation.fields import names_fields, with_places
+from bloomish.notation.literals import Operand, as_body
+from bloomish.notation.patterns import without_patterns
+from bloomish.notation.recorded import Stated
+from bloomish.readers.names import unique
+from bloomish.runtime.input.cells import typed_json
+
+ANSWER = "(query)"
+"""The head of the rule.  No program has a collection of this name."""
+WORDS: Mapping[str, Callable[..., Any]] = {"abs": abs} | {
+    name: getattr(module, name)
+    for module, names in (
+        (aggregates, "argmax argmin avg choose collect count index max_ min_ sum_"),
+        (builtins, "div each field notin now size"),
+        (everyday, "formatted greatest joined least one_of"),
+        (terms, "either not_ when"),
+        (zeros, "or_zero"),
+    )
+    for name in names.split()
+}
+_OPERATORS: Mapping[type[ast.AST], Callable[..., Any]] = {
+    ast.Add: operator.add, ast.Sub: operator.sub, ast.Mult: operator.mul, ast.Mod: operator.mod,
+    ast.Div: operator.truediv, ast.FloorDiv: operator.floordiv,
+    ast.BitAnd: operator.and_, ast.BitOr: operator.or_,
+    ast.Eq: operator.eq, ast.NotEq: operator.ne, ast.Lt: operator.lt, ast.LtE: operator.le,
+    ast.Gt: operator.gt, ast.GtE: operator.ge,
+}  # fmt: skip
+_TYPES = {"int": int, "float": float, "str": str, "bytes": bytes, "bool": bool}
+_HELP = "write a rule body, such as `orders(id, user, n) & (n > 2) & notin(paid(id))`"
+
+
+def with_rule(program: ir.Program, text: str) -> ir.Program:
+    """Return a program with the view ANSWER, or raise BloomishError.
+
+    Without a head, its columns are the variables of the body.  A column of a lattice type is put
+    into a tuple, so that rows do not merge.
+    """
+    try:
+        return _with_rule(program, ast.parse(f"({text.strip()}\n)", mode="eval").body)
+    except (SyntaxError, ValueError) as fault:
+        what = getattr(fault, "msg", fault)
+        raise BloomishError(f"the query cannot be read: {what}\n  help: {_HELP}") from None
+    except (RecursionError, MemoryError):
+        raise BloomishError(f"the query is nested too deeply\n  help: {_HELP}") from None
+    except ProgramError as error:  # its place would be this file
+        raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None
+
+
+def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
+    reader = _Reader(program)
+    parts = list(tree.elts) if isinstance(tree, ast.Tuple) and tree.elts else [tree]
+    head: list[tuple[str, ast.expr]] | None = None
+    match parts[0]:
+        case ast.Compare(ast.Call(ast.Name(name)) as call, [ast.LtE()], [first]) if (
+            name not in WORDS and name not in reader.functions
+        ):
+            head = [
+                *(("", arg) for arg in call.args),
+                *((k.arg or "", k.value) for k in call.keywords),
+            ]
+            parts[0] = first
+    body = reduce(operator.and_, (as_body(reader.value(part)) for part in parts))
+    literals = body._literals()
+    if head is None:
+        found = (one for literal in literals for one in walk(literal) if isinstance(one, ir.Var))
+        named = [(one.name, one) for one in dict.fromkeys(found) if one.name[0] != "_"]
+        given: Sequence[tuple[str, ir.HeadArg]] = named
+    else:
+        given = [(name, _head_arg(reader.value(arg))) for name, arg in head]
+    given = given or [("holds", ir.Const(True))]
+    rule = ir.Rule("query", ANSWER, tuple(arg for _, arg in given), "<=", literals)
+    view, rule = _typed(program, [name or _name(arg) for name, arg in given], rule)
+    stated = Stated(Collection(view), rule.args, "<=", literals, body._uses, ir.Span())
+    views, rules = [view], [rule]
+    if (more := zeros.with_zeros(stated, reader.collections)) is not None:
+        views.append(more[0])
+        for number, one in enumerate(more[1:]):
+            plain = ir.Rule(f"query_{number}", one.head.name, one.args, "<=", one.body)
+            rules.append(
+                _plain(replace(program, collections=(*program.collections, *views)), plain)
+            )
+    asking = replace(program, collections=(*program.collections, *views), facts=())
+    check(replace(asking, rules=tuple(rules)))
+    return replace(asking, rules=(*program.rules, *rules), facts=program.facts)
+
+
+def _head_arg(value: object) -> ir.HeadArg:
+    if isinstance(value, terms.Aggregate):
+        return value._aggregate
+    return terms.operand(value, "the head")._expr
+
+
+def _name(arg: ir.HeadArg) -> str:
+    return arg.name.lstrip(".") if isinstance(arg, (ir.Var, ir.Aggregate, ir.Method)) else "value"
+
+
+def _plain(program: ir.Program, rule: ir.Rule) -> ir.Rule:
+    """Return a rule without patterns and without names of fields."""
+    check_rule_size(rule)
+    rule = without_patterns(rule, {one.name: one for one in program.collections}, {})
+    return with_places(rule, program, {}) if names_fields(rule) else rule
+
+
+def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Collection, ir.Rule]:
+    """Return the head of a rule with the types of its columns, and the rule for this head."""
+    rule = _plain(program, rule)
+    order_body(rule)
+    checker, taken = RuleChecker(Schema(program)), set[str]()
+    known, columns, args = checker.rule(rule), [], []
+    for name, arg in zip(names, rule.args, strict=True):
+        try:
+            if isinstance(arg, ir.Aggregate):
+                type_ = checker.aggregate(arg, known)
+            elif isinstance(type_ := checker.expr(arg, known), ir.Lattice):
+                type_, arg = ir.TupleOf((type_,), ANSWER), ir.TupleExpr((arg,))
+        except Clash as clash:
+            raise clash.at(rule.span) from None
+        columns.append(ir.Column(unique(name, taken), type_))
+        args.append(arg)
+    return ir.Collection(ANSWER, "scratch", tuple(columns)), replace(rule, args=tuple(args))
+
+
+class _Reader:
+    """Turns the parts of a text into the terms and literals of the notation."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self.collections = {one.name: Collection(one) for one in program.collections}
+        self.functions = {one.name: one for one in program.functions}
+
+    def value(self, node: ast.expr) -> Any:
+        match node:
+            case ast.Constant(None | int() | float() | str() | bytes() as constant):
+                return constant
+            case ast.UnaryOp(ast.USub(), ast.Constant(int() | float() as number)):
+                return -number
+            case ast.UnaryOp(ast.USub(), operand):
+                return -terms.operand(self.value(operand), "`-`")
+            case ast.Name("_"):
+                return builtins._
+            case ast.Name("here"):
+                return builtins.here
+            case ast.Name("UTC"):
+                return NAMES["UTC"]
+            case ast.Name(name):
+                return terms.Var(name)
+            case ast.Tuple(items) | ast.List(items):
+                return tuple(map(self.value, items))
+            case ast.Set(items):
+                return set(map(self.value, items))
+            case ast.BinOp(left, op, right) | ast.Compare(left, [op], [right]) if (
+                type(op) in _OPERATORS
+            ):
+                first = self.value(left)
+                if not isinstance(first, Operand):
+                    first = terms.lift(first)  # so that Python computes nothing itself
+                return _OPERATORS[type(op)](first, self.value(right))
+            case ast.Attribute(of, name):
+                return terms.MethodRef(terms.operand(self.value(of), f"`.{name}`"), name)
+            case ast.Call():
+                return self._called(node)
+        raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query\n  help: {_HELP}")
+
+    def _called(self, call: ast.Call) -> Any:
+        name = ast.unparse(call.func)
+        if name in self.collections:
+            function: Callable[..., Any] = partial(self._atom, self.collections[name])
+        elif name in self.functions:
+            function = partial(self._function, name)
+        elif name in WORDS or name in BY_NAME:
+            function = WORDS.get(name) or NAMES[name]
+        elif isinstance(call.func, ast.Attribute):
+            function = self.value(call.func)
+        else:
+            known = ", ".join(one for one in self.collections if "." not in one)
+            raise BloomishError(f"`{name}` is no collection and no function; there are: {known}")
+        args = [self.value(arg) for arg in call.args]
+        if name == "field" and args:
+            args[-1] = _TYPES.get(ast.unparse(call.args[-1]), args[-1])
+        try:
+            return function(
+                *args, **{one.arg or "**": self.value(one.value) for one in call.keywords}
+            )
+        except (TypeError, ValueError, ArithmeticError, AttributeError) as fault:
+            raise BloomishError(f"`{ast.unparse(call)}`: {fault}") from None
+
+    def _atom(self, collection: Collection, /, *args: object, **named: object) -> Operand:
+        """Return an atom.  A date or a Decimal may be written as text."""
+        types = {column.name: column.type for column in collection.columns}
+
+        def typed(value: object, type_: ir.Type | None) -> object:
+            return typed_json(value, type_) if isinstance(value, (str, float)) else value
+
+        given = map(typed, args, chain(types.values(), repeat(None)))
+        return collection(*given, **{key: typed(v, types.get(key)) for key, v in named.items()})
+
+    def _function(self, name: str, *args: object) -> terms.Term:
+        if len(args) != len(self.functions[name].params):
+            raise TypeError(f"it takes {counted(len(self.functions[name].params), 'argument')}")
+        given = tuple(terms.operand(arg, f"`{name}()`")._expr for arg in args)
+        return terms.Expression(ir.Call(name, given))
