@@ -115,7 +115,7 @@ def _on_one_line(cell: Any) -> str:
 
 
 def _write_csv(rows: Iterable[Sequence[Any]]) -> None:
-    """Write lines of CSV.  A file gets the exact text; only a terminal is kept from its controls."""
+    """Write lines of CSV.  A file gets the exact text, and a terminal no control character."""
     out = sys.stdout if sys.stdout.isatty() else unfiltered(sys.stdout)
     out.write("".join((",".join(map(_csv_cell, row)) or '""') + "\n" for row in rows))
 

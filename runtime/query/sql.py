@@ -41,6 +41,7 @@ _DECLARED = {
     "bool": "bloomish_bool INTEGER",
     **{name: f"TEXT COLLATE {name}" for name in BY_NAME},
 }  # fmt: skip
+_HELP = 'help: write the SQL of SQLite, with double quotes around names such as "order"'
 _JSON = "bloomish_json TEXT"
 _READING = (
     sqlite3.SQLITE_SELECT, sqlite3.SQLITE_READ, sqlite3.SQLITE_FUNCTION, sqlite3.SQLITE_RECURSIVE,
@@ -138,11 +139,8 @@ class Select:
             except (sqlite3.Error, OverflowError) as fault:
                 if time.monotonic() > end:
                     raise too_long(seconds) from None
-                tables = (_heading(one) for one in self.tables.values())
-                raise BloomishError(
-                    f"the query fails: {fault}\n  help: write the SQL of SQLite, with double quotes "
-                    f'around names such as "order". It reads: {", ".join(tables) or "nothing"}'
-                ) from None
+                tables = "".join(f"\n  it reads {_heading(one)}" for one in self.tables.values())
+                raise BloomishError(f"the query fails: {fault}{tables}\n  {_HELP}") from None
 
     def _run(self, db: sqlite3.Connection) -> tuple[list[str], list[Sequence[Any]]]:
         types = {
@@ -174,10 +172,7 @@ def _parsed(text: str) -> exp.Query:
     except (SqlglotError, RecursionError) as fault:
         errors = getattr(fault, "errors", None)
         what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
-        raise BloomishError(
-            f"the query cannot be read: {what}\n"
-            '  help: write the SQL of SQLite, with double quotes around names such as "order"'
-        ) from None
+        raise BloomishError(f"the query cannot be read: {what}\n  {_HELP}") from None
     if len(trees) != 1 or not isinstance(trees[0], exp.Query):
         raise BloomishError("a query is one SELECT\n  help: `bloomish call` changes rows")
     return trees[0]

@@ -19,7 +19,7 @@ from bloomish.runtime.node.reading import as_written
 from bloomish.runtime.query.pending import UNLOGGED
 from bloomish.runtime.query.source import Source
 from bloomish.runtime.selection import Selection
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.errors import IN_USE, StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 
@@ -66,6 +66,10 @@ def _read(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
             finally:
                 store.close()
         except StoreError as fault:
+            if IN_USE in str(fault):
+                raise BloomishError(
+                    f"{path}: its node runs\n  help: ask the node, with `--cluster FILE`"
+                ) from fault
             raise BloomishError(str(fault).replace(str(copy), str(path))) from fault
     durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
     return node, program, {name: tables.get(name, []) for name in durable}
