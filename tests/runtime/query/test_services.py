@@ -39,7 +39,7 @@ SEEN = {
 
 @pytest.fixture(scope="module")
 def alone(running):
-    """A replica whose last free calls cannot reach the log, and a copy of its store."""
+    """Run a replica whose last free calls cannot reach the log, and copy its store."""
     with running("store.py") as (cluster, folder):
         with connect("store-0", cluster=folder / "cluster.toml", timeout=60) as node:
             for call in DECIDED:
