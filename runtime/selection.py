@@ -6,6 +6,7 @@ This file defines them.  The engine does the same in `select.rs`, and uses its i
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from operator import itemgetter
 from typing import NamedTuple
 
 from bloomish.ir.order import order_key
@@ -21,7 +22,7 @@ HOLDS = {
     ">=": (False, True, True),
 }
 """For each comparison: whether it holds if the column is less, equal, greater."""
-WORK = 40_000_000
+WORK = 32_000_000
 """How much a node does at once to copy the rows of a request.
 
 A row that it looks at counts its columns (at most 8) and its tests.  A copied value counts 4.
@@ -84,7 +85,11 @@ class TooBig(Exception):
 
 def in_order(rows: list[Row]) -> list[Row]:
     """Return rows in value order."""
-    kinds = [set(map(type, cells)) for cells in zip(*rows, strict=True)]
-    if all(kind in ({int}, {str}, {float}) for kind in kinds):
-        return sorted(rows)  # ten times as fast
-    return sorted(rows, key=order_key)
+    # Python's own order is ten times as fast.  It agrees in a column with one simple type.
+    for place in range(len(rows[0]) if rows else 0):
+        cells = [*map(itemgetter(place), rows)]
+        if len(set(map(type, cells))) > 1 or isinstance(cells[0], (tuple, frozenset)):
+            return sorted(rows, key=order_key)
+        if not place and len(set(cells)) == len(rows):
+            return sorted(rows, key=itemgetter(0))
+    return sorted(rows)
