@@ -4,6 +4,7 @@ A log is what `programs/multipaxos.py` keeps: the program `Log`, inherited or em
 `Submitting` in `programs/ordering.py`.  Their collections are read as they are after the last tick.
 The names that appear here are fixed, because replicas also run the stored rules of older releases.
 Any other log declares the same with `LogStatus` in `programs/log_status.py`.
+No other file of a running node reads the rows of a log.
 """
 
 from __future__ import annotations
@@ -14,8 +15,16 @@ from math import inf, isfinite
 from typing import Any
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.node.membership import DEMANDED, MEMBERS, NEWEST, ROLL, log_prefixes
+from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.node.membership import (
+    ABLE,
+    DEMANDED,
+    MEMBERS,
+    NEWEST,
+    ROLL,
+    SWITCH,
+    log_prefixes,
+)
 from bloomish.runtime.node.sessions import senders
 
 LAGS = 1000
@@ -202,3 +211,27 @@ def why_not_ready(logs: Iterable[LogState]) -> str:
         if log.behind > LAGS:
             return f"this replica is {log.behind:,} slots behind"
     return ""
+
+
+def demanded_version(
+    switches: Sequence[str], ticks: Iterable[Tick], evaluator: Evaluator
+) -> tuple[str, bool]:
+    """Return the version that a node should run instead, or "", and whether it can do so now.
+
+    `switches` are the outputs named `SWITCH`.  A node with several logs waits until none of them
+    has commands for the version that it runs.
+    """
+    for tick in ticks:
+        for name in switches:
+            for (version,) in tick.events.get(name, ()):
+                able = (version,) in _beside(evaluator, name, ABLE)
+                waits = bool(_beside(evaluator, name, DEMANDED)) and not all(
+                    _beside(evaluator, other, DEMANDED) for other in switches
+                )
+                return str(version), able and not waits
+    return "", False
+
+
+def _beside(evaluator: Evaluator, switch: str, name: str) -> Sequence[Row]:
+    """Return the rows of another collection of the log that a switch belongs to."""
+    return evaluator.contents(switch.removesuffix(SWITCH) + name)

@@ -5,10 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-
 from bloomish import ir
-from bloomish.runtime.evaluator import Evaluator, Row, Tick
 
 NEW_DISK = "new_disk"
 """Gets one row, with a name that no other disk has, before the first tick on an empty disk.
@@ -40,27 +37,3 @@ def log_prefixes(program: ir.Program) -> list[str]:
 def membership_inputs(program: ir.Program, *names: str) -> tuple[str, ...]:
     """Return the collections with these names, one for each log of the program."""
     return tuple(prefix + name for prefix in log_prefixes(program) for name in names)
-
-
-def demanded_version(
-    switches: Sequence[str], ticks: Iterable[Tick], evaluator: Evaluator
-) -> tuple[str, bool]:
-    """Return the version that a node should run instead, or "", and whether it can do so now.
-
-    `switches` are the outputs named `SWITCH`.  A node with several logs waits until none of them
-    has commands for the version that it runs.
-    """
-    for tick in ticks:
-        for name in switches:
-            for (version,) in tick.events.get(name, ()):
-                able = (version,) in _rows(evaluator, name, ABLE)
-                waits = bool(_rows(evaluator, name, DEMANDED)) and not all(
-                    _rows(evaluator, other, DEMANDED) for other in switches
-                )
-                return str(version), able and not waits
-    return "", False
-
-
-def _rows(evaluator: Evaluator, switch: str, name: str) -> Sequence[Row]:
-    """Return the rows of another collection of the log that a switch belongs to."""
-    return evaluator.contents(switch.removesuffix(SWITCH) + name)

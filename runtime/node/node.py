@@ -49,7 +49,8 @@ from bloomish.runtime.node.clients import ClientRequests
 from bloomish.runtime.node.core import Core, Ready, Sync, Writes
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
-from bloomish.runtime.node.membership import SWITCH, demanded_version, membership_inputs
+from bloomish.runtime.node.logs import demanded_version
+from bloomish.runtime.node.membership import SWITCH, membership_inputs
 from bloomish.runtime.node.reading import RequestError
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
 from bloomish.runtime.node.service_status import service_status

@@ -17,7 +17,7 @@ from typing import Any
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
-from bloomish.runtime.node import membership, start
+from bloomish.runtime.node import logs, membership, start
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.node import COMMIT_DELAY
@@ -222,7 +222,7 @@ class Machine:
                 for row in rows:
                     world.on_output(self, output, row)
         switch = [world.software.log + membership.SWITCH]
-        version, possible = membership.demanded_version(switch, ready.done.shown, self.evaluator)
+        version, possible = logs.demanded_version(switch, ready.done.shown, self.evaluator)
         if possible:
             world.happened["switch"] += 1
             self.sync()

@@ -25,13 +25,13 @@ from typing import Any
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row, Tick
 from bloomish.runtime.network.framing import START_OF_DURABLE
+from bloomish.runtime.node.logs import demanded_version
 from bloomish.runtime.node.membership import (
     NEW_DISK,
     NEWEST,
     OFFERS,
     RUNS,
     SWITCH,
-    demanded_version,
     membership_inputs,
 )
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick

@@ -28,8 +28,7 @@ from bloomish.runtime.input.row_text import BadRow, Format, RowReader
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.durable_delivery import SENT, TABLES
-from bloomish.runtime.node.logs import LAGS, LogState, log_states, why_not_ready
-from bloomish.runtime.node.membership import demanded_version
+from bloomish.runtime.node.logs import LAGS, LogState, demanded_version, log_states, why_not_ready
 from bloomish.runtime.node.rejected_rows import (
     ALL,
     KEEP,
