@@ -16,8 +16,8 @@ from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.query.questions import Question
+from bloomish.runtime.query.rule_text import constant
 from bloomish.runtime.query.source import Source
-from bloomish.runtime.why.values import written_value
 
 HELP = """\
 NAME                  show the first rows of a collection
@@ -108,8 +108,8 @@ class Attached:
         values = {}
         for column, given in matched(node, name, call.args, named):
             try:
-                value = None if given is None else written_value(given)
+                value = None if given is None else constant(given)
                 values[column.name] = Values().lift(typed_json(value, column.type), column.type)
-            except (ValueError, TypeError, ArithmeticError) as fault:
+            except (ValueError, TypeError) as fault:
                 raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
         await called(node, name, values)

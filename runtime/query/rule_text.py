@@ -27,15 +27,16 @@ from bloomish.ir.walk import walk
 from bloomish.notation import aggregates, builtins, everyday, terms, zeros
 from bloomish.notation.collections import Collection
 from bloomish.notation.fields import names_fields, with_places
-from bloomish.notation.literals import Operand, as_body
+from bloomish.notation.literals import Atom, Operand, as_body
 from bloomish.notation.patterns import without_patterns
 from bloomish.notation.recorded import Stated
+from bloomish.notation.scope import Scope
 from bloomish.readers.names import unique
 from bloomish.runtime.input.cells import typed_json
 
 ANSWER = "(query)"
 """The head of the rule.  No program has a collection of this name."""
-WORDS: Mapping[str, Callable[..., Any]] = {"abs": abs} | {
+WORDS: Mapping[str, Callable[..., Any]] = {"abs": abs, "round": round} | {
     name: getattr(module, name)
     for module, names in (
         (aggregates, "argmax argmin avg choose collect count index max_ min_ sum_"),
@@ -65,13 +66,18 @@ def with_rule(program: ir.Program, text: str) -> ir.Program:
     """
     try:
         return _with_rule(program, ast.parse(f"({text.strip()}\n)", mode="eval").body)
-    except (SyntaxError, ValueError) as fault:
+    except (SyntaxError, ValueError, TypeError) as fault:
         what = getattr(fault, "msg", fault)
         raise BloomishError(f"the query cannot be read: {what}\n  help: {_HELP}") from None
     except (RecursionError, MemoryError):
         raise BloomishError(f"the query is nested too deeply\n  help: {_HELP}") from None
     except ProgramError as error:  # its place would be this file
         raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None
+
+
+def constant(node: ast.expr) -> object:
+    """Return what a part of a text stands for.  If that is no value, no column takes it."""
+    return _Reader(ir.Program("", (), ())).value(node)
 
 
 def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
@@ -152,7 +158,8 @@ class _Reader:
     """Turns the parts of a text into the terms and literals of the notation."""
 
     def __init__(self, program: ir.Program) -> None:
-        self.collections = {one.name: Collection(one) for one in program.collections}
+        root = Scope(program.name, (), ir.Span())
+        self.collections = {one.name: Collection(one, root=root) for one in program.collections}
         self.functions = {one.name: one for one in program.functions}
 
     def value(self, node: ast.expr) -> Any:
@@ -174,7 +181,24 @@ class _Reader:
             case ast.Tuple(items) | ast.List(items):
                 return tuple(map(self.value, items))
             case ast.Set(items):
-                return set(map(self.value, items))
+                return frozenset(map(self.value, items))
+            case ast.Dict(keys, values) if all(keys):
+                pairs = zip(filter(None, keys), values, strict=True)
+                return {self.value(key): self.value(value) for key, value in pairs}
+            case ast.BoolOp(ast.And(), parts):
+                return reduce(operator.and_, (as_body(self.value(part)) for part in parts))
+            case ast.BoolOp(ast.Or(), parts):
+                return terms.either(*map(self.value, parts))
+            case ast.UnaryOp(ast.Not(), operand):
+                inner = self.value(operand)
+                return builtins.notin(inner) if isinstance(inner, Atom) else terms.not_(inner)
+            case ast.Compare(left, [ast.In()], [right]):
+                return everyday.one_of(self.value(left), self.value(right))
+            case ast.Compare(_, [_, _, *_]):
+                raise BloomishError(
+                    f"`{ast.unparse(node)}` is a chain of comparisons\n"
+                    "  help: put each condition in parentheses: `link(x, y) & (0 < x) & (x < y)`"
+                )
             case ast.BinOp(left, op, right) | ast.Compare(left, [op], [right]) if (
                 type(op) in _OPERATORS
             ):
@@ -200,7 +224,8 @@ class _Reader:
             function = self.value(call.func)
         else:
             known = ", ".join(one for one in self.collections if "." not in one)
-            raise BloomishError(f"`{name}` is no collection and no function; there are: {known}")
+            there = f"; there are: {known}" if known else ""
+            raise BloomishError(f"`{name}` is no collection and no function{there}")
         args = [self.value(arg) for arg in call.args]
         if name == "field" and args:
             args[-1] = _TYPES.get(ast.unparse(call.args[-1]), args[-1])

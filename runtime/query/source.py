@@ -47,12 +47,17 @@ class Source:
     async def of_node(node: RemoteNode, given: Callable[[], Externals] = Externals) -> Source:
         """Return the rows of a running node, with the program that it runs."""
         program = from_json(await node.program_text())
-        values = Values(program.lattices)
+        values, known = Values(program.lattices), node.collections
 
         async def read(selections: Sequence[Selection]) -> list[list[Row]]:
             found = await node.selected(selections)
+            for name, _, _ in selections:
+                if node.collections.get(name) != known[name]:
+                    raise BloomishError(
+                        f"a new version of the program has changed {name}\n  help: connect anew"
+                    )
             return [
-                _conformed(rows, node.collections[one.collection].columns, values)
+                _conformed(rows, known[one.collection].columns, values)
                 for one, rows in zip(selections, found, strict=True)
             ]
 
@@ -61,7 +66,7 @@ class Source:
         rosters = {
             role: [str(row[0]) for row in rows] for role, rows in zip(roles, found, strict=True)
         }
-        return Source(program, node.address, read, node.collections, given, rosters, node)
+        return Source(program, node.address, read, known, given, rosters, node)
 
     @cached_property
     def collections(self) -> dict[str, ir.Collection]:

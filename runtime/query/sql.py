@@ -47,8 +47,18 @@ _READING = (
     sqlite3.SQLITE_SELECT, sqlite3.SQLITE_READ, sqlite3.SQLITE_FUNCTION, sqlite3.SQLITE_RECURSIVE,
 )  # fmt: skip
 
-sqlite3.register_converter("bloomish_bool", lambda data: {b"0": False, b"1": True}[data])
-sqlite3.register_converter("bloomish_json", json.loads)
+
+def _from_json(data: bytes) -> Any:
+    try:
+        return json.loads(data)
+    except ValueError:  # UNION puts any value into such a column
+        return data.decode(errors="replace")
+
+
+sqlite3.register_converter("bloomish_json", _from_json)
+sqlite3.register_converter(
+    "bloomish_bool", lambda data: data == b"1" if data in (b"0", b"1") else _from_json(data)
+)
 
 
 class Select:
@@ -136,7 +146,7 @@ class Select:
                     )
                 )
                 return self._run(db)
-            except (sqlite3.Error, OverflowError) as fault:
+            except (sqlite3.Error, ValueError) as fault:
                 if time.monotonic() > end:
                     raise too_long(seconds) from None
                 tables = "".join(f"\n  it reads {_heading(one)}" for one in self.tables.values())

@@ -2,11 +2,13 @@
 
 import json
 import shutil
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
 
 from bloomish import connect
+from bloomish.cli.main import run
 
 PROGRAM = Path(__file__).with_name("store.py")
 DECIDED = [
@@ -20,8 +22,8 @@ PENDING = [
 ]  # fmt: skip
 SEEN = {
     ("stock",): [("ale", 1), ("jam", 3), ("tea", 10)],
-    ("stock", "--where", "n>3"): [("tea", 10)],
-    ("stock", "--where", "n=3", "--limit", "1"): [("jam", 3)],
+    ("stock", "--where", "value>3"): [("tea", 10)],
+    ("stock", "--where", "value=3", "--limit", "1"): [("jam", 3)],
     ("stock", "--limit", "1"): [("ale", 1)],
     ("notes", "--limit", "1"): [("tea", "black")],
     ("notes", "--where", "text=green"): [],
@@ -33,7 +35,7 @@ SEEN = {
     ("silent",): [("ale",), ("jam",)],
     ("silent(i) & stock(i, n) & (n > 1)",): [("jam", 3)],
     ("x(shouted(u)) <= spent(u, 4)",): [("BOB",)],
-    ("SELECT sum(n) FROM stock WHERE item IN (SELECT item FROM silent)",): [(4,)],
+    ("SELECT sum(value) FROM stock WHERE item IN (SELECT item FROM silent)",): [(4,)],
 }
 
 
@@ -45,6 +47,10 @@ def alone(running):
             for call in DECIDED:
                 node.ask(*call, timeout=60)
             node.decided()
+            with (folder / "refused.txt").open("w") as said, redirect_stdout(said):  # by the log
+                calling = ["call", "--cluster", str(folder / "cluster.toml"), "--timeout", "60"]
+                assert run([*calling, "restock", "tea", "-1"]) == 1
+                assert run([*calling, "buy", "eve", "jam", "9", "--format", "json"]) == 1
             cluster.kill("store-1")
             for call in PENDING:
                 node.ask(*call, timeout=60)
@@ -77,8 +83,10 @@ def test_only_what_the_user_wrote_is_listed(rows, at):
     assert [row[0] for row in rows(*at)] == names
 
 
-def test_a_refused_call_and_one_without_an_outcome(command, at):
-    assert command("call", *at, "restock", "tea", "-1") == (1, "refused: not positive\n")
+def test_a_refused_call_and_one_without_an_outcome(command, alone, at):
+    plain, broken = (alone / "refused.txt").read_text().splitlines()
+    assert plain == "refused: not positive"
+    assert json.loads(broken).items() >= {"reason": "sold_out", "rows": [["jam"]]}.items()
     status, said = command("call", *at, "set_price", "ale", "1", "--timeout", "0.3")
     assert status == 3 and said.startswith("unknown: ") and "--idempotency-key" in said
 
