@@ -25,6 +25,7 @@ from bloomish.cli.options import (
     replay,
     rows,
 )
+from bloomish.cli.recorded import run_of
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
@@ -50,8 +51,11 @@ from bloomish.runtime.simulation.world.fault_schedule import (
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.workload import Insert, inserts_from_feeds
-from bloomish.runtime.trace.trace import to_line
+from bloomish.runtime.trace.trace import Record, to_line
+from bloomish.runtime.why.steps import lines
 from bloomish.targets.spec import TargetSpec
+
+DERIVATION_LINES = 40
 
 
 @click.command()
@@ -119,7 +123,7 @@ def sim(
     A run fails if a row enters an `invariant`, or if a node cannot go on. It also fails if, at the
     end, an `eventually` is empty, `post` does not hold although `pre` does, or replicas differ that
     should have converged. The command then prints the seed, the fewest faults that still break the
-    program, and a command that replays the run.
+    program, the derivation of a violated invariant, and a command that replays the run.
 
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.
@@ -207,6 +211,7 @@ def _report(
         report["schedule"] = [str(fault) for fault in shrunk]
         report["inserts"] = [_insert_text(one) for one in inserts_of_seed(settings, last.seed)]
         report["calls"] = [call for verdict in last.services for call in verdict.calls]
+        report["derivation"] = _derivation(settings, last, shrunk)
         report["replay"] = replay(
             seed=last.seed,
             schedule=format_schedule(shrunk),
@@ -216,6 +221,21 @@ def _report(
             form=None,
         )
     return report
+
+
+def _derivation(
+    settings: SimulationSettings, failed: SimulationResult, schedule: FaultSchedule
+) -> list[str]:
+    """Return why the first violated invariant has its row, or why an `eventually` has none."""
+    first = failed.violations[0]
+    if first.kind not in ("invariant violated:", "never came:"):
+        return []
+    run = run_of(settings.cluster, _recorded(settings, failed.seed, schedule), failed.seed)
+    try:
+        steps = run.at_time(first.node, first.time / SECOND, first.collection, first.row)
+    except BloomishError:  # a table is too large for a trace
+        return []
+    return [str(line) for line in lines(steps, DERIVATION_LINES)]
 
 
 def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
@@ -277,15 +297,21 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
     click.echo("\ncalls of clients:" if report["calls"] else "\nrows inserted by clients:")
     for text in [*report["calls"], *report["inserts"][:20]] or ["none"]:
         click.echo(f"  {text}")
+    if report["derivation"]:
+        click.echo("\nwhy:\n" + indent("\n".join(report["derivation"]), "  "))
     click.echo(f"\nreplay: {report['replay']}")
+
+
+def _recorded(settings: SimulationSettings, seed: int, schedule: FaultSchedule) -> list[Record]:
+    recorder = TraceRecorder()
+    run_seed(settings, seed, schedule, recorder)
+    return recorder.records
 
 
 def _write_trace(
     path: Path, settings: SimulationSettings, seed: int, schedule: FaultSchedule
 ) -> None:
-    recorder = TraceRecorder()
-    run_seed(settings, seed, schedule, recorder)
-    text = "".join(to_line(record) + "\n" for record in recorder.records)
+    text = "".join(to_line(record) + "\n" for record in _recorded(settings, seed, schedule))
     try:
         path.write_text(text, encoding="utf-8")
     except OSError as failure:

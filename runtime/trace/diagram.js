@@ -388,6 +388,10 @@ window.addEventListener("keydown", event => {
 for (const [id, key] of [["back", "ArrowLeft"], ["on", "ArrowRight"], ["in", "+"], ["out", "-"], ["all", "0"]])
   document.getElementById(id).onclick = keys[key];
 finding.querySelector("button").onclick = nextFinding;
+finding.querySelector("span").onclick = () => {
+  const [moment, node] = run.findings[current], violation = run.explained[`${moment}/${node}`];
+  if (violation !== undefined) showDerivation(violation);
+};
 for (const id of ["collection", "text", "again"]) document.getElementById(id).oninput = filter;
 window.addEventListener("resize", resize);
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", draw);

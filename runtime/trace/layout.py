@@ -22,7 +22,7 @@ from bloomish.runtime.trace.trace import (
 )
 
 _DOWN = ("crashed", "stopped", "stop", "died")
-_UP = ("restarted", "restart", "start", "started")
+UP = ("restarted", "restart", "start", "started")
 
 
 @dataclass
@@ -58,6 +58,13 @@ class Diagram:
     """[collection, nodes] that should be equal at rest"""
     findings: list[list[Any]] = field(default_factory=list)
     """[moment, node, text, is a violation]: what is wrong, in the order of time"""
+    steps: list[list[Any]] = field(default_factory=list)
+    """[text, node and tick, the steps below it] of all derivations"""
+    explained: dict[str, int] = field(default_factory=dict)
+    """The step for "moment/node/row", and for "moment/node" that of a violated invariant."""
+    unexplained: str = ""
+    """Why the page has no derivations."""
+    file: str = ""
 
     def data(self) -> dict[str, Any]:
         """Return the fields by name, for the page's script."""
@@ -154,7 +161,7 @@ def _label(frame: _Frame) -> str:
     name, row = rows[0]
     shown = row[1:] if row and row[0] == frame.to else row  # the arrow says where it goes
     others = f" +{len(rows) - 1}" if len(rows) > 1 else ""
-    return f"{name.rpartition('.')[2]}({_cells(shown)}){others}"
+    return f"{name.rpartition('.')[2]}({cells(shown)}){others}"
 
 
 def _add_events(
@@ -179,7 +186,7 @@ def _add_events(
         node = nodes[event.node]
         if event.what in _DOWN:
             down.setdefault(node, (moment, event.what))
-        elif event.what in _UP and node in down:
+        elif event.what in UP and node in down:
             start, why = down.pop(node)
             diagram.downs.append([node, start, moment, why])
         diagram.marks.append([node, moment, event.what, event.text])
@@ -199,14 +206,14 @@ def _add_changes(
     rows: dict[str, int] = {}
 
     def numbers(some: Sequence[Sequence[object]]) -> list[int]:
-        return [rows.setdefault(_cells(row), len(rows)) for row in some]
+        return [rows.setdefault(cells(row), len(rows)) for row in some]
 
     for record in sorted(records, key=lambda record: record.time):
         if not record.node:
             continue
         moment, node = moments[record.time], nodes[record.node]
         if isinstance(record, EventRecord):
-            if record.what in _UP:
+            if record.what in UP:
                 diagram.changes.append([moment, node, -1, [], []])
             elif record.what == "unrecorded":
                 collection = collections.setdefault(record.text, len(collections))
@@ -252,10 +259,11 @@ def _add_findings(
 
 
 def _row_texts(rows: Rows) -> list[str]:
-    return [f"{collection}({_cells(row)})" for collection, some in rows.items() for row in some]
+    return [f"{collection}({cells(row)})" for collection, some in rows.items() for row in some]
 
 
-def _cells(row: Sequence[object]) -> str:
+def cells(row: Sequence[object]) -> str:
+    """Return the values of a row as the page shows them."""
     return ", ".join(_text(plain_value(value)) for value in row)
 
 

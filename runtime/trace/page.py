@@ -8,7 +8,7 @@ from importlib.resources import files
 
 from bloomish.runtime.trace.layout import Diagram
 
-_SCRIPTS = ("axis.js", "tables.js", "diagram.js")
+_SCRIPTS = ("axis.js", "tables.js", "why.js", "diagram.js")
 """The parts of the page's script.  Each uses the ones before it."""
 
 
@@ -54,8 +54,10 @@ def page(diagram: Diagram) -> str:
 <main>
 <div id="diagram"><canvas id="canvas"></canvas><pre id="hover" hidden></pre></div>
 <div id="tables"></div>
+<aside id="why" aria-label="derivation" hidden></aside>
 </main>
-<footer>Click a point, or press ← and →. Click the name of a table to compare it.
+<footer>Click a point, or press ← and →. Click a row to see why it is there, or the name of a
+table to compare it.
 <span class="added">new row</span> <span class="removed">removed row</span>
 <span class="differs">replicas differ</span>
 Arrows: dashed if sent again, × if lost. Marks // cut a pause short.</footer>

@@ -70,7 +70,7 @@ function tableOf(node, collection, state, same) {
     if (held.has(row)) { if (state.added.has(collection + "/" + row)) kinds.push("added"); }
     else kinds.push(gone.includes(row) ? "removed" : "missing");
     if (same && same.differ.has(row)) kinds.push("differs");
-    return [run.rows[row], kinds];
+    return [run.rows[row], kinds, row];
   });
   rows.sort((a, b) => inOrder(a[0], b[0]));
   const name = run.collections[collection], key = node + "/" + collection;
@@ -85,11 +85,12 @@ function tableOf(node, collection, state, same) {
   // A long table begins with the rows that matter.
   const short = rows.length > ROWS && !opened.has(key);
   if (short) rows.sort((a, b) => (b[1].length > 0) - (a[1].length > 0));
-  for (const [text, kinds] of short ? rows.slice(0, ROWS) : rows) {
+  for (const [text, kinds, row] of short ? rows.slice(0, ROWS) : rows) {
     const lacks = kinds.includes("missing") ? "lacks " : "";
     const item = element("li", kinds.join(" "), lacks + (text || "()"));
     if (lacks) item.title = "other replicas hold this row";
     else if (kinds.includes("differs")) item.title = "not all replicas hold this row";
+    onClick(item, () => explainRow(node, collection, row, held.has(row)));
     list.append(item);
   }
   if (short) {
@@ -114,6 +115,12 @@ function happenings(node, moment) {
   }
   return lines;
 }
+function happening(node, moment, kind, text) {
+  const item = element("li", kind, text), violation = run.explained[`${moment}/${node}`];
+  if (text.startsWith("shows ")) onClick(item, () => explain("why", node, moment, text.slice(6)));
+  if (text.startsWith("invariant") && violation !== undefined) onClick(item, () => showDerivation(violation));
+  return item;
+}
 function showTables(moment, node, scroll = true) {
   const nodes = stateAt(moment), same = compared(nodes, moment);
   const columns = nodes.map((state, who) => {
@@ -124,7 +131,7 @@ function showTables(moment, node, scroll = true) {
       element("h2", "", run.nodes[who], element("small", "", down)),
       tables,
       element("ul", "happened", "",
-        ...lines.slice(0, 12).map(([kind, text]) => element("li", kind, text)), ...more));
+        ...lines.slice(0, 12).map(([kind, text]) => happening(who, moment, kind, text)), ...more));
     const shared = comparisons.filter(one => one[1].includes(who)).map(one => one[0]);
     // A table that is empty now is shown, too, so that the others keep their places.
     const known = new Set([...holders.keys()].filter(one => holders.get(one).includes(who)).concat(shared));

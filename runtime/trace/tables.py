@@ -22,12 +22,17 @@ class TableChanges:
         self._before: dict[str, list[Row]] = {
             c.name: [] for c in program.collections if c.kind == kind
         }
+        self._durable = [c.name for c in program.collections if c.kind == "channel" and c.durable]
         self.too_large: list[str] = []
         """Tables that have grown too large since `since_last_tick` was last called."""
 
     def forget(self) -> None:
         """Take all tables as empty, because the node has crashed."""
         self._before = dict.fromkeys(self._before, [])
+
+    def taken(self, evaluator: Evaluator) -> Rows:
+        """Return the rows of durable channels that the last tick took."""
+        return {name: rows for name in self._durable if (rows := evaluator.contents(name))}
 
     def since_last_tick(self, evaluator: Evaluator) -> tuple[Rows, Rows]:
         """Return the rows that were added to each table, and those that were removed."""

@@ -66,6 +66,10 @@ class TickRecord:
     events: Rows = field(default_factory=dict)
     added: Rows = field(default_factory=dict)
     removed: Rows = field(default_factory=dict)
+    taken: Rows = field(default_factory=dict)
+    """The rows of durable channels.  A frame may repeat one, or bring it for a later tick."""
+    clock: float = 0.0
+    """What `now()` returned, if that is not `time`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,6 +163,8 @@ def to_line(record: Record) -> str:
             "events": _plain_rows(record.events),
             "added": _plain_rows(record.added),
             "removed": _plain_rows(record.removed),
+            "taken": _plain_rows(record.taken),
+            "clock": record.clock,
         }
         out |= {name: part for name, part in parts.items() if part}
     else:
@@ -207,6 +213,8 @@ def from_line(line: str | bytes) -> Record:
                 data.get("events", {}),
                 data.get("added", {}),
                 data.get("removed", {}),
+                data.get("taken", {}),
+                data.get("clock", 0.0),
             )
         return EventRecord(
             kind,

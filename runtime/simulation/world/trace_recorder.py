@@ -69,8 +69,8 @@ class TraceRecorder:
         self._numbers[node] = tick.number
         self._ticks[node] = (tick, now)
 
-    def end_tick(self, node: str, evaluator: Evaluator) -> None:
-        """Write the record of the node's tick."""
+    def end_tick(self, node: str, evaluator: Evaluator, clock: float) -> None:
+        """Write the record of the node's tick, in which its clock showed `clock`."""
         tick, now = self._ticks.pop(node)
         tables = self._tables[node]
         added, removed = tables.since_last_tick(evaluator)
@@ -87,6 +87,8 @@ class TraceRecorder:
                 tick.events,
                 {**added, **tick.added},
                 {**removed, **tick.removed},
+                tables.taken(evaluator),
+                clock,
             )
         )
         self._write_losses()

@@ -305,7 +305,7 @@ class World:
         if frames:
             self._send(node, frames)
         if self.recorder is not None:
-            self.recorder.end_tick(node.name, node.evaluator)
+            self.recorder.end_tick(node.name, node.evaluator, node.clock(self.now))
         return tick.again
 
     def _collect_outputs(self, node: SimulatedNode, tick: Tick) -> None:

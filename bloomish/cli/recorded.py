@@ -1,0 +1,60 @@
+"""Reads a trace for a command, and finds the program that it recorded."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from bloomish.analysis.load import load_target
+from bloomish.ir.errors import BloomishError
+from bloomish.notation.elaborate import Compiled
+from bloomish.readers.text import lines
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.trace.trace import Record, RunRecord, read
+from bloomish.runtime.why.run import Run
+from bloomish.targets.spec import TargetSpec
+
+_SPEC = re.compile(r"(.*?)( --coordinate)?(?: --with (\w+))?(?: --shards (\d+))?", re.DOTALL)
+"""How a TargetSpec writes itself."""
+
+
+def read_trace(file: Path) -> list[Record]:
+    """Return the records of a file; raise BloomishError."""
+    try:
+        with file.open("rb") as stream:
+            # A kill can end a record within a character, so a node's own file is read as bytes.
+            marked = stream.peek(2)[:1] in (b"\xef", b"\xfe", b"\xff")
+            return list(read(lines(stream, str(file)) if marked else stream))
+    except OSError as failure:
+        raise BloomishError(f"{failure.filename or file}: {failure.strerror}") from None
+    except ValueError as failure:
+        raise BloomishError(f"{file}: not a trace: {failure}") from None
+
+
+def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
+    """Load the program that a trace names, or else `program`; raise BloomishError."""
+    first = next((one for one in records if isinstance(one, RunRecord)), None)
+    if first is None and program is None:
+        raise BloomishError("the trace does not name its program\n  help: add `--program TARGET`")
+    ticking = (one.node for one in records if not isinstance(one, RunRecord) and one.node)
+    first = first or RunRecord("", tuple(dict.fromkeys(ticking)), "processes")
+    written = _SPEC.fullmatch(first.target)
+    assert written is not None
+    text, coordinate, mechanism, shards = written.groups("")
+    try:
+        spec = TargetSpec(program or text, bool(coordinate), mechanism, int(shards or 1))
+        target = load_target(spec)
+    except BloomishError as error:
+        raise BloomishError(
+            f"cannot load the program of the trace: {error}\n"
+            "  help: go to the folder in which it ran, or name it with `--program TARGET`"
+        ) from None
+    cluster = cluster_of_target(target, () if target.cluster else first.nodes)
+    return run_of(cluster, records, first.seed)
+
+
+def run_of(cluster: SimulatedCluster, records: Sequence[Record], seed: int) -> Run:
+    """Return the run of a cluster that some records describe."""
+    programs = {one.node: Compiled(one.program, one.externals) for one in cluster.members}
+    return Run(records, programs, cluster.rosters, seed)

@@ -1,0 +1,136 @@
+"""`bloomish why`: how a row was derived.  `bloomish why-not` shares its options."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AsyncExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import click
+
+from bloomish.cli.options import FORMAT, Number
+from bloomish.cli.sources import Place, placed
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.why.explain import Explainer
+from bloomish.runtime.why.matching import Rules
+from bloomish.runtime.why.patterns import Budget, Fetched
+from bloomish.runtime.why.question import Answer, answer, question
+from bloomish.runtime.why.state import State
+from bloomish.runtime.why.steps import LINES, lines
+
+_OPTIONS = (
+    click.argument("row", metavar="ROW"),
+    placed,
+    click.option(
+        "--trace",
+        type=click.Path(path_type=Path),
+        help="Ask about a run that `sim`, `run` or `ldfi` has recorded in this file.",
+    ),
+    click.option("--tick", type=Number(1), help="In a trace, ask about this tick of the node."),
+    click.option(
+        "--limit",
+        type=Number(1),
+        default=LINES,
+        show_default=True,
+        help="Go no deeper after about this many lines.",
+    ),
+    FORMAT,
+)
+
+
+def asking(command: Callable[..., int]) -> Callable[..., int]:
+    """Add the argument and the options of `why` and `why-not`."""
+    for option in reversed(_OPTIONS):
+        command = option(command)
+    return command
+
+
+@click.command()
+@asking
+def why(**options: Any) -> int:
+    """Show how a row was derived, down to the stored rows.
+
+    \b
+    Examples:
+        bloomish why 'free("gig", "A1")' --cluster cluster.toml
+        bloomish why 'buy("ada", "gig")' --cluster cluster.toml
+        bloomish why 'shared(_, _, _, _)' --trace run.jsonl
+
+    `_` in ROW stands for any value. In a trace, the derivation goes on across ticks and messages,
+    back to the inputs.
+
+    If ROW is a call of a service, the command says what would refuse it now, or what it would
+    answer and write. The call is not made.
+
+    Exit status: 0 if the row is there, or is a call. 1 if it is missing; the command then says why.
+    """
+    return explain(True, **options)
+
+
+def explain(
+    wanted: bool,
+    row: str,
+    place: Place,
+    trace: Path | None,
+    tick: int | None,
+    limit: int,
+    form: str,
+) -> int:
+    """Print why a row is there or missing.  Return 1 if that is not what was `wanted`."""
+    if trace is not None and (place.cluster_file or place.store):
+        raise BloomishError("--trace asks about a recorded run\n  help: leave out the other place")
+    if trace is None and not place.given:
+        raise BloomishError(
+            "nothing is named to ask\n"
+            "  help: add `--cluster FILE`, `--node HOST:PORT`, `--store FILE` or `--trace FILE`"
+        )
+    if trace is None and tick is not None:
+        raise BloomishError("only a trace has earlier ticks\n  help: leave out `--tick`")
+    if trace is None:
+        with _opened(place) as state:
+            found = answer(question(row, state.rules), [state], Explainer())
+            _print(found, limit, form)
+    else:
+        from bloomish.cli.recorded import read_trace, recorded_run  # a node needs no simulator
+
+        run = recorded_run(read_trace(trace), place.program)
+        found = (run.why if wanted else run.why_not)(row, place.node, tick)
+        _print(found, limit, form)
+    if found.holds in (wanted, None):
+        return 0
+    click.echo("the row is missing" if wanted else "the row is there", err=True)
+    return 1
+
+
+def _print(found: Answer, limit: int, form: str) -> None:
+    tree = lines(found.steps, limit)
+    if form == "json":
+        data = {"holds": found.holds, "steps": [line.data() for line in tree]}
+        click.echo(json.dumps(data, ensure_ascii=False, indent=2))
+    else:
+        click.echo("\n".join(map(str, tree)))
+
+
+@contextmanager
+def _opened(place: Place) -> Iterator[State]:
+    """Open a node or a store.  The event loop runs only while rows are fetched."""
+    with asyncio.Runner() as runner:
+        stack = AsyncExitStack()
+        source = runner.run(stack.enter_async_context(place.open()))
+
+        def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
+            columns = source.collection(name).columns
+            named = {columns[place].name: value for place, value in where.items()}
+            return runner.run(source.select(name, named, limit))
+
+        try:
+            rules, budget = Rules(source.program, source.externals, source.rosters), Budget()
+            held = Fetched(select, set(filter(source.holds, source.collections)), budget)
+            yield State(rules, held, budget, source.node, time.time())
+        finally:
+            runner.run(stack.aclose())

@@ -1,0 +1,246 @@
+"""What a call of a service would do to a state, and what would refuse it.  Nothing is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import islice
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.why.matching import Matcher
+from bloomish.runtime.why.patterns import OPEN, Pattern, fits, key_of, only
+from bloomish.runtime.why.state import Given, Loss, State, Writer
+from bloomish.runtime.why.ways import Fact, Way
+
+NEW_ID = "a new id"
+EVIDENCE = 3
+"""How many new rows of one invariant are shown."""
+
+
+class Verdict(NamedTuple):
+    """Why a call does not succeed: rows of refusals or invariants, or writes that conflict."""
+
+    text: str
+    facts: Sequence[Fact] = ()
+    writes: Sequence[Way] = ()
+
+
+class Call(State):
+    """A state with the input of one call."""
+
+    def __init__(
+        self, base: State, name: str, args: Row, id_: str = NEW_ID, now: float | None = None
+    ) -> None:
+        source = Given(base.source, {name: [args], part(name, ID): [(id_,)]})
+        now = base.now if now is None else now
+        super().__init__(base.rules, source, base.budget, base.node, now, base.tick)
+        self.base, self.name, self.args = base, name, args
+        self.label, self.has_past = base.label, base.has_past
+        self.operation = self.rules.operations[name]
+        self.own = [self.rules.named[rule] for rule in self.operation.rules]
+        self.caller = "the call"
+        """Where the call comes from."""
+
+    @cached_property
+    def writes(self) -> list[Way]:
+        """The rows that the rules of the call want to put, drop or add."""
+        return [
+            Way(self, one, *derived)
+            for one in self.own
+            if one.rule.op != "<="
+            for derived in one.derive(self, one.matches(self, one.unbound()))
+        ]
+
+    def answers(self) -> Iterable[Row]:
+        """Return the rows of the answer."""
+        name, operation = part(self.name, ANSWER), self.operation
+        rows = self.rows(name, self.rules.anything(name))
+        if not operation.first:
+            return rows
+        columns = [column.name for column in self.rules.schemas[name].collection.columns]
+        place, ordered = columns.index(operation.by), sorted(rows, key=order_key)
+        ordered.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
+        return ordered[: operation.first]
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the call may run at all, which only a timer may not."""
+        due = part(self.name, DUE)
+        return self.operation.kind != "timer" or self.first(due, self.args) is not None
+
+    @cached_property
+    def verdict(self) -> Verdict | None:
+        """Why the call is refused or fails; None if it succeeds."""
+        if not self.is_due:
+            return Verdict("not due")
+        name = part(self.name, REFUSE)
+        for one in self.rules.writers(name, "<="):
+            rows = [row for row, _ in one.derive(self, one.matches(self, one.unbound()))]
+            if failed := self._failed():
+                return failed
+            if rows:
+                row = min(rows, key=order_key)
+                return Verdict(f"refused: {row[0]}", [Fact(self, name, row)])
+        after = After(self)
+        if failed := self._failed():
+            return failed
+        if after.conflicts:
+            table = min(after.conflicts)
+            old, writes = after.conflicts[table]
+            stored = [] if old is None else [Fact(self, table, old)]
+            return Verdict(f"refused: the writes to {table} conflict", stored, writes)
+        invariants = (name for name in self.rules.schemas if self.rules.kind(name) == "invariant")
+        for name in sorted(invariants):
+            if rows := list(islice(after.new_rows(name), EVIDENCE)):
+                facts = [Fact(after, name, row) for row in rows]
+                return Verdict(f"refused: it would violate the invariant {name}", facts)
+        return None
+
+    def _failed(self) -> Verdict | None:
+        return next(
+            (Verdict(f"fails in {rule}: {why}") for rule, why in self.failures.items()), None
+        )
+
+    def _is_stored(self, name: str) -> bool:
+        return self.rules.kind(name) == "table"
+
+    def since(self, name: str, row: Row) -> State:
+        return self.base.since(name, row) if self._is_stored(name) else self
+
+    def origin(self, name: str, row: Row) -> str:
+        return self.caller if name == self.name else "the id of the call"
+
+    def chances(
+        self, name: str, states: Sequence[State]
+    ) -> Iterable[tuple[Matcher, Sequence[State]]]:
+        if self._is_stored(name):
+            return self.base.chances(name, [self.base])
+        return super().chances(name, states)
+
+    def losses(self, name: str, pattern: Pattern) -> Iterable[Loss]:
+        return self.base.losses(name, pattern)
+
+
+class _Changed:
+    """The tables after a call."""
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        self.keys: dict[str, dict[Hashable, tuple[Row | None, Row | None]]] = {}
+        """For each table and changed key: the old row and the new one."""
+
+    def has(self, name: str) -> bool:
+        return self._call.rules.kind(name) == "table"
+
+    def rows(self, name: str, pattern: Pattern) -> Iterator[Row]:
+        changed, places = self.keys.get(name, {}), self._call.rules.key_places(name)
+        yield from (new for _, new in changed.values() if new is not None and fits(new, pattern))
+        for row in self._call.rows(name, pattern):
+            if key_of(only(row, places)) not in changed:
+                yield row
+
+
+class After(State):
+    """The state that the writes of a call would leave."""
+
+    label = "after the call"
+
+    def __init__(self, call: Call) -> None:
+        self._call, self._changed = call, _Changed(call)
+        super().__init__(call.rules, self._changed, call.budget, call.node, call.now, call.tick)
+        self._touched: dict[str, list[Pattern]] = {}
+        self.conflicts: dict[str, tuple[Row | None, list[Way]]] = {}
+        """For each table with a conflict: the row that is there, and the writes to its key."""
+        keys: dict[tuple[str, Hashable], list[Way]] = {}
+        for way in call.writes:
+            table = self.rules.target(way.matcher.rule)
+            if way.matcher.rule.op != "<-" or call.first(table, way.row) is not None:
+                key = key_of(only(way.row, self.rules.key_places(table)))
+                keys.setdefault((table, key), []).append(way)
+        for (table, key), writes in keys.items():
+            old = call.first(table, only(writes[0].row, self.rules.key_places(table)))
+            rows = self._next_rows(table, old, writes)
+            if len(rows) > 1:
+                self.conflicts[table] = old, writes
+            elif rows[0] != old:
+                self._changed.keys.setdefault(table, {})[key] = old, rows[0]
+
+    def _next_rows(self, table: str, old: Row | None, writes: list[Way]) -> list[Row | None]:
+        """Return what the writes want a key to hold.  More than one wish is a conflict."""
+        merges, stays = self.rules.schemas[table].merged, [] if old is None else [old]
+        rows: dict[str, list[Row]] = {"<+": [], "<+-": [], "<-": [], "add": []}
+        for _, matcher, row, *_ in writes:
+            rows[matcher.rule.op if matcher.rule.head == table else "add"].append(row)
+        puts = rows["<+-"] + ([] if merges else rows["<+"])
+        if puts and not (rows["<+-"] or rows["<-"]):
+            puts += stays
+        wishes: list[Row | None] = list({key_of(row): row for row in puts}.values())
+        if rows["<-"] and not puts:
+            wishes.append(None)
+        if merges and rows["<+"]:
+            wishes += self.rules.merged(table, stays + rows["<+"]).values()
+        if rows["add"]:
+            amounts: list[Pattern] = stays + rows["add"]
+            wishes.append((*amounts[0][:-1], sum(row[-1] for row in amounts)))
+        return wishes
+
+    def new_rows(self, name: str) -> Iterator[Row]:
+        """Yield the rows that a view has only after the call."""
+        seen = set()
+        for pattern in self._touches(name):
+            for row in self.rows(name, pattern):
+                if key_of(row) not in seen and self._call.first(name, row) is None:
+                    seen.add(key_of(row))
+                    yield row
+
+    def _touches(self, name: str) -> list[Pattern]:
+        """Return patterns that cover the rows which the call adds to a collection or takes away."""
+        if name not in self._touched:
+            pairs = self._changed.keys.get(name, {}).values()
+            patterns: list[Pattern] = [row for pair in pairs for row in pair if row is not None]
+            if name in self.rules.cycles:
+                patterns.append(self.rules.anything(name))
+            else:
+                patterns += (p for one in self.rules.writers(name, "<=") for p in self._heads(one))
+            self._touched[name] = list({key_of(one): one for one in patterns}.values())
+        return self._touched[name]
+
+    def _heads(self, matcher: Matcher) -> Iterator[Pattern]:
+        """Yield the heads of the matches in which a changed row takes part, or that it excludes."""
+        rule = matcher.rule
+        head = [arg if place in matcher.group else ir.Wild() for place, arg in enumerate(rule.args)]
+        for atom in atoms_of(rule):
+            types = self.rules.schemas[atom.collection].types
+            for pattern in self._touches(atom.collection):
+                start = matcher.bound(zip(atom.args, types, pattern, strict=True))
+                if start is None:
+                    continue
+                if matcher.pattern(self, rule.head, head, start).count(OPEN) == head.count(
+                    ir.Wild()
+                ):
+                    yield matcher.pattern(self, rule.head, head, start)
+                    continue
+                for state in (self, self._call):
+                    for match in matcher.matches(state, start):
+                        yield matcher.pattern(state, rule.head, head, match)
+
+    def since(self, name: str, row: Row) -> State:
+        is_old = self._changed.has(name) and self._call.first(name, row) is not None
+        return self._call.since(name, row) if is_old else self
+
+    def before(self, name: str) -> State | None:
+        return self._call if self._changed.has(name) else None
+
+    def writers(self, name: str, row: Row) -> Iterable[Writer]:
+        if not self._changed.has(name):
+            return super().writers(name, row)
+        return [
+            (self._call, one)
+            for one in self.rules.writers(name, "<+", "<+-")
+            if one in self._call.own
+        ]

@@ -1,0 +1,99 @@
+"""The tree of an explanation.  A step finds its children only when somebody looks at them."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError, where
+
+LINES = 200
+"""How many lines an explanation has at most, unless more are asked for."""
+
+
+@dataclass(eq=False)
+class Step:
+    """A row, a rule or a literal, and what is to say about it."""
+
+    text: str
+    note: str = ""
+    more: Callable[[], Iterable[Step]] = tuple
+    span: ir.Span = field(default_factory=ir.Span)
+    at: str = ""
+    """The node and the tick, in a trace."""
+    rule: str = ""
+    """The name of the rule, if the step is one."""
+
+    @cached_property
+    def children(self) -> list[Step]:
+        """The steps below this one."""
+        children: list[Step] = []
+        try:
+            children.extend(self.more())
+        except BloomishError as error:  # what was found so far is still worth reading
+            children.append(Step("...", str(error).partition("\n")[0]))
+        return children
+
+    @property
+    def opened(self) -> list[Step]:
+        """The steps below this one, if somebody has looked at them."""
+        return self.children if "children" in vars(self) else []
+
+    @property
+    def is_leaf(self) -> bool:
+        """Whether it is known that nothing is below this step."""
+        return self.more is tuple or vars(self).get("children") == []
+
+    def line(self, above: str = "", remark: str = "") -> str:
+        """Return the step as text.  `above` is the node and the tick of the step above it."""
+        place = where(replace(self.span, column=0))
+        notes = (self.note, self.at if self.at != above else "", "" if self.rule else place, remark)
+        text = f"{place or self.rule}: {self.text}" if self.rule else self.text
+        return f"{text}  [{'; '.join(filter(None, notes))}]" if any(notes) else text
+
+
+class Line(NamedTuple):
+    """A step at its place in the tree."""
+
+    depth: int
+    step: Step
+    text: str
+
+    def __str__(self) -> str:
+        return "  " * self.depth + self.text
+
+    def data(self) -> dict[str, Any]:
+        """Return the line for JSON."""
+        step = self.step
+        named = {"text": step.text, "note": step.note, "at": step.at, "rule": step.rule}
+        return {"depth": self.depth, **named, "file": step.span.file, "line": step.span.line}
+
+
+def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
+    """Return trees as about `limit` lines.  What is left out lies deepest."""
+    stack = [(0, root, "") for root in reversed(list(roots))]
+    queue, opened = deque(root for _, root, _ in reversed(stack)), set()
+    count = len(stack)
+    while queue and count < limit:
+        if (step := queue.popleft()) not in opened:
+            opened.add(step)
+            queue += step.children
+            count += len(step.children)
+    found: list[Line] = []
+    shown: set[Step] = set()
+    while stack:
+        depth, step, above = stack.pop()
+        remark = ""
+        if step not in opened:
+            remark = "" if step.is_leaf else "not followed further"
+        elif step in shown:
+            remark = "see above" if step.children else ""
+        else:
+            shown.add(step)
+            stack += [(depth + 1, one, step.at or above) for one in reversed(step.children)]
+        found.append(Line(depth, step, step.line(above, remark)))
+    return found

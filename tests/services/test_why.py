@@ -1,0 +1,169 @@
+"""`why` of calls: it agrees with one machine, and speaks of a service in the user's own rules."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import random
+from collections import Counter
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bloomish import (
+    Key,
+    Service,
+    _,
+    count,
+    invariant,
+    ir,
+    launch,
+    notin,
+    operation,
+    query,
+    scratch,
+    table,
+    variables,
+)
+from bloomish.cli.main import run
+from bloomish.notation.elaborate import compiled
+from bloomish.programs.services import bank, feed, scheduler, shop, tickets
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.simulation.services import machine
+from bloomish.runtime.why.calls import After, Call
+from bloomish.runtime.why.explain import Explainer
+from bloomish.runtime.why.matching import Rules
+from bloomish.runtime.why.patterns import Budget, Fetched
+from bloomish.runtime.why.question import answer, question
+from bloomish.runtime.why.state import State
+from bloomish.runtime.why.steps import lines
+
+SHOP = shop.__file__
+beds, n, room, user = variables("beds n room user")
+
+
+# fmt: off
+class Rooms(Service):
+    """Has conflicts, and invariants behind a count and a negation."""
+
+    rooms = table(room=Key(str), beds=int)
+    guests = table(user=Key(str), room=str)
+    used = scratch(room=str, beds=int)
+    crowded = invariant(room=str)
+    homeless = invariant(user=str)
+
+    build = operation(room=str, beds=int)
+    rebuild = operation(room=str, beds=int)
+    close = operation(room=str)
+    enter = operation(user=str, room=str)
+    largest = query().returns(room=str, beds=int).first(1, by="-beds")
+
+    used(room, count()) <= guests(_, room)
+    crowded(room) <= used(room, n) & rooms(room, beds) & (n > beds)
+    homeless(user) <= guests(user, room) & notin(rooms(room, _))
+    rooms(room, n) <+ build(room, n)
+    rooms(room, n) <+- rebuild(room, n)
+    rooms(room, n) <- close(room) & rooms(room, n)
+    guests(user, room) <+- enter(user, room)
+    largest.answer(room, n) <= rooms(room, n)
+# fmt: on
+
+
+def value(type_: ir.Type, chance: random.Random) -> object:
+    if isinstance(type_, ir.Lattice):
+        return {chance.choice("ab"): chance.randint(0, 2)}
+    assert isinstance(type_, ir.Plain)
+    return chance.choice("abc") if type_.name == "str" else chance.randint(0, 3)
+
+
+def state_of(rules: Rules, tables: machine.State, now: float = 0.0) -> State:
+    def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
+        return tables.tables[name].ordered()
+
+    budget = Budget()
+    return State(rules, Fetched(select, tables.tables, budget), budget, now=now)
+
+
+@pytest.mark.parametrize(
+    "service", [Rooms, shop.Shop, tickets.Tickets, bank.Bank, feed.Feed, scheduler.Scheduler]
+)
+def test_calls_end_as_on_one_machine(service: Any) -> None:
+    made, chance = compiled(service), random.Random(1)
+    one, rules = machine.Machine(made.program, made.externals), Rules(made.program, made.externals)
+    tables, seen = one.first, Counter[str]()
+    for number in range(200):
+        name = chance.choice(list(one.operations))
+        args = one.schemas[name].row([value(type_, chance) for type_ in one.schemas[name].types])
+        outcome = one.run(tables, machine.Call(name, args, f"id {number}", number / 10))
+        call = Call(state_of(rules, tables, number / 10), name, args, f"id {number}")
+        seen[outcome.kind] += 1
+        if outcome.kind == "ok":
+            assert call.verdict is None
+            assert not outcome.rows or set(call.answers()) == set(outcome.rows)
+            after = After(call)
+            for held, rows in outcome.state.tables.items():
+                assert set(after.rows(held, rules.anything(held))) == set(rows)
+        else:
+            assert call.verdict is not None and outcome.reason in call.verdict.text
+        assert len(lines([Explainer().call(call)])) > 1
+        tables = outcome.state
+    assert seen["ok"] and seen["refused"]
+
+
+def test_an_answer_that_first_cuts_off_says_so() -> None:
+    made = compiled(Rooms)
+    tables = machine.Machine(made.program, made.externals).state({"rooms": [("a", 1), ("b", 2)]})
+    state = state_of(Rules(made.program, made.externals), tables)
+    found = answer(question('largest.answer("a", _)', state.rules), [state], Explainer())
+    assert not found.holds and "not among the first 1" in found.steps[0].note
+
+
+def test_a_running_service_its_store_and_its_trace(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cluster, trace = str(tmp_path / "cluster.toml"), str(tmp_path / "run.jsonl")
+
+    def ask(*arguments: str, status: int = 0) -> str:
+        assert run(arguments) == status
+        printed = capsys.readouterr()
+        assert "serving" not in printed.out
+        return printed.err if status == 2 else printed.out
+
+    def ask_the_node() -> None:
+        node = ("--cluster", cluster, "--node", "shop-0")
+        refused = ask("why", 'buy("bo", {"tea": 2})', *node)
+        assert "now: refused: it would violate the invariant sold_out" in refused
+        assert 'stock("tea", 1)  [stored; ' in refused and "n < 0, here -1 < 0" in refused
+        assert "now: refused: empty" in ask("why-not", 'buy("bo", {})', *node)
+        assert 'writes stock.add("tea", -1)' in ask("why", 'buy("bo", {"tea": 1})', *node)
+        missing = ask("why-not", 'history("Ada").answer(item="tea")', *node)
+        assert 'orders(_, "tea", "Ada", _, _)  [FAILS' in missing and '"tea", "ada", 2' in missing
+        data = json.loads(
+            ask("why-not", 'in_stock("tea").answer(1)', *node, "--format", "json", status=1)
+        )
+        assert data["holds"] and data["steps"][1]["file"] == SHOP and data["steps"][1]["line"]
+        assert "name the call" in ask("why", "in_stock.answer(1)", *node, status=2)
+        assert "all of its arguments" in ask("why", "in_stock(_)", *node, status=2)
+
+    async def serve() -> None:
+        async with launch(SHOP, data=tmp_path, cluster_file=cluster, trace=trace) as running:
+            async with running.connect("shop-0") as node:
+                await node.ask("restock", "tea", 3)
+                await node.ask("buy", "ada", {"tea": 2})
+                await node.ask("in_stock", "tea")
+            await asyncio.to_thread(ask_the_node)
+
+    asyncio.run(serve())
+    stored = ask(
+        "why", 'in_stock("tea")', "--store", str(tmp_path / "shop-0.sqlite"), "--program", SHOP
+    )
+    assert "shop.py:57: in_stock.answer(n) <=" in stored and 'stock("tea", 1)  [stored' in stored
+    past = ask("why", 'stock("tea", 1)', "--trace", trace)
+    assert 'buy("ada", {"tea": 2})  [called at shop-0, tick' in past
+    assert 'restock("tea", 3)  [called at shop-0, tick' in past
+    assert "[succeeds; shop-0" in ask("why", 'buy("ada", {"tea": 2})', "--trace", trace)
+    assert '("milk", n, {"tea": 2})  [FAILS]' in ask(
+        "why-not", 'orders(item="milk")', "--trace", trace
+    )
