@@ -57,6 +57,7 @@ __all__ = [
     "argmax",
     "argmin",
     "as_record",
+    "asgi",
     "assume",
     "at",
     "avg",
@@ -200,6 +201,7 @@ if TYPE_CHECKING:
 
 if TYPE_CHECKING:
     from bloomish.analysis.coordinate import coordinate
+    from bloomish.runtime.api.entry import asgi
     from bloomish.runtime.client.client import (
         LeaseLost,
         NodeUnavailable,
@@ -219,6 +221,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.simulation.random.testing import simulate
 
 _TOOLS = {
+    "asgi": "bloomish.runtime.api.entry",
     "check": "bloomish.runtime.simulation.explore.checking",
     "connect": "bloomish.runtime.client.client",
     "coordinate": "bloomish.analysis.coordinate",

@@ -26,6 +26,8 @@ settings.load_profile("any machine")
 # compile the whole product again, which takes longer than most tests.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+# Pages run pytest in folders of their own, where pyproject.toml does not turn this plugin off.
+os.environ["PYTEST_ADDOPTS"] = f"{os.environ.get('PYTEST_ADDOPTS', '')} -p no:schemathesis"
 
 
 def pytest_configure(config: pytest.Config) -> None:

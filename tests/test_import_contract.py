@@ -44,6 +44,7 @@ MEASUREMENTS = "programs.book measurements"
 EXCEPTIONS = {
     # The public names of the runtime and the analysis are imported when they are asked for.
     ("bloomish/__init__.py", "bloomish.analysis.coordinate"),
+    ("bloomish/__init__.py", "bloomish.runtime.api.entry"),
     ("bloomish/__init__.py", "bloomish.runtime.client.client"),
     ("bloomish/__init__.py", "bloomish.runtime.cluster.cluster"),
     ("bloomish/__init__.py", "bloomish.runtime.cluster.launcher"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import signal
 import sys
 import time
@@ -10,7 +11,7 @@ from collections.abc import Container, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, get_args
+from typing import TYPE_CHECKING, Any, get_args
 
 import click
 
@@ -19,6 +20,7 @@ from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
 from bloomish.deprecated.running import directory_option
+from bloomish.runtime.api.entry import require
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.cluster.cluster import Restart, RunningCluster, launch
 from bloomish.runtime.cluster.launcher import Launcher, LocalProcesses, StartFailed
@@ -30,10 +32,24 @@ from bloomish.runtime.node.membership import SWITCH, membership_inputs
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
 
+if TYPE_CHECKING:
+    from bloomish.runtime.api.server import WebServer
+
 WATCHABLE = ("output", "invariant")
+API = "127.0.0.1:8000"
 
 
-@click.command()
+class _Command(click.Command):
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Let `--api` take the next word only if that ends with a port, and not the TARGET."""
+        words = [
+            f"--api={API}" if word == "--api" and not re.fullmatch(r"(.*:)?\d+", after) else word
+            for word, after in zip(args, [*args[1:], ""], strict=False)
+        ]
+        return super().parse_args(ctx, words)
+
+
+@click.command(cls=_Command)
 @TARGET
 @FEEDS
 @click.option(
@@ -85,6 +101,19 @@ WATCHABLE = ("output", "invariant")
     "resource of its name.",
 )
 @click.option("--insecure", is_flag=True, help="With --on: allow connections without TLS.")
+@click.option(
+    "--api",
+    metavar="[[HOST:]PORT]",
+    help=f"Serve a service over HTTP, with a page that shows its tables; by default on {API}. "
+    "Outside loopback, this needs --api-cert and --api-authorize.",
+)
+@click.option("--api-cert", metavar="FILE", help="Serve the API over TLS, with this certificate.")
+@click.option("--api-cert-key", metavar="FILE", help="The private key, if --api-cert lacks it.")
+@click.option(
+    "--api-authorize",
+    metavar="FILE.py:FUNCTION",
+    help="Serve only the requests for which this function returns True.",
+)
 @coordinated
 @directory_option
 def run(
@@ -104,6 +133,10 @@ def run(
     restart: Restart,
     on: str | None,
     insecure: bool,
+    api: str | None,
+    api_cert: str | None,
+    api_cert_key: str | None,
+    api_authorize: str | None,
 ) -> int:
     """Run a cluster on this machine, each node as a process.
 
@@ -111,6 +144,7 @@ def run(
     Examples:
         bloomish run programs/kvs.py --feed client-0:want=puts.csv --until-quiet
         echo '[1, "key", "value"]' | bloomish run programs/kvs.py --feed client:want=- --for 2
+        bloomish run programs/services/shop.py --api
 
     The cluster runs until Ctrl-C, unless --for or --until-quiet ends it. With - as its file, --feed
     reads standard input.
@@ -126,6 +160,7 @@ def run(
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
+    web = _web_server(declared, api, api_cert, api_cert_key, api_authorize)
     output = Output(declared, form)
     if evaluator == "auto" and chosen() == "reference":
         output.message(
@@ -145,8 +180,20 @@ def run(
         log_rows=True,  # for the developer, who has written them
         launcher=launcher,
     )
-    session = _Session(declared, parsed, watched, seconds, until_quiet, output)
+    session = _Session(declared, parsed, watched, seconds, until_quiet, output, web)
     return asyncio.run(session.run(cluster, keeps_data=data is not None))
+
+
+def _web_server(declared: Roles, address: str | None, *options: str | None) -> WebServer | None:
+    """Return the server that `--api` asks for."""
+    if address is None:
+        if any(options):
+            raise BadOption("--api-cert, --api-cert-key and --api-authorize need --api")
+        return None
+    require("starlette", "uvicorn")
+    from bloomish.runtime.api.server import WebServer
+
+    return WebServer(declared, address, *options)
 
 
 def _ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:
@@ -205,6 +252,7 @@ class _Session:
     seconds: float | None
     until_quiet: bool
     output: Output
+    web: WebServer | None = None
     fed: int = 0
     ended: asyncio.Event = field(default_factory=asyncio.Event)
     signal: int = 0
@@ -222,6 +270,9 @@ class _Session:
                 self.cluster = await self._unless_signalled(stack, launching)
                 if self.cluster is not None:
                     self.output.started(self.cluster, time.monotonic() - started, keeps_data)
+                    if self.web is not None:
+                        serving = self.web.serving(self.cluster, self.output.message)
+                        await stack.enter_async_context(serving)
                     statuses = await self._serve(self.cluster)
         except (StartFailed, RequestFailed) as fault:
             self.output.message(str(fault))

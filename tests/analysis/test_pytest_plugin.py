@@ -76,7 +76,7 @@ def test_the_fixtures_of_the_plugin(pytester: pytest.Pytester) -> None:
     )
     installed = any(one.value == PLUGIN for one in entry_points(group="pytest11"))
     given = () if installed else ("-p", PLUGIN)
-    result = pytester.runpytest(*given, "-p", "no:cacheprovider", "-q")
+    result = pytester.runpytest(*given, "-p", "no:cacheprovider", "-p", "no:schemathesis", "-q")
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["*reg  needs coordination*", "*overwrite*"])
 

@@ -1,0 +1,156 @@
+"""The routes of a service.
+
+    POST /NAME          calls an operation or a query, with the arguments as a JSON object
+    GET  /NAME          calls a query, with the arguments in the URL
+    GET  /NAME/watch    sends the answer of a query whenever it has changed
+    GET  /openapi.json  describes these
+
+The routes come from the node, so they follow an upgrade of the service.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from typing import Any
+
+from starlette.requests import ClientDisconnect
+from starlette.responses import Response
+from starlette.routing import Router
+from starlette.types import Receive, Scope, Send
+
+from bloomish.ir.errors import BloomishError
+from bloomish.lattices.values import shortened
+from bloomish.runtime.api.calls import Call, calls_of
+from bloomish.runtime.api.events import Streams, event
+from bloomish.runtime.api.guard import Authorize, admit
+from bloomish.runtime.api.link import Link
+from bloomish.runtime.api.openapi import openapi
+from bloomish.runtime.api.page import Page
+from bloomish.runtime.api.problems import SESSION, Problem, json_response
+from bloomish.runtime.api.request import StrictRequest
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.service.caller import LONGEST
+
+Reply = Response | AsyncIterator[bytes]
+"""A response, or server-sent events."""
+
+
+class Api:
+    """An ASGI application that serves one service.  `bloomish.asgi` explains the arguments."""
+
+    def __init__(
+        self,
+        link: Link,
+        authorize: Authorize | None,
+        timeout: float = 10.0,
+        max_body: int = 1_000_000,
+        page: Page | None = None,
+    ) -> None:
+        if authorize is not None and not callable(authorize):
+            raise BloomishError(
+                "`authorize` is not a function\n"
+                "  help: pass one that takes a request, and returns True or False"
+            )
+        if not 0 < timeout <= LONGEST:
+            raise BloomishError(f"`timeout` is {timeout}; it must be above 0, and at most 60")
+        self._link, self._authorize, self._page = link, authorize, page
+        self._timeout, self._max_body = timeout, max_body
+        self._collections: Mapping[str, CollectionInfo] = {}
+        self._calls: dict[str, Call] = {}
+        self._streams = Streams()
+
+    @asynccontextmanager
+    async def lifespan(self, app: object = None) -> AsyncIterator[None]:
+        """Connect at the start of a web server, and disconnect at its end."""
+        try:
+            await self._link.node()
+            yield
+        finally:
+            self.end_streams()
+            await self._link.close()
+
+    def end_streams(self) -> None:
+        """End all server-sent events."""
+        self._streams.end()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":  # a router runs the lifespan, and refuses a WebSocket
+            return await Router(lifespan=self.lifespan)(scope, receive, send)
+        try:
+            reply = await self._reply(scope, receive)
+            if not isinstance(reply, Response):
+                return await self._streams.serve(reply, receive, send)
+        except (Problem, BloomishError) as fault:
+            problem = Problem.of(fault)
+            reply = json_response(problem.body, problem.status, problem.headers)
+        except ClientDisconnect:
+            return
+        await reply(scope, receive, send)
+
+    async def _reply(self, scope: Scope, receive: Receive) -> Reply:
+        root = scope.get("root_path", "")
+        path = f"{scope['path']}/".removeprefix(f"{root}/").strip("/")
+        name, _, rest = path.partition("/")
+        request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
+        await admit(request, self._authorize)
+        node = await self._link.node()
+        if node.collections is not self._collections:
+            self._collections, self._calls = node.collections, calls_of(node.collections)
+        call = self._calls.get(name)
+        if call is not None and not rest:
+            _allow(request, *(("GET", "POST") if call.is_query else ("POST",)))
+            return await self._call(request, node, call)
+        if call is not None and call.is_query and rest == "watch":
+            _allow(request, "GET")
+            return self._watch(request, node, call)
+        if path == "openapi.json":
+            _allow(request, "GET")
+            return json_response(openapi(node.program, self._calls, self._link.program, root))
+        if self._page is not None and (reply := self._page.reply(path, root, self._calls)):
+            _allow(request, "GET")
+            return reply
+        routes = ", ".join(f"{root}/{one}" for one in (*self._calls, "openapi.json"))
+        raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try {routes}")
+
+    async def _call(self, request: StrictRequest, node: RemoteNode, call: Call) -> Response:
+        arguments, options = await _read(request, call)
+        ok = await node.calls.ask(call.name, arguments, options, self._timeout)
+        return json_response(call.answer(ok), headers={SESSION: ok.token})
+
+    async def _watch(
+        self, request: StrictRequest, node: RemoteNode, call: Call
+    ) -> AsyncIterator[bytes]:
+        arguments, options = await _read(request, call)
+        async for ok in node.calls.watch(
+            call.name, arguments, options | {"timeout": self._timeout}
+        ):
+            yield event(call.answer(ok), id=ok.token)
+
+
+def _allow(request: StrictRequest, *methods: str) -> None:
+    if request.method not in methods:
+        text = f"this route does not take {request.method}\n  help: use {' or '.join(methods)}"
+        raise Problem("wrong_method", text, {"Allow": ", ".join(methods)})
+
+
+async def _read(request: StrictRequest, call: Call) -> tuple[list[object], dict[str, Any]]:
+    """Return the arguments and the options of a call."""
+    texts = request.texts()
+    options: dict[str, Any] = {"session": request.token(texts.pop("session", None))}
+    if not call.is_query:
+        options["idempotency_key"] = request.idempotency_key()
+    elif (latest := texts.pop("latest", "false")) in ("true", "false"):
+        options["latest"] = latest == "true"
+    else:
+        raise Problem("bad_argument", f"`latest` is {shortened(latest)}, not true or false")
+    if request.method == "GET":
+        return call.arguments(call.from_texts(texts)), options
+    given = await request.json()
+    if texts:
+        raise Problem(
+            "bad_argument",
+            f"the URL has {shortened(min(texts))}\n  help: a POST has its arguments in the body",
+        )
+    return call.arguments(given), options

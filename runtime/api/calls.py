@@ -1,0 +1,135 @@
+"""The operations and queries of a service, with their arguments and answers as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.service import SERVING
+from bloomish.lattices.structure import is_optional
+from bloomish.lattices.values import shortened
+from bloomish.runtime.api.problems import Problem
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.input.cells import parse_json, typed_json
+from bloomish.runtime.input.json_values import json_schema, json_value
+from bloomish.runtime.service.answers import Ok
+from bloomish.runtime.service.wire import Signature, callable_inputs
+
+
+@dataclass(frozen=True)
+class Parameter:
+    """A parameter of an operation or a query."""
+
+    name: str
+    type: ir.Type
+
+    @cached_property
+    def schema(self) -> dict[str, Any]:
+        """The JSON Schema of its values."""
+        return json_schema(self.type)
+
+    @cached_property
+    def optional(self) -> bool:
+        """Whether a call may leave it out, which means None."""
+        return is_optional(self.type)
+
+    @cached_property
+    def kinds(self) -> set[str]:
+        """The JSON types of its values; none if it takes any."""
+        return _kinds(self.schema)
+
+    @cached_property
+    def is_text(self) -> bool:
+        """Whether a URL or a form has its value as it is.  All others are written as JSON."""
+        return "string" in self.kinds
+
+    def from_text(self, text: str) -> object:
+        """Return the JSON value for a text in a URL."""
+        try:
+            return text if self.is_text else parse_json(text)
+        except ValueError:
+            return text  # which fits no type but Any
+
+
+def _kinds(schema: Mapping[str, Any]) -> set[str]:
+    """Return the JSON types that a schema names."""
+    own = schema.get("type", [])
+    inner = (kind for one in schema.get("anyOf", ()) for kind in _kinds(one))
+    return {*([own] if isinstance(own, str) else own), *inner}
+
+
+def _check_shape(value: object, schema: Mapping[str, Any]) -> None:
+    """Raise ValueError for an array or an object where the schema has none.  Feeds allow more."""
+    if not schema or not isinstance(value, (list, dict)):
+        return
+    kind, kinds = "array" if isinstance(value, list) else "object", _kinds(schema)
+    if kinds and kind not in kinds:
+        raise ValueError(f"there is an {kind} instead of: {', '.join(sorted(kinds))}")
+    for one in schema.get("anyOf", ())[:1]:  # the other one is null
+        return _check_shape(value, one)
+    named = schema.get("properties") or dict(enumerate(schema.get("prefixItems", ())))
+    others = schema.get("items") or schema.get("additionalProperties") or {}
+    for key, item in enumerate(value) if isinstance(value, list) else value.items():
+        _check_shape(item, named.get(key, others))
+
+
+class Call:
+    """An operation or a query, as the node that runs the service describes it."""
+
+    def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
+        signature = Signature(name, collections)
+        self.name, self.is_query = name, signature.is_query
+        self.parameters = {one.name: Parameter(one.name, one.type) for one in signature.parameters}
+        self.returns: dict[str, ir.Type] = {}
+        """The columns of its answer."""
+        if (returns := collections.get(f"{SERVING}.returns.{name}")) is not None:
+            row = returns.columns[0].type
+            assert isinstance(row, ir.TupleOf)
+            self.returns = dict(zip(row.fields, row.items, strict=True))
+
+    def arguments(self, given: object) -> list[object]:
+        """Return the arguments that a JSON object names, or raise Problem."""
+        if not isinstance(given, dict):
+            raise self._bad("the body is not a JSON object")
+        if unknown := sorted(given.keys() - self.parameters.keys()):
+            raise self._bad(f"there is no argument {shortened(unknown[0])}")
+        arguments = []
+        for name, parameter in self.parameters.items():
+            if name not in given and not parameter.optional:
+                raise self._bad(f"the argument `{name}` is missing")
+            try:
+                _check_shape(given.get(name), parameter.schema)
+                arguments.append(typed_json(given.get(name), parameter.type))
+            except ValueError as fault:
+                raise Problem(
+                    "bad_argument", f"{self.name}: the argument `{name}`: {fault}"
+                ) from None
+            except RecursionError:
+                raise self._bad(f"the argument `{name}` is nested too deeply") from None
+        return arguments
+
+    def from_texts(self, texts: Mapping[str, str]) -> dict[str, object]:
+        """Return the parameters of a URL as a JSON object."""
+        known = self.parameters
+        return {
+            name: known[name].from_text(text) if name in known else text
+            for name, text in texts.items()
+        }
+
+    def _bad(self, what: str) -> Problem:
+        names = ", ".join(self.parameters) or "no arguments"
+        return Problem("bad_argument", f"{what}\n  help: {self.name} takes {names}")
+
+    def answer(self, ok: Ok[Any]) -> dict[str, object]:
+        """Return an answer as JSON."""
+        names, types = self.returns.keys(), self.returns.values()
+        rows = [dict(zip(names, map(json_value, row, types), strict=True)) for row in ok.rows]
+        return {"rows": rows} if self.is_query else {"id": ok.id, "rows": rows}
+
+
+def calls_of(collections: Mapping[str, CollectionInfo]) -> dict[str, Call]:
+    """Return all that clients can call, by name."""
+    return {name: Call(name, collections) for name in callable_inputs(collections)}

@@ -1,0 +1,58 @@
+"""`bloomish.asgi`.  This file can be imported without the extra `api`."""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from bloomish.ir.errors import BloomishError
+
+if TYPE_CHECKING:
+    from bloomish.notation.program import Service
+    from bloomish.runtime.api.app import Api
+    from bloomish.runtime.api.guard import Authorize
+    from bloomish.runtime.client.client import RemoteNode
+    from bloomish.runtime.client.opening import Opening
+
+
+def asgi(
+    service: str | Path | type[Service] | Opening[Any] | RemoteNode,
+    *,
+    authorize: Authorize | None = None,
+    data: str | Path | None = None,
+    timeout: float = 10.0,
+    max_body: int = 1_000_000,
+) -> Api:
+    """Return an ASGI application with a route for each operation and query of a service.
+
+    `service` says where the service runs:
+
+    - A cluster file, `connect(...)` or an open connection: it runs already.
+    - `join(...)`: one replica runs inside the web server.
+    - A TARGET, such as `"shop.py"`, or a Service class: the application launches its nodes on this
+      machine.  They keep their tables in the folder `data`, or else in memory only.
+
+    The application connects when the server starts.  If it is mounted in another one, it connects
+    at its first request, unless the outer application gets its `lifespan`.
+
+    `authorize(request)` gets each Starlette request, and returns True to let it pass.  It may be
+    `async`.  Callers outside loopback are served only with `authorize`, and only over TLS.
+
+    A call is retried for `timeout` seconds.  A body has at most `max_body` bytes.
+    """
+    require("starlette")
+    from bloomish.runtime.api.app import Api
+    from bloomish.runtime.api.link import link_to
+
+    return Api(link_to(service, data), authorize, timeout, max_body)
+
+
+def require(*packages: str) -> None:
+    """Raise BloomishError unless these packages of the extra `api` are installed."""
+    if missing := [name for name in packages if find_spec(name) is None]:
+        raise BloomishError(
+            f"the HTTP API needs {' and '.join(missing)}, from the extra `api`\n"
+            "  help: run `pip install '.[api]'` in the clone of bloomish, "
+            "or `pip install starlette uvicorn`"
+        )

@@ -1,0 +1,108 @@
+"""Decides who may call.
+
+A request from outside loopback needs TLS and the user's `authorize`.  On loopback, `authorize` may
+be missing.  Then a page of another site must not reach the API through the user's browser:
+
+- After DNS rebinding, its requests have a foreign `Host`, so they count as from outside.
+- Its scripts and forms send a foreign `Origin`, and its images a foreign `Sec-Fetch-Site`.
+- Without the server's consent it cannot send `application/json`, which every POST needs.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Awaitable, Callable
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from starlette.concurrency import run_in_threadpool
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+
+from bloomish.runtime.api.problems import Problem
+
+Authorize = Callable[[Request], bool | Awaitable[bool]]
+
+_HOST = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:\[\]]+))(?::\d+)?")
+_PROXIED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a host can only be this machine.  No name is looked up."""
+    address = _address(host)
+    return host == "localhost" if address is None else address.is_loopback
+
+
+def _address(host: str) -> IPv4Address | IPv6Address | None:
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return None
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+async def admit(request: Request, authorize: Authorize | None) -> None:
+    """Raise Problem unless a request may pass."""
+    if outside := _why_outside(request):
+        if authorize is None:
+            raise Problem(
+                "forbidden",
+                f"{outside}, and the API does not check its callers\n  help: call it on loopback, "
+                "or give it TLS and `authorize=` (`--api-authorize` in `bloomish run`)",
+            )
+        if request.scope.get("scheme") != "https":
+            raise Problem(
+                "forbidden",
+                f"{outside}, and the request has not come over TLS\n  help: use https. A proxy "
+                "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
+            )
+    if authorize is not None:
+        await _ask(authorize, request)
+    elif _from_another_site(request):
+        raise Problem(
+            "forbidden",
+            "the request comes from a page of another site, and the API does not check its "
+            "callers\n  help: give it `authorize=` (`--api-authorize` in `bloomish run`)",
+        )
+
+
+def _why_outside(request: Request) -> str:
+    """Return why a request may come from another machine, or ""."""
+    client, server = ((request.scope.get(end) or ("",))[0] for end in ("client", "server"))
+    # A Unix socket has no client.  Test clients call the application without a socket.
+    if client not in ("", "testclient") and not is_loopback(client):
+        return "the caller is outside loopback"
+    if _address(server) and not is_loopback(server):
+        return "the request has arrived outside loopback"
+    if any(header in request.headers for header in _PROXIED):
+        return "the request has passed a proxy"
+    found = _HOST.fullmatch(request.headers.get("host", "").lower())
+    if found is None or not (is_loopback(host := found[1] or found[2]) or host == server):
+        return "the header Host does not name loopback"
+    return ""
+
+
+def _from_another_site(request: Request) -> bool:
+    headers = request.headers
+    own = f"{request.scope.get('scheme', 'http')}://{headers['host']}".lower()
+    if headers.get("origin", own).lower() != own:
+        return True
+    followed_link = request.method == "GET" and headers.get("sec-fetch-dest") == "document"
+    return headers.get("sec-fetch-site") in ("cross-site", "same-site") and not followed_link
+
+
+async def _ask(authorize: Authorize, request: Request) -> None:
+    try:
+        verdict: object
+        if inspect.iscoroutinefunction(authorize):
+            verdict = authorize(request)
+        else:
+            verdict = await run_in_threadpool(authorize, request)
+        if inspect.isawaitable(verdict):
+            verdict = await verdict
+    except HTTPException as own:
+        problem = Problem("forbidden", str(own.detail), own.headers)
+        problem.status = own.status_code
+        raise problem from None
+    if verdict is not True:
+        raise Problem("forbidden", "`authorize` has not returned True for this request")
