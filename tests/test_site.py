@@ -90,6 +90,11 @@ def test_a_system_of_the_book_stands_beside_its_program(browser: Any, site: str)
     assert not errors(browser)
 
 
+def test_coding_assistants_find_a_summary(browser: Any, site: str) -> None:
+    browser.get(f"{site}/llms.txt")
+    until(browser, "body", "bloomish check app.py")
+
+
 def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str) -> None:
     browser.get(f"{site}/docs/index.html")
     script = "return [...document.querySelectorAll('.md-nav--primary a')].map(one => one.href)"

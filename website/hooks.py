@@ -18,6 +18,7 @@ from mkdocs.structure.pages import Page
 from mkdocs.utils import get_relative_url
 
 from bloomish.cli.book.systems import CHAPTERS, systems
+from bloomish.cli.new import SUMMARY
 from website import playground, scenes
 from website.titles import title
 
@@ -133,7 +134,8 @@ def _stage(name: str, data: object) -> str:
 
 
 def on_post_build(config: MkDocsConfig) -> None:
-    """Add what the playground loads."""
+    """Add the summary for coding assistants, and what the playground loads."""
+    (Path(config.site_dir) / "llms.txt").write_text(SUMMARY.read_text().replace("{{name}}", "app"))
     folder = Path(config.site_dir) / "assets/playground"
     playground.install(folder, ROOT / "build")
     scenes.write_systems(folder)

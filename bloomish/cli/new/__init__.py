@@ -1,0 +1,62 @@
+"""`bloomish new`: a small project to start from."""
+
+from __future__ import annotations
+
+import keyword
+import re
+import shlex
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+import click
+
+from bloomish.ir.errors import BloomishError
+
+TEMPLATE = Path(__file__).parent / "template"
+SUMMARY = TEMPLATE / "AGENTS.md.txt"
+"""The language on two pages, for coding assistants."""
+
+
+@click.command()
+@click.argument("folder", metavar="NAME", type=click.Path(file_okay=False, path_type=Path))
+def new(folder: Path) -> None:
+    """Write a small project that runs: a service, its test and a cluster file.
+
+    \b
+    Example:
+        bloomish new shop
+
+    NAME is a folder that is new or empty. The project also has settings for ruff and mypy, and
+    AGENTS.md, a summary of the language for coding assistants.
+    """
+    name = _module(folder)
+    if folder.exists() and any(folder.iterdir()):
+        raise BloomishError(f"{folder} is not empty\n  help: choose a new name, or an empty folder")
+    title = name.title().replace("_", "")
+    if keyword.iskeyword(title) or title in ("Cluster", "Decimal", "Key", "Service"):
+        title += "App"  # the file imports that name
+    folder.mkdir(parents=True, exist_ok=True)
+    for source in sorted(TEMPLATE.glob("*.txt")):
+        text = source.read_text(encoding="utf-8")
+        text = text.replace("{{name}}", name).replace("{{Name}}", title)
+        path = folder / source.stem.replace("NAME", name).replace("DOT", ".")
+        path.write_text(text, encoding="utf-8")
+        click.echo(path)
+    click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish check {name}.py")
+
+
+def _module(folder: Path) -> str:
+    """Return the name of the service's module and role."""
+    name = re.sub(r"[-. ]", "_", folder.resolve().name).lower()
+    if not re.fullmatch(r"[a-z][a-z0-9_]{0,39}", name) or keyword.iskeyword(name):
+        raise BloomishError(
+            f"{folder.resolve().name!r} cannot name a Python module\n"
+            "  help: use up to 40 letters, digits and `_`, and begin with a letter"
+        )
+    found = find_spec(name)
+    if name in sys.stdlib_module_names or (found is not None and found.origin is not None):
+        raise BloomishError(
+            f"`{name}` would hide the Python module of that name\n  help: call it `my_{name}`"
+        )
+    return name
