@@ -387,9 +387,8 @@ class ExpressionChecker:
                 return "no value" if expr.value is None else type_text(constant(expr.value))
             return None
         if isinstance(expr, ir.TupleExpr) and not isinstance(column, ir.Lattice):
-            if (types := items_of(inner := plain(column))) is not None:
-                types *= len(expr.items) if item_of(inner) else 1
-                return self._parts(expr, expr.items, types, variables)
+            if isinstance(inner := plain(column), ir.TupleOf):
+                return self._parts(expr, expr.items, inner.items, variables)
         if isinstance(column, ir.Lattice):
             core = expand(column)
             match core.name, expr:

@@ -129,8 +129,11 @@ def fits(value: ir.Type, column: ir.Type) -> bool:
         return _lifts(value, column)
     value, column = plain(value), plain(column)
     if (item := item_of(column)) is not None:
+        # Items of an unknown type, and those of a set or a map, are checked when the rule runs.
+        if value == ANY or isinstance(value, ir.Lattice):
+            return True
         items = items_of(value)
-        return value == ANY or (items is not None and all(fits(one, item) for one in items))
+        return items is not None and all(one == ANY or fits(one, item) for one in items)
     if value == column or (value in TEXTS and column in TEXTS):
         return True
     if value == INT and column in (FLOAT, DECIMAL):

@@ -256,6 +256,20 @@ AMOUNTS = frozenset(name for name in BY_NAME if ARITHMETIC.get((name, "+", name)
 """The types that have sums and negative values."""
 
 
+def beside(value: Any, steps: int) -> Any:
+    """Return the value that is some steps further, or itself if there is none.
+
+    The step of a Decimal is 0.01.
+    """
+    scalar = BY_CLASS[type(value)]
+    try:
+        if scalar.cls is Decimal:
+            return _decimal(_CENT.fma(steps, value, EXACT))
+        return scalar.of_number(scalar.to_number(value) + steps)
+    except (ValueError, OverflowError):
+        return value
+
+
 def module_of(name: str) -> str:
     """Return the module that has one of `NAMES`."""
     return BY_NAME[name].cls.__module__ if name in BY_NAME else "datetime"

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.order import bare
+from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import TABLE, Scalar, scalar_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import type_text, value_text
@@ -117,6 +117,8 @@ class Values:
             return None if value is None else inner(value)
 
         def listed(value: object) -> Any:
+            if isinstance(value, (frozenset, set)):
+                value = sorted(_any(value), key=order_key)
             if not isinstance(value, (tuple, list)):
                 raise _misfit(value, type_)
             return tuple(map(inner, value))

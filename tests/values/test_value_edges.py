@@ -230,6 +230,51 @@ def test_an_upgrade_widens_types_and_never_narrows_them(tmp_path):
             stored(tmp_path, **wider | narrower)
 
 
+def test_a_row_with_other_items_keeps_its_any_column(tmp_path):
+    stored(tmp_path, [((1, "a"),)], sizes=Any)
+    with pytest.raises(UpgradeRefused, match=r"'a' \(str\) is not of type int\n.*as `Any`"):
+        stored(tmp_path, sizes=tuple[int, ...])
+    assert stored(tmp_path, sizes=Any) == [((1, "a"),)]
+
+
+TAGS = """
+from typing import Any
+from bloomish import *
+k, x = variables("k x")
+
+@function
+def longer(tags: TYPE) -> TYPE:
+    return (*tags, "new")
+
+class Tags(Service):
+    tags = table(key=Key(str), tags=TYPE)
+    put = operation(key=str, tags=TYPE)
+    get = query().returns(key=str, tags=TYPE)
+    tags(k, longer(x)) <+- put(k, x)
+    get.answer(k, x) <= tags(k, x)
+
+cluster = Cluster(tags=Tags * 1)
+"""
+
+
+@pytest.mark.slow
+def test_a_log_goes_on_when_any_becomes_a_tuple_of_texts(tmp_path):
+    """Earlier releases read `tuple[str, ...]` as `Any`, and have stored their programs so."""
+
+    async def put(written):
+        (tmp_path / "tags.py").write_text(TAGS.replace("TYPE", written))
+        async with (
+            launch(str(tmp_path / "tags.py"), data=tmp_path / "data") as running,
+            running.connect("tags-0", 60) as node,
+        ):
+            await node.ask("put", written, ("a",), timeout=60)
+            return (await node.ask("get", latest=True, timeout=60)).rows
+
+    asyncio.run(put("Any"))
+    both = [(written, ("a", "new")) for written in ("Any", "tuple[str, ...]")]
+    assert asyncio.run(put("tuple[str, ...]")) == both
+
+
 class Limits(Service):
     days = table(day=date)
     prices = table(price=Decimal)

@@ -16,6 +16,7 @@ import pytest
 from bloomish import (
     Address,
     Key,
+    MapUnion,
     Max,
     Program,
     ProgramError,
@@ -408,3 +409,31 @@ def test_mistakes_are_found_when_the_program_is_loaded(term, type_, message):
             order = input(**ORDER)
             out = output(x=type_)
             out(term()) <= order(price, day, at, status, note, place, sizes, way)
+
+
+@function
+def keys_of(pairs: tuple[tuple[str, int], ...], more: tuple[str, ...]) -> tuple[str, ...]:
+    return (*(key for key, _count in pairs), *sorted(more))
+
+
+@both
+def test_a_tuple_of_any_length_takes_what_an_any_column_has(which):
+    class Paths(Program):
+        put = input(x=Any, tags=SetUnion(str), counts=MapUnion(str, Max(int)))
+        path = scratch(name=str, nodes=(str, ...))
+        anything = scratch(name=str, x=Any)
+
+        path("any", x) <= put(x, _, _)
+        path("items", (k, "z")) <= put(x, _, _) & each(k, x) & (k == "b")
+        path("plus", x + ("c",)) <= put(x, _, _)  # noqa: RUF005
+        path("set", a) <= put(_, a, _)
+        path("function", keys_of(b, a)) <= put(_, a, b)
+        path("collect", collect(k)) <= put(x, _, _) & each(k, x)
+        anything("field", field(x, 1, str)) <= path("any", x)
+        anything("both", x + a) <= path("any", x) & path("set", a) & (x != a) & (size(x) == 2)
+
+    node = ticked(Paths, which, put=[(("b", "a"), {"y", "x"}, {"k": 1})])
+    assert {name: "".join(nodes) for name, nodes in node.contents("path")} == {
+        "any": "ba", "items": "bz", "plus": "bac", "set": "xy", "function": "kxy", "collect": "ab",
+    }  # fmt: skip
+    assert dict(node.contents("anything")) == {"field": "a", "both": ("b", "a", "x", "y")}

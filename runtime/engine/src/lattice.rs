@@ -125,6 +125,11 @@ pub fn conform(
             }
             return Ok(interner.tuple(&items));
         }
+        (Type::List(_), Value::Set(items)) => {
+            let items = items.to_vec();
+            let sorted = interner.tuple(&items);
+            return conform(interner, calls, sorted, type_);
+        }
         (Type::Lattice(lattice), _) => return conform_lattice(interner, calls, word, lattice),
         _ => false,
     };

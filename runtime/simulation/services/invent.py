@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import BY_CLASS, beside
 from bloomish.ir.walk import walk
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit
 from bloomish.runtime.evaluator import Row
@@ -131,7 +132,7 @@ def _links(machine: Machine, name: str) -> Iterator[Link]:
 
 
 def _constants(machine: Machine, name: str) -> Iterator[object]:
-    """Yield the constants that an operation may be compared with, and the neighbours of ints."""
+    """Yield the constants that an operation may be compared with, and their neighbours."""
     for rule in machine.program.rules:
         if rule.name in machine.operations[name].rules or rule.name not in machine.owned:
             parts = (part for literal in rule.body for part in walk(literal))
@@ -139,6 +140,8 @@ def _constants(machine: Machine, name: str) -> Iterator[object]:
                 yield value
                 if type(value) is int and INT_MIN < value < INT_MAX:
                     yield from (value - 1, value + 1)
+                elif type(value) in BY_CLASS:
+                    yield from (beside(value, -1), beside(value, 1))
     yield from _plain_values(tuple(tuple(rows) for rows in machine.facts.values()))
 
 

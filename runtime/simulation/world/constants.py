@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bloomish import ir
-from bloomish.ir.scalars import BY_CLASS
+from bloomish.ir.scalars import BY_CLASS, beside
 from bloomish.ir.walk import walk
 from bloomish.runtime.simulation.world.stated import stated
 
@@ -142,6 +142,8 @@ class _Reader:
 
 def _beside(op: str, value: object) -> list[object]:
     """Return a value that passes a comparison with a constant, and one that fails it."""
+    if op in BESIDE and type(value) in BY_CLASS:
+        return [beside(value, distance) for distance in BESIDE[op]]
     if op in BESIDE and isinstance(value, (int, float)):
         return [value + distance for distance in BESIDE[op]]
     return [value]
