@@ -20,6 +20,7 @@ from starlette.routing import Router
 from starlette.types import Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import from_json
 from bloomish.lattices.values import shortened
 from bloomish.runtime.api.calls import Call, calls_of
 from bloomish.runtime.api.events import Streams, event
@@ -107,7 +108,7 @@ class Api:
             return self._watch(request, node, call)
         if path == "openapi.json":
             _allow(request, "GET")
-            return json_response(openapi(node.program, self._calls, self._link.program, root))
+            return json_response(openapi(from_json(await node.program_text()), self._calls, root))
         if self._page is not None and (reply := self._page.reply(path, root, self._calls)):
             _allow(request, "GET")
             return reply

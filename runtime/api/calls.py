@@ -61,19 +61,22 @@ def _kinds(schema: Mapping[str, Any]) -> set[str]:
     return {*([own] if isinstance(own, str) else own), *inner}
 
 
-def _check_shape(value: object, schema: Mapping[str, Any]) -> None:
-    """Raise ValueError for an array or an object where the schema has none.  Feeds allow more."""
-    if not schema or not isinstance(value, (list, dict)):
-        return
-    kind, kinds = "array" if isinstance(value, list) else "object", _kinds(schema)
-    if kinds and kind not in kinds:
+def _by_schema(value: object, schema: Mapping[str, Any]) -> object:
+    """Follow JSON Schema where a feed does not: 2.0 is an integer, and a record is no array."""
+    kinds = _kinds(schema)
+    if isinstance(value, float) and "integer" in kinds and abs(value) < 2**53:
+        return int(value) if value.is_integer() else value
+    if not kinds or not isinstance(value, (list, dict)):
+        return value
+    if (kind := "array" if isinstance(value, list) else "object") not in kinds:
         raise ValueError(f"there is an {kind} instead of: {', '.join(sorted(kinds))}")
-    for one in schema.get("anyOf", ())[:1]:  # the other one is null
-        return _check_shape(value, one)
+    if "anyOf" in schema:
+        return _by_schema(value, schema["anyOf"][0])  # the other one is null
     named = schema.get("properties") or dict(enumerate(schema.get("prefixItems", ())))
     others = schema.get("items") or schema.get("additionalProperties") or {}
-    for key, item in enumerate(value) if isinstance(value, list) else value.items():
-        _check_shape(item, named.get(key, others))
+    if isinstance(value, list):
+        return [_by_schema(item, named.get(place, others)) for place, item in enumerate(value)]
+    return {key: _by_schema(item, named.get(key, others)) for key, item in value.items()}
 
 
 class Call:
@@ -101,8 +104,8 @@ class Call:
             if name not in given and not parameter.optional:
                 raise self._bad(f"the argument `{name}` is missing")
             try:
-                _check_shape(given.get(name), parameter.schema)
-                arguments.append(typed_json(given.get(name), parameter.type))
+                value = _by_schema(given.get(name), parameter.schema)
+                arguments.append(typed_json(value, parameter.type))
             except ValueError as fault:
                 raise Problem(
                     "bad_argument", f"{self.name}: the argument `{name}`: {fault}"

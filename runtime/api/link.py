@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from pathlib import Path
 
-from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import REPLY
 from bloomish.notation.program import Service
@@ -22,18 +21,10 @@ log = logging.getLogger("bloomish.api")
 
 
 class Link:
-    """Opens a connection when it is first needed, and keeps it until `close`.
+    """Opens a connection when it is first needed, and keeps it until `close`."""
 
-    `program` is the service, if its source is at hand.  Only that has the comments.
-    """
-
-    def __init__(
-        self,
-        opening: Callable[[], AbstractAsyncContextManager[RemoteNode]],
-        program: ir.Program | None = None,
-    ) -> None:
+    def __init__(self, opening: Callable[[], AbstractAsyncContextManager[RemoteNode]]) -> None:
         self._opening = opening
-        self.program = program
         self._holding: asyncio.Task[None] | None = None
         self._opened: asyncio.Future[RemoteNode]
 
@@ -43,7 +34,10 @@ class Link:
         if self._holding is None or self._holding.done() or self._holding.get_loop() is not loop:
             self._opened = loop.create_future()
             self._holding = loop.create_task(self._hold(self._opened))
-        return await asyncio.shield(self._opened)
+        holding, node = self._holding, await asyncio.shield(self._opened)
+        if node.closed and not holding.cancelling():
+            holding.cancel()  # after a restore of the cluster, only a new connection works
+        return node
 
     async def _hold(self, opened: asyncio.Future[RemoteNode]) -> None:
         """Keep the connection in a task of its own, so that it ends with the event loop."""
@@ -99,12 +93,10 @@ def link_to(service: object, data: str | Path | None) -> Link:
                 )
             if data is None:
                 log.warning("%s keeps its tables in memory only; `data=` keeps them", target)
-            link.program = role.program
             async with cluster.connect(role.name) as node:
                 yield node
 
-    link = Link(launched)
-    return link
+    return Link(launched)
 
 
 def service_roles(declared: Roles) -> list[Role]:

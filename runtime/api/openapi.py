@@ -27,7 +27,7 @@ _PARAMETERS = {
         "name": KEY,
         "in": "header",
         "description": "A call with the same key and the same arguments takes effect once.",
-        "schema": _TEXT | {"minLength": 1, "maxLength": KEY_LENGTH},
+        "schema": _TEXT | {"pattern": r"\S", "maxLength": KEY_LENGTH},
     },
     "latest": {
         "name": "latest",
@@ -56,9 +56,9 @@ _EVENTS = {
 }
 
 
-def openapi(title: str, calls: Mapping[str, Call], program: ir.Program | None, root: str) -> Json:
-    """Return the document.  `program` adds the comments of the source; `root` is the mount."""
-    docs = {one.name: one.doc for one in program.collections} if program else {}
+def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
+    """Return the document.  `root` is the path at which the application is mounted."""
+    docs = {one.name: one.doc for one in program.collections}
     paths: Json = {}
     for name, call in calls.items():
         answer = {"description": "The answer.", "headers": {SESSION: _TOKEN}} | _body(_answer(call))
@@ -84,10 +84,9 @@ def openapi(title: str, calls: Mapping[str, Call], program: ir.Program | None, r
     for error, (status, meaning) in ERRORS.items():
         meanings.setdefault(str(status), []).append(f"`{error}`: {meaning}")
     problem = _body(_shared("schemas", "Problem"))
-    about = {"description": program.doc} if program and program.doc else {}
     return {
         "openapi": "3.1.0",
-        "info": {"title": title, "version": __version__} | about,
+        "info": {"title": program.name, "version": __version__},
         "servers": [{"url": root or "/"}],
         "paths": paths,
         "components": {

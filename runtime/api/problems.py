@@ -26,7 +26,7 @@ ERRORS = {
     "wrong_method": (405, "The route does not take this method."),
     "too_slow": (408, "The body did not arrive in time."),
     "refused": (409, "A rule, an invariant or a key has refused the call."),
-    "session_lost": (410, "No reachable replica has the session. Go on with the new token."),
+    "session_lost": (409, "No reachable replica knows the token. Go on with the new one."),
     "too_large": (413, "The body is too large."),
     "not_json": (415, "The Content-Type is not application/json."),
     "bad_argument": (422, "An argument is missing, unknown or of the wrong type."),

@@ -14,6 +14,7 @@ from bloomish.lattices.values import shortened
 from bloomish.runtime.api.problems import KEY, SESSION, Problem
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.input.cells import parse_json
+from bloomish.runtime.service.answers import SessionLost
 from bloomish.runtime.service.tokens import Token
 
 KEY_LENGTH = 255
@@ -50,9 +51,14 @@ class StrictRequest(Request):
             )
 
     async def json(self) -> Any:
-        """Return the body as JSON.  An empty one is an empty object."""
+        """Return the arguments: the body of a POST, or else the texts in the URL.
+
+        So `authorize` cannot be shown other arguments than the call gets.
+        """
+        if self.method != "POST":
+            return self.texts()
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
-        if self.method == "POST" and kind != "application/json":
+        if kind != "application/json":
             raise Problem(
                 "not_json",
                 f"the Content-Type is {shortened(kind) if kind else 'missing'}\n"
@@ -95,9 +101,5 @@ class StrictRequest(Request):
         text = self.headers.get("last-event-id") or self.headers.get(SESSION) or in_url
         try:
             return Token.read(text)
-        except RequestFailed:
-            raise Problem(
-                "bad_request",
-                f"{shortened(text)} is not a session token\n"
-                f"  help: send the header {SESSION} of an earlier response, or none",
-            ) from None
+        except RequestFailed:  # a damaged cookie must not lock its user out
+            raise SessionLost(f"{shortened(text)} is not a session token") from None

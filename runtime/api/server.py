@@ -67,7 +67,7 @@ class WebServer:
             stack.enter_context(self._listener)
             apis: dict[str, Api] = {}
             for role in self._roles:
-                link = Link(partial(cluster.connect, role.name), role.program)
+                link = Link(partial(cluster.connect, role.name))
                 api = Api(link, self._authorize, page=Page(cluster, role))
                 await stack.enter_async_context(api.lifespan())
                 apis[f"/{role.name}" if self._roles[1:] else ""] = api

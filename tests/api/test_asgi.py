@@ -67,7 +67,9 @@ def replica(tmp_path_factory):
 
             return runner.run(once())
 
-        yield SimpleNamespace(call=call, run=runner.run, node=node, file=file)
+        yield SimpleNamespace(
+            call=call, run=runner.run, loop=runner.get_loop(), node=node, file=file
+        )
         runner.run(node.close())
 
 
@@ -149,6 +151,35 @@ def test_the_check_sees_the_call_and_may_choose_the_status(replica):
         replica.call("/bake", BAKE | {"qty": 0}, authorize=authorize)
 
 
+def test_the_check_sees_the_arguments_that_the_call_gets(replica):
+    async def authorize(request):
+        return (await request.json())["item"] == "rye"
+
+    assert replica.call(SHELF, authorize=authorize).status == 200
+    for method, status in (("GET", 403), ("POST", 422)):
+        mixed = replica.call("/shelf?item=bun", {"item": "rye"}, method=method, authorize=authorize)
+        assert mixed.status == status
+
+
+def test_a_connection_that_has_ended_is_opened_anew(replica):
+    opened = []
+
+    class noted(connect):
+        async def _open(self):
+            opened.append(await super()._open())
+            return opened[-1]
+
+    async def main():
+        api = asgi(noted(replica.file), timeout=60)
+        async with api.lifespan():
+            await opened[0].close()
+            while (status := (await request(api, SHELF)).status) == 503:
+                await asyncio.sleep(0.05)
+            assert (status, len(opened)) == (200, 2)
+
+    replica.run(main())
+
+
 @pytest.mark.parametrize(("error", "status"), [(NodeUnavailable, 503), (OutcomeUnknown, 504)])
 def test_the_status_says_whether_a_call_may_take_effect(replica, monkeypatch, error, status):
     async def retry(*arguments):
@@ -161,17 +192,13 @@ def test_the_status_says_whether_a_call_may_take_effect(replica, monkeypatch, er
 
 def test_a_quiet_watch_sends_comments_and_ends_with_its_caller(replica, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.api.events.HEARTBEAT", 0.01)
-    response = replica.call("/shelf/watch?item=none", leave=b":\n\n")
-    assert response.text.endswith('data: {"rows": []}\n\n:\n\n')
+    response = replica.run(request(asgi(replica.node), "/shelf/watch?item=none", leave=b":\n\n"))
+    assert 'data: {"rows": []}\n\n:\n\n' in response.text
     replica.run(asyncio.sleep(0))
-    tasks = asyncio.all_tasks(replica.run(_loop()))
+    tasks = asyncio.all_tasks(replica.loop)
     assert not [task for task in tasks if "Streams" in repr(task)]
     monkeypatch.setattr("bloomish.runtime.api.events.STREAMS", 0)
     assert replica.call("/shelf/watch?item=none").status == 503
-
-
-async def _loop():
-    return asyncio.get_running_loop()
 
 
 @pytest.mark.parametrize("service", [str, connect])
@@ -183,7 +210,8 @@ def test_mounted_in_fastapi_it_connects_at_the_first_request(replica, service):
         answers = await asyncio.gather(*(request(app, f"/shelf{SHELF}") for _ in range(3)))
         assert [one.status for one in answers] == [200] * 3
         described = json.loads((await request(app, "/shelf/openapi.json")).text)
-        assert described["servers"] == [{"url": "/shelf"}] and "/bake" in described["paths"]
+        assert described["servers"] == [{"url": "/shelf"}]
+        assert "bread on the shelf" in described["paths"]["/bake"]["post"]["description"]
         assert (await request(app, "/shelf/")).status == 404  # no page shows the tables
         async with api.lifespan():
             pass

@@ -56,7 +56,7 @@ def test_prices_dates_and_optional_notes(api):
     assert api.post("/offer", data='{"item": "rye", "price": 0.10}', headers=JSON).ok
     bought = api.post("/buy", json=order("rye", "2030-01-01"))
     assert bought.json()["rows"] == [{"total": "0.30"}] and len(bought.json()["id"]) == 32
-    api.post("/buy", json=order("rye", "2030-01-01", qty=4, note="sliced"))
+    api.post("/buy", json=order("rye", "2030-01-01", qty=4.0, note="sliced"))
     rows = [
         {"item": "rye", "total": "0.30", "size": "large", "note": None},
         {"item": "rye", "total": "0.40", "size": "large", "note": "sliced"},
@@ -83,6 +83,8 @@ def test_a_call_with_a_key_takes_effect_once(api):
 
     key = {"Idempotency-Key": "tray 7"}
     assert bake(**key) == bake(**key) != bake()
+    blank = api.post("/bake", json={"item": "bun", "qty": 2}, headers={"Idempotency-Key": ""})
+    assert blank.status_code == 400
     assert api.get("/shelf?item=bun").json()["rows"] == [{"qty": 4}]
 
 
@@ -90,11 +92,11 @@ def test_the_session_travels_in_a_header(api):
     token = api.post("/bake", json={"item": "pie", "qty": 1}).headers["Bloomish-Session"]
     seen = api.get("/shelf?item=pie", headers={"Bloomish-Session": token})
     assert seen.json()["rows"] == [{"qty": 1}]
-    lost = api.get("/shelf?item=pie", headers={"Bloomish-Session": "restored!1"})
-    assert (lost.status_code, lost.json()["error"]) == (410, "session_lost")
-    fresh = {"Bloomish-Session": lost.headers["Bloomish-Session"]}
-    assert api.get("/shelf?item=pie", headers=fresh).ok
-    assert api.get("/shelf?item=pie", headers={"Bloomish-Session": "?"}).status_code == 400
+    for token in ("restored!1", "?"):
+        lost = api.get("/shelf?item=pie", headers={"Bloomish-Session": token})
+        assert (lost.status_code, lost.json()["error"]) == (409, "session_lost")
+        fresh = {"Bloomish-Session": lost.headers["Bloomish-Session"]}
+        assert api.get("/shelf?item=pie", headers=fresh).ok
 
 
 def test_a_refusal_has_its_reason_and_rows(api):
@@ -181,7 +183,7 @@ def test_a_watch_that_fails_says_why(api):
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_schemathesis_finds_nothing(api, tmp_path):
-    # A schema cannot say all that is refused: a token of no session, or 1 // 0.
+    # A schema cannot say all that is refused: 1 // 0, or a Decimal of 39 digits.
     options = "--checks all --exclude-checks positive_data_acceptance --phases fuzzing"
     options += " --seed 1 --max-examples 10 --generation-database none --request-timeout 60"
     options += " --suppress-health-check all --exclude-path-regex /watch$"
