@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -15,7 +16,7 @@ from bloomish.cli.options import Seconds
 from bloomish.cli.sources import CLUSTER, NODE, Place
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import REPLY, SERVING
-from bloomish.ir.text import type_text, value_text
+from bloomish.ir.text import row_text, type_text, value_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
 from bloomish.runtime.input.cells import Numbers, cell_parser
@@ -186,7 +187,10 @@ async def called(
         rows = [json_value(one) for one in refused.rows]
         shown = ", ".join(map(value_text, refused.rows[:10])) + ", ..." * (len(rows) > 10)
         text = f"{refused.reason}: {shown}" if rows else refused.reason
-        return _not_ok(form, "refused", text, reason=refused.reason, rows=rows, token=refused.token)
+        _not_ok(form, "refused", text, reason=refused.reason, rows=rows, token=refused.token)
+        asked = shlex.quote(row_text(name, row))
+        click.echo(f"  help: `bloomish why {asked}` shows the derivation", err=True)
+        return REFUSED
     except (Failed, RowsRejected) as failed:
         return _not_ok(form, "failed", str(failed), reason=str(failed))
     except (OutcomeUnknown, TimeoutError) as fault:

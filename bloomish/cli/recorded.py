@@ -1,4 +1,4 @@
-"""Reads a trace for a command, and finds the program that it recorded."""
+"""Reads or records a trace for a command, and finds its program."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
 from bloomish.readers.text import lines
+from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
+from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.trace.trace import Record, RunRecord, read
 from bloomish.runtime.why.run import Run
 from bloomish.targets.spec import TargetSpec
@@ -52,6 +56,22 @@ def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
         ) from None
     cluster = cluster_of_target(target, () if target.cluster else first.nodes)
     return run_of(cluster, records, first.seed)
+
+
+def recording(
+    settings: SimulationSettings, seed: int, schedule: FaultSchedule | None = None
+) -> list[Record]:
+    """Simulate one run, and return its trace."""
+    recorder = TraceRecorder()
+    run_seed(settings, seed, schedule, recorder)
+    return recorder.records
+
+
+def simulated_run(target: str, seed: int) -> Run:
+    """Return the run that `bloomish sim TARGET --seed SEED` does."""
+    cluster = cluster_of_target(load_target(TargetSpec(target)), several=3)
+    settings = SimulationSettings(cluster, parse_rates("default"))
+    return run_of(cluster, recording(settings, seed), seed)
 
 
 def run_of(cluster: SimulatedCluster, records: Sequence[Record], seed: int) -> Run:

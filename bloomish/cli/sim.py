@@ -25,7 +25,7 @@ from bloomish.cli.options import (
     replay,
     rows,
 )
-from bloomish.cli.recorded import run_of
+from bloomish.cli.recorded import recording, run_of
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
@@ -49,9 +49,8 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     parse_schedule,
 )
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.workload import Insert, inserts_from_feeds
-from bloomish.runtime.trace.trace import Record, to_line
+from bloomish.runtime.trace.trace import to_line
 from bloomish.runtime.why.steps import lines
 from bloomish.targets.spec import TargetSpec
 
@@ -230,7 +229,7 @@ def _derivation(
     first = failed.violations[0]
     if first.kind not in ("invariant violated:", "never came:"):
         return []
-    run = run_of(settings.cluster, _recorded(settings, failed.seed, schedule), failed.seed)
+    run = run_of(settings.cluster, recording(settings, failed.seed, schedule), failed.seed)
     try:
         steps = run.at_time(first.node, first.time / SECOND, first.collection, first.row)
     except BloomishError:  # a table is too large for a trace
@@ -302,16 +301,10 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
     click.echo(f"\nreplay: {report['replay']}")
 
 
-def _recorded(settings: SimulationSettings, seed: int, schedule: FaultSchedule) -> list[Record]:
-    recorder = TraceRecorder()
-    run_seed(settings, seed, schedule, recorder)
-    return recorder.records
-
-
 def _write_trace(
     path: Path, settings: SimulationSettings, seed: int, schedule: FaultSchedule
 ) -> None:
-    text = "".join(to_line(record) + "\n" for record in _recorded(settings, seed, schedule))
+    text = "".join(to_line(record) + "\n" for record in recording(settings, seed, schedule))
     try:
         path.write_text(text, encoding="utf-8")
     except OSError as failure:

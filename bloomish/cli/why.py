@@ -31,7 +31,9 @@ _OPTIONS = (
         type=click.Path(path_type=Path),
         help="Ask about a run that `sim`, `run` or `ldfi` has recorded in this file.",
     ),
-    click.option("--tick", type=Number(1), help="In a trace, ask about this tick of the node."),
+    click.option("--sim", metavar="TARGET", help="Ask about a run that is simulated now."),
+    click.option("--seed", type=int, help="The seed of that run, as for `sim`; by default 0."),
+    click.option("--tick", type=Number(1), help="In a run, ask about this tick of the node."),
     click.option(
         "--limit",
         type=Number(1),
@@ -77,28 +79,35 @@ def explain(
     row: str,
     place: Place,
     trace: Path | None,
+    sim: str | None,
+    seed: int | None,
     tick: int | None,
     limit: int,
     form: str,
 ) -> int:
     """Print why a row is there or missing.  Return 1 if that is not what was `wanted`."""
-    if trace is not None and (place.cluster_file or place.store):
-        raise BloomishError("--trace asks about a recorded run\n  help: leave out the other place")
-    if trace is None and not place.given:
+    is_run = trace is not None or sim is not None
+    is_node = bool(place.cluster_file or place.store) if is_run else place.given
+    if is_node + (trace is not None) + (sim is not None) != 1:
         raise BloomishError(
-            "nothing is named to ask\n"
-            "  help: add `--cluster FILE`, `--node HOST:PORT`, `--store FILE` or `--trace FILE`"
+            "name one place to ask\n  help: give one of `--cluster FILE`, `--node HOST:PORT`, "
+            "`--store FILE`, `--trace FILE` and `--sim TARGET`"
         )
-    if trace is None and tick is not None:
-        raise BloomishError("only a trace has earlier ticks\n  help: leave out `--tick`")
-    if trace is None:
+    if is_node and tick is not None:
+        raise BloomishError("only a recorded run has earlier ticks\n  help: leave out `--tick`")
+    if sim is None and seed is not None:
+        raise BloomishError("a seed names a simulated run\n  help: add `--sim TARGET`")
+    if is_node:
         with _opened(place) as state:
             found = answer(question(row, state.rules), [state], Explainer())
             _print(found, limit, form)
     else:
-        from bloomish.cli.recorded import read_trace, recorded_run  # a node needs no simulator
+        from bloomish.cli import recorded  # a node is asked faster without the simulator
 
-        run = recorded_run(read_trace(trace), place.program)
+        if trace is not None:
+            run = recorded.recorded_run(recorded.read_trace(trace), place.program)
+        else:
+            run = recorded.simulated_run(str(sim), seed or 0)
         found = (run.why if wanted else run.why_not)(row, place.node, tick)
         _print(found, limit, form)
     if found.holds in (wanted, None):

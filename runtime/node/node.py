@@ -765,6 +765,7 @@ class Node:
                 tick.events,
                 {**added, **tick.added},
                 {**removed, **tick.removed},
+                self._table_changes.taken(self.evaluator),
             )
         )
         self._trace_inserts = {}

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from bloomish.ir.scalars import from_tagged
+from bloomish.ir.text import value_text
 from bloomish.runtime.trace.differences import lasting_differences
 from bloomish.runtime.trace.trace import (
     EventRecord,
@@ -264,10 +266,17 @@ def _row_texts(rows: Rows) -> list[str]:
 
 def cells(row: Sequence[object]) -> str:
     """Return the values of a row as the page shows them."""
-    return ", ".join(_text(plain_value(value)) for value in row)
+    return ", ".join(map(_text, row))
 
 
 def _text(value: object) -> str:
-    if isinstance(value, list):
+    """Return the same text for a value, and for what a file has made of it."""
+    if isinstance(value, list | tuple):
         return f"[{', '.join(map(_text, value))}]"
+    if isinstance(value, dict) and (scalar := from_tagged(value)) is not None:
+        return value_text(scalar)
+    if isinstance(value, dict) and value.keys() == {"bytes"}:
+        return str(value)
+    if (plain := plain_value(value)) is not value:
+        return _text(plain)
     return json.dumps(value, ensure_ascii=False) if isinstance(value, str) else str(value)

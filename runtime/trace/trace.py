@@ -20,6 +20,7 @@ from json import JSONDecodeError
 from typing import Any, Literal
 
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import to_tagged
 
 VERSION = 1
 
@@ -128,7 +129,7 @@ def plain_value(value: object) -> object:
             [plain_value(key), plain_value(item)]
             for key, item in sorted(value.items(), key=lambda pair: order_key(pair[0]))
         ]
-    return value
+    return to_tagged(value) or value
 
 
 def _plain_rows(rows: Rows) -> dict[str, list[Any]]:

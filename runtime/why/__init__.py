@@ -10,7 +10,7 @@ only the rows that they need are fetched.
 | `state.py` | the rows of all collections at one moment, computed on demand |
 | `ways.py` | chooses derivations that do not go in a circle |
 | `attempts.py` | how far a rule gets towards a missing row |
-| `steps.py`, `explain.py` | the tree that people read |
+| `steps.py`, `explain.py`, `wording.py` | the tree that people read |
 | `calls.py` | what a call of a service does, and what refuses it |
 | `history.py`, `service_history.py` | the states of a recorded run |
 | `question.py`, `values.py`, `run.py` | from the text of a question to its answer |

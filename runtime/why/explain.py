@@ -10,16 +10,15 @@ from itertools import islice
 from bloomish import ir
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ANSWER, DUE, ID, part
-from bloomish.ir.text import Writer, rule_text
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.reference.expressions import Unknown
 from bloomish.runtime.why.attempts import SHOWN, Attempt, best_attempts, nearest
 from bloomish.runtime.why.calls import Call
 from bloomish.runtime.why.matching import Match, Matcher, Rules, Stop
-from bloomish.runtime.why.patterns import OPEN, Pattern, cell_text, fits, key_of, only
+from bloomish.runtime.why.patterns import OPEN, Pattern, fits, key_of, only
 from bloomish.runtime.why.state import Loss, State
 from bloomish.runtime.why.steps import Step
 from bloomish.runtime.why.ways import Fact, Way, Ways, deciding, earlier, fact_of
+from bloomish.runtime.why.wording import with_values, written_rule
 
 ROWS = 10
 """How many rows of a pattern, parts of a lattice value, or writes of a rule are explained."""
@@ -95,9 +94,11 @@ class Explainer:
         for place in sorted(places):
             literal = matcher.rule.body[place]
             if not isinstance(literal, ir.Atom):
-                yield Step(_literal_text(matcher, literal, match))
+                yield Step(with_values(state, matcher, literal, match))
                 continue
             name, there = literal.collection, state.read_by(literal)
+            if name in state.rules.operations and not literal.args:
+                continue  # the user has not written this literal
             if literal.negated:
                 pattern = matcher.pattern(state, name, literal.args, match)
                 step = Step(f"notin({state.rules.text(name, pattern)})")
@@ -222,7 +223,7 @@ class Explainer:
         if literal is None:
             yield Step("a value", f"FAILS: {match[0]}")
         elif not isinstance(literal, ir.Atom):
-            yield Step(_literal_text(matcher, literal, match), "FAILS")
+            yield Step(with_values(state, matcher, literal, match), "FAILS")
         else:
             name, there = literal.collection, state.read_by(literal)
             pattern = matcher.pattern(state, name, literal.args, match)
@@ -284,7 +285,7 @@ class Explainer:
 
 def _rule(state: State, matcher: Matcher, note: str, more: Callable[[], Iterable[Step]]) -> Step:
     rule = matcher.rule
-    return Step(rule_text(rule), note, more, rule.span, state.label, rule.name)
+    return Step(written_rule(matcher), note, more, rule.span, state.label, rule.name)
 
 
 def _head_text(way: Way) -> str:
@@ -293,24 +294,3 @@ def _head_text(way: Way) -> str:
 
 def _write_text(way: Way) -> str:
     return f"{'deletes' if way.matcher.rule.op == '<-' else 'writes'} {_head_text(way)}"
-
-
-class _WithValues(Writer):
-    """Writes the values of a match in place of its variables."""
-
-    def __init__(self, matcher: Matcher, match: Match) -> None:
-        self._matcher, self._match = matcher, match
-
-    def variable(self, name: str) -> str:
-        value = self._match[self._matcher.slots[name]]
-        type_ = self._matcher.types.get(name)
-        return name if value is OPEN or isinstance(value, Unknown) else cell_text(value, type_)
-
-
-def _literal_text(matcher: Matcher, literal: ir.Condition | ir.Each, match: Match) -> str:
-    """Return a condition as it is written, and with its values."""
-    written, valued = (
-        one.expr(literal.test) if isinstance(literal, ir.Condition) else one.literal(literal)
-        for one in (Writer(), _WithValues(matcher, match))
-    )
-    return written if written == valued else f"{written}, here {valued}"

@@ -232,18 +232,15 @@ class Tick(State):
         return self._staged[name]
 
     def since(self, name: str, row: Row) -> State:
-        if not (self.rules.kind(name) == "table" or self._persists(name)):
+        if not self._persists(name):
             return self
         change = self.timeline.table(name).last_change(row, self.index)
         return self if change is None else self.timeline.ticks[change[0]]
 
     def _persists(self, name: str) -> bool:
-        """Return whether a rule keeps all rows of a relation, as `p(X)@next :- p(X)` does."""
-        return self.source.has(name) and any(
-            atom.collection == name and atom.args == one.rule.args
-            for one in self.rules.writers(name, "<+")
-            for atom in filter(is_positive, one.rule.body)
-        )
+        """Return whether rows stay from tick to tick, and the trace says since when."""
+        keeps = any(map(_keeps, self.rules.writers(name, "<+")))
+        return self.rules.kind(name) == "table" or (keeps and self.source.has(name))
 
     def writers(self, name: str, row: Row) -> Iterator[Writer]:
         if name in self.timeline.wires:
@@ -306,7 +303,8 @@ class Tick(State):
                 if some:
                     yield one, some
             return
-        if self.rules.kind(name) == "table":
+        keeps = any(map(_keeps, self.rules.writers(name, "<+")))
+        if keeps or self.rules.kind(name) == "table":
             states = ticks[: self.index + 1]
         yield from ((one, states) for one in self.rules.writers(name, "<="))
         earlier = [
@@ -314,12 +312,13 @@ class Tick(State):
             for one in states
             if isinstance(one, Tick) and one.index
         ]
-        if earlier:
-            yield from ((one, earlier) for one in self.rules.writers(name, "<+", "<+-"))
+        for one in self.rules.writers(name, "<+", "<+-") if earlier else ():
+            if not _keeps(one):
+                yield one, earlier
 
     def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
         timeline, kind = self.timeline, self.rules.kind(name)
-        if kind == "table":
+        if self._persists(name):
             for row, went in self.gone(name, pattern):
                 if went.starts:
                     yield Loss(row, f"lost in the restart before {went.label}")
@@ -359,6 +358,15 @@ class Tick(State):
                     if fits(row, pattern):
                         writers = [(tick, one) for one in _sending(node, wire)]
                         yield Loss(row, f"sent as {frame}, but {fate}", writers)
+
+
+def _keeps(matcher: Matcher) -> bool:
+    """Return whether a rule only carries rows to the next tick, as `p(X)@next :- p(X)` does."""
+    rule = matcher.rule
+    return rule.op == "<+" and any(
+        (atom.collection, atom.args) == (rule.head, rule.args)
+        for atom in filter(is_positive, rule.body)
+    )
 
 
 def _sending(node: Timeline, wire: str) -> list[Matcher]:

@@ -182,4 +182,4 @@ class Fetched:
             yield from (row for row in rows if fits(row, pattern))
             if len(rows) < limit:
                 return
-            limit *= 16
+            limit = min(16 * limit, limit + self._budget.left)

@@ -15,6 +15,7 @@ from bloomish.runtime.why.matching import ARRIVING, Matcher, Rules
 from bloomish.runtime.why.patterns import (
     Budget,
     Found,
+    Indexed,
     Pattern,
     Source,
     fits,
@@ -193,17 +194,17 @@ class _Recursion:
 
 
 class Given:
-    """A source with some more collections, such as the input of a call."""
+    """Some collections in memory, such as the input of a call, before those of a source."""
 
-    def __init__(self, source: Source, given: Mapping[str, Sequence[Row]]) -> None:
-        self._source, self._given = source, given
+    def __init__(self, source: Source | None, given: Mapping[str, Sequence[Row]]) -> None:
+        self._source, self._given = source, {name: Indexed(rows) for name, rows in given.items()}
 
     def has(self, name: str) -> bool:
         """Return whether a collection is given or held."""
-        return name in self._given or self._source.has(name)
+        return name in self._given or (self._source is not None and self._source.has(name))
 
     def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
         """Return the rows that match a pattern."""
-        if name in self._given:
-            return [row for row in self._given[name] if fits(row, pattern)]
+        if name in self._given or self._source is None:
+            return self._given[name].matching(pattern)
         return self._source.rows(name, pattern)

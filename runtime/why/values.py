@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.scalars import NAMES
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.reference.relation import CollectionSchema
 
-NAMES: dict[str, Any] = {}
 _CALLABLE: dict[str, Any] = {**NAMES, "frozenset": frozenset, "set": frozenset, "float": float}
 
 

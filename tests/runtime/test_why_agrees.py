@@ -20,6 +20,7 @@ from bloomish.runtime.why.steps import Step, lines
 from tests.runtime.playing import evaluator
 from tests.runtime.randomprograms import NODE, Case, Features, case
 
+pytestmark = pytest.mark.filterwarnings("ignore:An output that mixes events with state")
 Contents = Mapping[str, list[Row]]
 
 

@@ -9,7 +9,9 @@ from typing import Any
 
 import pytest
 
+from bloomish import simulate
 from bloomish.cli.main import run
+from bloomish.runtime.simulation.random.testing import SimulatedRun
 from tests.sim.test_trace_page import PROGRAMS, column, opened
 
 LOCK = str(PROGRAMS / "first_come_lock.py")
@@ -65,7 +67,7 @@ def notes(ask: Asker, folder: Path, schedule: str) -> str:
 def test_sim_explains_a_violation_back_to_the_inputs(ask: Asker) -> None:
     printed = ask("sim", LOCK, status=1).partition("\nwhy:\n")[2]
     assert printed.startswith("  shared(") and printed.count("[inserted by a client") == 2
-    assert "first_come_lock.py:48: granted(client, name, turn) <~" in printed
+    assert "first_come_lock.py:48: Lock.granted(client, name, turn) <~" in printed
     assert ask("why", "shared").splitlines() == [line[2:] for line in printed.splitlines()[:-2]]
     assert json.loads(ask("sim", LOCK, "--format", "json", status=1))["derivation"]
 
@@ -100,6 +102,20 @@ def test_an_inserted_log_is_one_step(ask: Asker) -> None:
     printed = ask("why", "holds(_, 1)")
     assert "[from the protocol order]" in printed and "[inserted by a client" in printed
     assert "order.log" not in printed
+
+
+def test_a_simulated_run_is_that_of_sim(ask: Asker, capsys: pytest.CaptureFixture[str]) -> None:
+    ask("sim", LOCK, "--seed", "1")
+    assert run(["why", "users", "--sim", LOCK, "--seed", "1"]) == 0
+    assert capsys.readouterr().out == ask("why", "users") != ""
+    assert "name one place" in ask("why", "users", "--sim", LOCK, status=2)
+
+
+@simulate(LOCK, seeds=1, faults="none")
+def test_a_test_can_ask(run: SimulatedRun) -> None:
+    run.insert("client-0", "want", ("door",))
+    run.quiet()
+    assert 'nearest: lock("door", "client-0", 1, True)' in run.why("replica-0", 'lock(name="dor")')
 
 
 def test_a_click_shows_a_derivation(browser: Any, ask: Asker, tmp_path: Path) -> None:

@@ -54,6 +54,12 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     load_cluster,
 )
 from bloomish.runtime.simulation.world.world import Violation, World
+from bloomish.runtime.why.explain import Explainer
+from bloomish.runtime.why.matching import Rules
+from bloomish.runtime.why.patterns import Budget
+from bloomish.runtime.why.question import answer, question
+from bloomish.runtime.why.state import Given, State
+from bloomish.runtime.why.steps import lines
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
@@ -121,6 +127,24 @@ class SimulatedRun:
         return list(self.world.outputs(node, output))
 
     shown = former_name("shown", "outputs")
+
+    def why(self, node: str, row: str) -> str:
+        """Return why a node has a row now, or why not.  `row` is as for `bloomish why`."""
+        member, world = self.world.cluster.member(node), self.world
+        service = member.program.service
+        program = service.source if service and service.source else member.program
+        rules, budget = (
+            Rules(program, member.externals, world.cluster.rosters, world.seed),
+            Budget(),
+        )
+        held = {
+            name: world.rows(node, name)
+            for name in rules.schemas
+            if service is None or rules.kind(name) == "table"
+        }
+        state = State(rules, Given(None, held), budget, node, world.nodes[node].clock(world.now))
+        found = answer(question(row, rules), [state], Explainer())
+        return "\n".join(map(str, lines(found.steps)))
 
     def check(self) -> None:
         """Raise AssertionError if something does not hold that the program states."""
