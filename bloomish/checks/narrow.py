@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 
 from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS, Clash
-from bloomish.checks.type_relations import BOOL, choices_of, plain
+from bloomish.checks.type_relations import BOOL, choices_of, items_of, plain
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.schema import Schema
@@ -43,6 +43,18 @@ def _is_narrowed(type_: ir.Type) -> bool:
     return any(map(_is_narrowed, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
 
 
+def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
+    """Return whether a tuple or a list is as narrow in each item as a column."""
+    mine, wanted = items_of(plain(value)) or (), items_of(plain(column)) or ()
+    for one, other in zip(mine, wanted * len(mine), strict=False):
+        own, choices = choices_of(one), set(choices_of(other))
+        if is_optional(one) and not takes_none(other):
+            return False
+        if (choices and not (own and choices.issuperset(own))) or not _parts_fit(one, other):
+            return False
+    return True
+
+
 def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
     """Yield what is not None if a condition holds, or if it does not."""
     match test:
@@ -72,11 +84,15 @@ class _Rule:
             for test in conjuncts(one.test)
         ]
         self.columns: dict[ir.Expr, list[ir.Type]] = {}
-        """The types of the columns that a variable ranges over."""
+        """The types of the columns and elements that a variable ranges over."""
         for atom in filter(is_positive, rule.body):
             declared = checker.schema.collections[atom.collection].columns
             for arg, column in zip(atom.args, declared, strict=True):
                 self.columns.setdefault(arg, []).append(column.type)
+        for each in (one for one in rule.body if isinstance(one, ir.Each)):
+            elements = checker.elements(self.type(each.source), each)
+            for item, element in zip(each.items, elements, strict=True):
+                self.columns.setdefault(item, []).append(element)
         self.assigned: dict[ir.Expr, ir.Expr] = {
             ir.Var(name): value
             for test in self.tests
@@ -150,6 +166,12 @@ class _Rule:
                 raise Clash(
                     "TYP18",
                     f"{where} is {type_text(type_)}, but `{text}` may be another value",
+                    f"declare the column that it comes from as {type_text(type_)}",
+                )
+            case _ if expr in self.columns and not _parts_fit(self.type(expr), type_):
+                raise Clash(
+                    "TYP18",
+                    f"{where} is {type_text(type_)}, but `{text}` may have other items",
                     f"declare the column that it comes from as {type_text(type_)}",
                 )
 

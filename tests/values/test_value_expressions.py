@@ -34,6 +34,7 @@ from bloomish import (
     input,
     max_,
     min_,
+    notin,
     now,
     one_of,
     or_zero,
@@ -315,6 +316,35 @@ def test_a_value_that_does_not_fit_is_refused(which, column, value, reason):
         node_of(Everyday, which).insert("order", [tuple(row.values())])
 
 
+class Notes(Program):
+    notes = table(k=Key(int), note=str | None, price=Decimal)
+    banned = table(note=str | None)
+    found = scratch(name=str, k=int)
+    worth = scratch(note=Key(str | None), keys=Decimal, mean=Decimal)
+
+    notes <= [(1, None, 1), (2, "a", 2), (3, None, Decimal("2.0")), (4, "", 4)]
+    banned <= [(None,), ("",)]
+    found("constant", k) <= notes(k, None, _)
+    found("join", k) <= notes(k, x, _) & banned(x)
+    found("notin", k) <= notes(k, x, _) & notin(banned(x))
+    found("less", k) <= notes(k, x, _) & (x < "b")
+    found("int", k) <= notes(k, _, 2)
+    found("sum", k) <= notes(k, _, _) & notes(_, _, k + 1)
+    found("equal", k) <= notes(k, _, a) & (a == k)
+    worth(x, sum_(k), avg(a)) <= notes(k, x, a)
+
+
+@both
+def test_none_joins_like_a_value_and_an_int_finds_its_decimal(which):
+    node = ticked(Notes, which)
+    wanted = {"constant": "13", "join": "134", "notin": "2", "less": "24", "int": "23"}
+    wanted |= {"sum": "13", "equal": "124"}
+    assert set(node.contents("found")) == {
+        (name, int(key)) for name, keys in wanted.items() for key in keys
+    }
+    assert repr(node.contents("worth")[0]) == repr((None, Decimal("4.00"), Decimal("1.50")))
+
+
 class Relay(Program):
     put = input(x=Any)
     order = input(**ORDER)
@@ -400,6 +430,7 @@ def test_a_tuple_of_what_cannot_be_checked_takes_anything():
         (lambda: way.startswith(note), bool, "TYP18.*may be None"),
         (lambda: datetime(2024, 1, 1), datetime, "TYP15.*no time zone"),
         (lambda: sizes, list[str], "TYP01"),
+        (lambda: sizes, list[Literal[1]], "TYP18.*may have other items"),
     ],
 )
 def test_mistakes_are_found_when_the_program_is_loaded(term, type_, message):
