@@ -108,7 +108,7 @@ class Attached:
         values = {}
         for column, given in matched(node, name, call.args, named):
             try:
-                value = None if given is None else constant(given)
+                value = None if given is None else constant(given, self._source.program)
                 values[column.name] = Values().lift(typed_json(value, column.type), column.type)
             except (ValueError, TypeError) as fault:
                 raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None

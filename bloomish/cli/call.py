@@ -119,7 +119,8 @@ def _split(
 ) -> tuple[list[str], list[tuple[str, str]]]:
     """Return the values without and with a name.  Only a parameter's name counts as one."""
     names = {one.name for one in columns}
-    positional, named = [], []
+    positional: list[str] = []
+    named: list[tuple[str, str]] = []
     for word in words:
         name, sign, value = word.partition("=")
         if sign and (name in names or named):

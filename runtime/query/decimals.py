@@ -44,6 +44,8 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> tuple[str,
     places = {place for place, one in enumerate(tree.selects) if one.is_type("DECIMAL")}
     decimal = [one for one in tree.bfs() if isinstance(one, _COMPUTED) and one.is_type("DECIMAL")]
     for node in reversed(decimal):
+        if isinstance(node.parent, exp.Case) and node.arg_key == "ifs":
+            continue  # WHEN ... THEN ... is no value by itself
         new = _in_python(node)
         if not (isinstance(node.parent, (exp.Window, exp.Filter)) and node.arg_key == "this"):
             text = exp.Cast(this=new, to=exp.DataType.build("TEXT"))
@@ -103,4 +105,4 @@ class _Sum:
 def define(db: sqlite3.Connection) -> None:
     """Add the functions that `exact` calls."""
     db.create_function("decimal_op", 3, _computed, deterministic=True)
-    db.create_window_function("decimal_sum", 1, _Sum)  # type: ignore[arg-type]
+    db.create_window_function("decimal_sum", 1, _Sum)

@@ -101,28 +101,17 @@ class Question:
         return ask
 
     def _of_rule(self, text: str) -> Callable[[], Awaitable[Answer]]:
-        from bloomish.runtime.query.rule_text import ANSWER, with_rule
+        from bloomish.runtime.query.rule_text import ANSWER, unwrapped, with_rule
 
         source = replace(self._source, program=with_rule(self._source.program, text))
-        for atom in (
-            a for rule in source.program.rules if rule.head == ANSWER for a in atoms_of(rule)
-        ):
-            if atom.collection in self._source.collections:
-                self._check_holds_rows(atom.collection)
-        columns = source.collection(ANSWER).columns
-        inside = [
-            c.type.items[0] if getattr(c.type, "record", "") == ANSWER else None for c in columns
-        ]  # type: ignore[union-attr]
+        for rule in source.program.rules[len(self._source.program.rules) :]:
+            for atom in atoms_of(rule):
+                if atom.collection in self._source.collections:
+                    self._check_holds_rows(atom.collection)
 
         async def ask() -> Answer:
-            rows: list[Any]
             (rows,) = await source.rows([Selection(ANSWER, (), self._asked)], self._seconds)
-            if any(inside):
-                rows = [
-                    [v[0] if t else v for v, t in zip(row, inside, strict=True)] for row in rows
-                ]
-            shown = [replace(c, type=t or c.type) for c, t in zip(columns, inside, strict=True)]
-            return Answer.of(shown, rows)
+            return Answer.of(*unwrapped(source.collection(ANSWER), rows))
 
         return ask
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ast
 import operator
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial, reduce
 from itertools import chain, repeat
@@ -33,10 +33,11 @@ from bloomish.notation.recorded import Stated
 from bloomish.notation.scope import Scope
 from bloomish.readers.names import unique
 from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.input.json_values import shape
 
 ANSWER = "(query)"
 """The head of the rule.  No program has a collection of this name."""
-WORDS: Mapping[str, Callable[..., Any]] = {"abs": abs, "round": round} | {
+WORDS: Mapping[str, Any] = {"abs": abs, "round": round} | {
     name: getattr(module, name)
     for module, names in (
         (aggregates, "argmax argmin avg choose collect count index max_ min_ sum_"),
@@ -75,9 +76,19 @@ def with_rule(program: ir.Program, text: str) -> ir.Program:
         raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None
 
 
-def constant(node: ast.expr) -> object:
+def unwrapped(view: ir.Collection, rows: list[Any]) -> tuple[list[ir.Column], list[Any]]:
+    """Return the columns and rows of ANSWER, with each lattice value out of its tuple."""
+    columns = list(view.columns)
+    for place, column in enumerate(view.columns):
+        if isinstance(column.type, ir.TupleOf) and column.type.record == ANSWER:
+            columns[place] = replace(column, type=column.type.items[0])
+            rows = [(*row[:place], *row[place], *row[place + 1 :]) for row in rows]
+    return columns, rows
+
+
+def constant(node: ast.expr, program: ir.Program) -> object:
     """Return what a part of a text stands for.  If that is no value, no column takes it."""
-    return _Reader(ir.Program("", (), ())).value(node)
+    return _Reader(program).value(node)
 
 
 def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
@@ -154,6 +165,15 @@ def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Col
     return ir.Collection(ANSWER, "scratch", tuple(columns)), replace(rule, args=tuple(args))
 
 
+def _members(type_: ir.Type) -> Iterator[tuple[tuple[str, str], object]]:
+    """Yield the names of class and member, and the value, for each Enum inside a type."""
+    if isinstance(type_, ir.Plain):
+        for name, value in zip(type_.members, type_.choices, strict=False):
+            yield (type_.python, name), value
+    for part in shape(type_)[1]:
+        yield from _members(part)
+
+
 class _Reader:
     """Turns the parts of a text into the terms and literals of the notation."""
 
@@ -161,6 +181,8 @@ class _Reader:
         root = Scope(program.name, (), ir.Span())
         self.collections = {one.name: Collection(one, root=root) for one in program.collections}
         self.functions = {one.name: one for one in program.functions}
+        types = (column.type for one in program.collections for column in one.columns)
+        self._members = dict(chain.from_iterable(map(_members, types)))
 
     def value(self, node: ast.expr) -> Any:
         match node:
@@ -206,6 +228,8 @@ class _Reader:
                 if not isinstance(first, Operand):
                     first = terms.lift(first)  # so that Python computes nothing itself
                 return _OPERATORS[type(op)](first, self.value(right))
+            case ast.Attribute(ast.Name(enum), name) if (enum, name) in self._members:
+                return self._members[enum, name]
             case ast.Attribute(of, name):
                 return terms.MethodRef(terms.operand(self.value(of), f"`.{name}`"), name)
             case ast.Call():
@@ -224,8 +248,7 @@ class _Reader:
             function = self.value(call.func)
         else:
             known = ", ".join(one for one in self.collections if "." not in one)
-            there = f"; there are: {known}" if known else ""
-            raise BloomishError(f"`{name}` is no collection and no function{there}")
+            raise BloomishError(f"`{name}` is no collection and no function; there are: {known}")
         args = [self.value(arg) for arg in call.args]
         if name == "field" and args:
             args[-1] = _TYPES.get(ast.unparse(call.args[-1]), args[-1])

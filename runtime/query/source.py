@@ -82,14 +82,15 @@ class Source:
 
     def listed(self) -> list[ir.Collection]:
         """Return the collections without those of embedded protocols, and of a service's calls."""
+        if service := self._service:
+            return [
+                one
+                for one in self.program.collections
+                if one.kind in ("table", "const")
+                or (one.name in service.views and "." not in one.name)
+            ]
         inner = tuple(f"{guard.scope}." for guard in self.program.guards)
-        service = self._service
-        return [
-            one
-            for one in self.program.collections
-            if not one.name.startswith(inner)
-            and not (service and (one.kind == "input" or "." in one.name))
-        ]
+        return [one for one in self.program.collections if not one.name.startswith(inner)]
 
     @cached_property
     def externals(self) -> Externals:

@@ -114,8 +114,8 @@ class Views:
     ) -> list[list[Row]]:
         """Return the rows of the wanted selections.  `rows` are those of `needed`."""
         tables: dict[str, list[Row]] = defaultdict(list)
-        for selection, found in zip(self.needed, rows, strict=True):
-            tables[selection.collection] += found
+        for selection, selected in zip(self.needed, rows, strict=True):
+            tables[selection.collection] += selected
         collections = [
             ir.Collection(name, "table", one.columns, durable=True) if name in tables else one
             for name, one in self._collections.items()
