@@ -9,6 +9,7 @@ import click
 
 from bloomish.cli.answers import FORMS, Changes, show
 from bloomish.cli.options import Number, Seconds
+from bloomish.cli.progress import ProgressLine
 from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import type_text
@@ -68,13 +69,21 @@ def query(
                 return show(collections(source), form)
             question = Question(source, text, filters, limit, seconds)
             if not follow:
-                return show(await question.answer(), form)
+                return show(await _with_progress(question), form)
             changes = Changes(form)
             async for lost, gained in question.changes():
                 changes.show(lost, gained)
 
     asyncio.run(run())
     return 0
+
+
+async def _with_progress(question: Question) -> Answer:
+    with ProgressLine() as progress:
+        asking = asyncio.create_task(question.answer())
+        while not (await asyncio.wait([asking], timeout=0.5))[0]:
+            progress("reading many rows; a comparison with a value lets the node filter them")
+        return asking.result()
 
 
 def collections(source: Source) -> Answer:
