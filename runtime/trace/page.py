@@ -52,9 +52,9 @@ def page(diagram: Diagram) -> str:
 </header>
 <div id="finding" role="status" hidden><span></span><button title="(n)"></button></div>
 <main>
-<div id="diagram"><canvas id="canvas"></canvas><pre id="hover" hidden></pre></div>
+<div id="diagram"><canvas id="canvas"></canvas><pre id="hover" hidden></pre>
+<aside id="why" aria-label="derivation" hidden></aside></div>
 <div id="tables"></div>
-<aside id="why" aria-label="derivation" hidden></aside>
 </main>
 <footer>Click a point, or press ← and →. Click a row to see why it is there, or the name of a
 table to compare it.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import islice
@@ -9,9 +10,10 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, Written, part
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.why.attempts import EFFORT
 from bloomish.runtime.why.matching import Matcher
 from bloomish.runtime.why.patterns import OPEN, Pattern, fits, key_of, only
 from bloomish.runtime.why.state import Given, Loss, State, Writer
@@ -87,6 +89,9 @@ class Call(State):
                 row = min(rows, key=order_key)
                 return Verdict(f"refused: {row[0]}", [Fact(self, name, row)])
         after = After(self)
+        with self.budget.at_most(EFFORT):  # only to see whether a value cannot be computed
+            for one in (one for one in self.own if one.rule.op == "<="):
+                deque(one.derive(self, one.matches(self, one.unbound())), 0)
         if failed := self._failed():
             return failed
         if after.conflicts:
@@ -157,9 +162,9 @@ class After(State):
         self.conflicts: dict[str, tuple[Row | None, list[Way]]] = {}
         """For each table with a conflict: the row that is there, and the writes to its key."""
         keys: dict[tuple[str, Hashable], list[Way]] = {}
-        for way in call.writes:
-            table = self.rules.target(way.matcher.rule)
-            if way.matcher.rule.op != "<-" or call.first(table, way.row) is not None:
+        for way in (*call.writes, *self._blind_drops()):
+            table, is_drop = self.rules.target(way.matcher.rule), way.matcher.rule.op == "<-"
+            if not (is_drop and way.matches) or call.first(table, way.row) is not None:
                 key = key_of(only(way.row, self.rules.key_places(table)))
                 keys.setdefault((table, key), []).append(way)
         for (table, key), writes in keys.items():
@@ -169,6 +174,18 @@ class After(State):
                 self.conflicts[table] = old, writes
             elif rows[0] != old:
                 self._changed.keys.setdefault(table, {})[key] = old, rows[0]
+
+    def _blind_drops(self) -> Iterator[Way]:
+        """Yield the keys without a row that the call drops.  An add or a merge then conflicts."""
+        call, service = self._call, Written(self.rules.program)
+        for one in call.own:
+            rule = one.rule
+            if rule.op == "<-" and (body := service.blind_body(rule)) is not None:
+                fetch = {place for place, literal in enumerate(rule.body) if literal not in body}
+                for match in one.matches(call, one.unbound(), without=fetch):
+                    key = one.pattern(call, rule.head, rule.args, match)
+                    if call.first(rule.head, key) is None:
+                        yield Way(call, one, key, ())
 
     def _next_rows(self, table: str, old: Row | None, writes: list[Way]) -> list[Row | None]:
         """Return what the writes want a key to hold.  More than one wish is a conflict."""

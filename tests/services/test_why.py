@@ -39,6 +39,7 @@ from bloomish.runtime.why.patterns import Budget, Fetched
 from bloomish.runtime.why.question import answer, question
 from bloomish.runtime.why.state import State
 from bloomish.runtime.why.steps import lines
+from tests.services.random_services import service as random_service
 
 SHOP = shop.__file__
 beds, n, room, user = variables("beds n room user")
@@ -87,7 +88,9 @@ def state_of(rules: Rules, tables: machine.State, now: float = 0.0) -> State:
 
 
 @pytest.mark.parametrize(
-    "service", [Rooms, shop.Shop, tickets.Tickets, bank.Bank, feed.Feed, scheduler.Scheduler]
+    "service",
+    [Rooms, shop.Shop, tickets.Tickets, bank.Bank, feed.Feed, scheduler.Scheduler]
+    + [random_service(seed) for seed in (5, 32)],  # an answer fails; a blind drop conflicts
 )
 def test_calls_end_as_on_one_machine(service: Any) -> None:
     made, chance = compiled(service), random.Random(1)
@@ -106,10 +109,11 @@ def test_calls_end_as_on_one_machine(service: Any) -> None:
             for held, rows in outcome.state.tables.items():
                 assert set(after.rows(held, rules.anything(held))) == set(rows)
         else:
-            assert call.verdict is not None and outcome.reason in call.verdict.text
+            reason = outcome.reason if outcome.kind == "refused" else "fails in"
+            assert call.verdict is not None and reason in call.verdict.text
         assert len(lines([Explainer().call(call)])) > 1
         tables = outcome.state
-    assert seen["ok"] and seen["refused"]
+    assert seen["ok"] and seen["refused"] + seen["failed"]
 
 
 def test_an_answer_that_first_cuts_off_says_so() -> None:
