@@ -18,6 +18,7 @@ from bloomish.ir.binding import assigned, bindings, is_positive, ranged, ranges
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of
+from bloomish.lattices.structure import has_any
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.reference.expressions import (
@@ -33,7 +34,7 @@ from bloomish.runtime.reference.expressions import (
     truth,
 )
 from bloomish.runtime.reference.matches import elements
-from bloomish.runtime.reference.relation import CollectionSchema, has_any
+from bloomish.runtime.reference.relation import CollectionSchema
 from bloomish.runtime.why.patterns import OPEN, Pattern, cell_text, key_of, only, same
 
 ARRIVING = ("input", "channel", "periodic")
