@@ -28,7 +28,7 @@ def new(folder: Path) -> None:
         bloomish new shop
 
     NAME is a folder that is new or empty. The project also has settings for ruff and mypy, and
-    AGENTS.md, a summary of the language for coding assistants.
+    a summary of the language for coding assistants.
     """
     name = _module(folder)
     if folder.exists() and any(folder.iterdir()):
