@@ -36,6 +36,13 @@ def read_trace(file: Path) -> list[Record]:
         raise BloomishError(f"{file}: not a trace: {failure}") from None
 
 
+def is_of_library(records: Sequence[Record]) -> bool:
+    """Return whether a trace names a module of bloomish, and so no file of anybody else."""
+    first = next((one.target for one in records if isinstance(one, RunRecord)), "")
+    text = (_SPEC.fullmatch(first) or ("", ""))[1]
+    return bool(re.fullmatch(r"bloomish\.programs(\.(?![pP][yY]\b)\w+)+(:\w+)?", text))
+
+
 def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
     """Load the program that a trace names, or else `program`; raise BloomishError."""
     first = next((one for one in records if isinstance(one, RunRecord)), None)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.recorded import read_trace, recorded_run
+from bloomish.cli.recorded import is_of_library, read_trace, recorded_run
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
@@ -21,11 +21,8 @@ from bloomish.runtime.why.clicks import add_derivations
     type=click.Path(path_type=Path),
     help="Write the page to this file; by default to FILE with the suffix .html.",
 )
-@click.option(
-    "--program", metavar="TARGET", help="The program that ran. By default the trace says it."
-)
-@click.option("--no-why", is_flag=True, help="Leave out derivations, and do not load the program.")
-def trace(file: Path, output: Path | None, program: str | None, no_why: bool) -> None:
+@click.option("--program", metavar="TARGET", help="Load the program that ran, for derivations.")
+def trace(file: Path, output: Path | None, program: str | None) -> None:
     """Draw a recorded run as an HTML page.
 
     \b
@@ -36,8 +33,8 @@ def trace(file: Path, output: Path | None, program: str | None, no_why: bool) ->
     `run`, `sim` and `ldfi` record a run with --trace. The page shows which messages went from node
     to node, and what their tables held at any moment. It opens where something goes wrong.
 
-    A click on a row shows its derivation. For that, the command loads the program that the trace
-    names, and so runs its code.
+    A click on a row shows its derivation. That needs --program, unless the program comes with
+    bloomish: a trace never chooses which code runs.
     """
     target = output or file.with_suffix(".html")
     if target == file:
@@ -49,8 +46,10 @@ def trace(file: Path, output: Path | None, program: str | None, no_why: bool) ->
             raise BloomishError(f"{file}: there is no trace in this file")
         picture.file = str(file)
         try:
-            if not no_why:
+            if program is not None or is_of_library(records):
                 add_derivations(picture, recorded_run(records, program))
+            else:
+                picture.unexplained = "For derivations, draw this page with `--program TARGET`."
         except BloomishError as error:
             if program is not None:
                 raise

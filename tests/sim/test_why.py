@@ -120,7 +120,7 @@ def test_a_test_can_ask(run: SimulatedRun) -> None:
 
 def test_a_click_shows_a_derivation(browser: Any, ask: Asker, tmp_path: Path) -> None:
     ask("sim", LOCK, status=1)
-    assert run(["trace", ask.trace]) == 0
+    assert run(["trace", ask.trace, "--program", LOCK]) == 0
     opened(browser, tmp_path / "run.html")
     browser.find_element("css selector", "#finding span").click()
     shown = browser.find_element("id", "why").text
@@ -133,11 +133,23 @@ def test_a_page_without_derivations_shows_the_command(
     browser: Any, ask: Asker, tmp_path: Path
 ) -> None:
     notes(ask, tmp_path, "skew server-0 +2")
-    for options in ((), ("--no-why",)):
+    for options in (("--program", str(tmp_path / "notes.py")), ()):
         assert run(["trace", ask.trace, *options]) == 0
         opened(browser, tmp_path / "run.html", "#at=9")
         column(browser, "server-0").find_element("css selector", ".table li").click()
         shown = browser.find_element("id", "why").text
-        if options:
+        if not options:
             shown = ask(*shlex.split(shown.splitlines()[-1])[1:])
         assert """note("</script><b>'")  [inserted by a client""" in shown
+
+
+@pytest.mark.parametrize("name", ["theirs.py", "bloomish.programs.theirs.py"])
+def test_drawing_a_trace_runs_no_code_that_it_names(name, ask, tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path(name).write_text("open('ran', 'w')")
+    ask("sim", LOCK, status=1)
+    first, _, rest = Path(ask.trace).read_text().partition("\n")
+    assert LOCK in first
+    Path(ask.trace).write_text(f"{first.replace(LOCK, name)}\n{rest}")
+    assert run(["trace", ask.trace]) == 0
+    assert not Path("ran").exists()
