@@ -13,7 +13,10 @@ import sys
 from collections.abc import Iterator
 from hashlib import blake2b
 from itertools import groupby
-from typing import Any
+from typing import Any, get_args, get_type_hints
+
+from bloomish.ir.scalars import BY_CLASS
+from bloomish.lattices.records import fields_of
 
 PREFIX = "ast:"
 """Tells these digests from those of `token_digests.py`."""
@@ -30,7 +33,26 @@ def digest(text: str) -> str:
 
 def code_digest(external: Any) -> str:
     """Return the digest of a function or class."""
-    return PREFIX + digest("\n".join(_code(external, set())))
+    seen: set[object] = set()
+    parts = [*_code(external, seen)]
+    # Stored digests leave out constants such as Decimals.  No such function took or gave one.
+    if inspect.isfunction(external) and _names_scalars(external, []):
+        parts += sorted(one for one in seen if isinstance(one, str))
+    return PREFIX + digest("\n".join(parts))
+
+
+def _names_scalars(written: Any, seen: list[Any]) -> bool:
+    """Return whether the annotations of a function have a type of `scalars.TABLE` in them."""
+    if written in seen:
+        return False
+    seen.append(written)
+    inside = get_args(written)
+    if inspect.isfunction(written) or (inspect.isclass(written) and fields_of(written)):
+        try:
+            inside = tuple(get_type_hints(written).values())
+        except Exception:
+            return False
+    return any(written is cls for cls in BY_CLASS) or any(_names_scalars(x, seen) for x in inside)
 
 
 def package_of(external: object) -> str:
@@ -68,6 +90,10 @@ def _code(external: Any, seen: set[object]) -> Iterator[str]:
     package = package_of(external)
     for name in sorted(names & scope.keys()):
         used = getattr(scope[name], "__wrapped__", scope[name])
+        items = used if isinstance(used, (tuple, frozenset)) else (used,)
+        if any(type(item) in BY_CLASS for item in items):
+            shown = [ascii(item) for item in items if type(item) in BY_CLASS]
+            seen.add(f"{name} = {sorted(shown) if isinstance(used, frozenset) else shown}")
         if isinstance(used, CONSTANTS) or package_of(used) == package:
             yield f"{name} = {_value(used, package, seen)}"
 
