@@ -12,7 +12,7 @@ from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.result import Report
-from bloomish.analysis.verdicts.verdict import conclude
+from bloomish.analysis.verdicts.proved import prove
 from bloomish.checks.lattice_laws import broken_laws
 from bloomish.checks.strata import strata
 from bloomish.ir.externals import Externals
@@ -47,7 +47,7 @@ def analyse(
             for broken in broken_laws(program, externals):
                 raise broken.error()
     inference = infer(System(source.data), verbose=explain)
-    report = conclude(inference, _replica_counts(source.data, replicas))
+    report = prove(inference, _replica_counts(source.data, replicas))
     apart = local_inputs(inference.system, report.replicas)
     return inference, replace(report, warnings=(*source.warnings, *report.warnings, *apart))
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from bloomish.analysis.findings import Finding, Origin, Step
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.modes import CONST, DET, EVENT, GROW, NONDET, SEQ, Mode, worst
-from bloomish.analysis.rules import REFINEMENTS, TRANSFER
+from bloomish.analysis.rules import CORE, REFINEMENTS, TRANSFER
 from bloomish.analysis.rules.case import Case, Known
 from bloomish.analysis.watched import Read, Watched
 
@@ -44,12 +44,16 @@ class Inference:
     conclusions: tuple[Conclusion, ...]
 
 
-def infer(system: System, verbose: bool = False, whole: Known | None = None) -> Inference:
+def infer(
+    system: System, verbose: bool = False, whole: Known | None = None, refined: bool = True
+) -> Inference:
     """Infer the mode of every collection; `verbose` records each step of the derivation.
 
-    `whole` has the properties of the same system without given collections.
+    `whole` has the properties of the same system without given collections.  If it is not
+    `refined`, the inference makes only the excuses in `CORE`.
     """
     known = Known(system, whole)
+    known.refined = refined
     modes = Watched({id: base(known, id) for id in system.nodes})
     evaluation = Evaluation(known, modes)
     first_case: dict[int, Case] = {}
@@ -158,7 +162,7 @@ def evaluate(known: Known, unit: Unit, modes: Watched, verbose: bool) -> Case:
     if promised is not None:
         case.become(promised, "R14", "promised by the module that the rule belongs to")
         return case
-    for refinement in REFINEMENTS:
+    for refinement in REFINEMENTS if known.refined else CORE:
         refinement(case)
     for transfer in TRANSFER:
         transfer(case)

@@ -14,6 +14,7 @@ Word = OneOf[
     "monotone", "snapshot", "eventual", "convergent", "ordered", "local", "protocol",
     "needs coordination", "free", "query",
 ]  # fmt: skip
+Evidence = OneOf["proved", "assumed", "witness", "not proved"]
 Cost = OneOf["nothing", "persist", "rewrite", "delivery", "seal", "consensus", "atomic commit"]
 COSTS: tuple[Cost, ...] = (
     "nothing", "persist", "rewrite", "delivery", "seal", "consensus", "atomic commit",
@@ -129,13 +130,23 @@ class Counterexample:
 
 
 @dataclass(frozen=True, slots=True)
+class Assumption:
+    """A promise of the program on which a proof rests: an `assume`, a `protocol`, or a mark."""
+
+    text: str
+    span: ir.Span
+
+
+@dataclass(frozen=True, slots=True)
 class Verdict:
     """What a user may rely on for one output, durable table or unread collection.
 
     `label` says how far replicas may disagree, such as `Diverge`. It is "" without replicas. `own`
     says that the content also depends on the inputs of the node that holds it.
-    `counterexample` is there if the rules seemed to need no coordination, and schedules that were
-    tried showed the opposite.
+
+    A green verdict has the `evidence` "proved", or "assumed" if it `assumes` something. `facts` are
+    the names of what holds, and `proof` says by which methods. A flagged verdict has the evidence
+    "witness" if a `counterexample` was run, else "not proved". Then `proof` says what is missing.
     """
 
     collection: str
@@ -149,6 +160,10 @@ class Verdict:
     label: str = ""
     own: bool = False
     counterexample: Counterexample | None = None
+    evidence: Evidence = "not proved"
+    facts: tuple[str, ...] = ()
+    assumes: tuple[Assumption, ...] = ()
+    proof: str = ""
 
     @property
     def points(self) -> tuple[Point, ...]:
@@ -227,7 +242,7 @@ class Report:
 
     def verdict(self, collection: str) -> Verdict:
         """Return the verdict on a collection; a KeyError lists the collections that have one."""
-        for verdict in self.verdicts:
+        for verdict in sorted(self.verdicts, key=lambda one: one.collection != collection):
             if collection in (verdict.collection, verdict.collection.rpartition(".")[2]):
                 return verdict
         known = ", ".join(verdict.collection for verdict in self.verdicts)

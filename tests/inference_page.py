@@ -57,8 +57,10 @@ HEAD = """\
 <!-- made by `python -m tests.inference_page` from the docstrings in analysis/rules/ -->
 
 `bloomish check` says which collections of a program need coordination ([verdicts](verdicts.md)).
-This page says how it finds out. `bloomish check TARGET --explain` prints the inference rules that
-it applied to each rule of your program, under the names used here: `T8`, `R4`.
+A green verdict comes from a [proof](../explanation/proofs.md), never from the rules on this page.
+These rules explain the other verdicts: they find the points of order, their paths and their fixes.
+`bloomish check TARGET --explain` prints the inference rules that it applied to each rule of your
+program, under the names used here: `T8`, `R4`.
 
 ## Modes
 
@@ -88,7 +90,9 @@ Rules that depend on each other are judged again until no mode changes.
 
 ## From modes to verdicts
 
-| mode | verdict |
+A mode only proposes a word, which `check` then tries to prove.
+
+| mode | proposed word |
 |---|---|
 | `Const`, `Grow`, `Event` | `monotone` |
 | `Part` | `snapshot` |
@@ -103,8 +107,9 @@ The rule of the program that first turned a good mode into `Nondet` is the *poin
 ## What the inference leaves out
 
 It judges schedules, not crashes: a row that is sent only once is lost if its sender dies too early.
-It is also careful: a program that gets `Nondet` may still have one outcome, for reasons that no
-rule here recognises. `bloomish explore` searches for a schedule that contradicts a verdict.
+A program that gets `Nondet` may still have a proof, and is then green. A program that gets another
+mode may have none. Its points of order are then those that the transfer rules find without the
+refinements.
 
 ## The program in the examples
 

@@ -178,6 +178,7 @@ def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     press(browser, "as it is")
     until(browser, ".conclusion", "as told")
     until(browser, "#play details", "none needs coordination")
+    until(browser, "#play details", "The playground has no solver")
     write(browser, "story", "0.1 nobody add(1)")
     until(browser, ".conclusion.odd", "there is no node nobody")
     assert not errors(browser)

@@ -24,7 +24,7 @@ def rewritten(
     before: CompiledCluster, system: System, report: Report
 ) -> tuple[CompiledCluster, Insertion] | None:
     """Return the deployment after one rewrite that settles a point of order, if there is one."""
-    for point in with_tried_fixes(report, before.deployment).unguarded:
+    for point in with_tried_fixes(report, before.deployment, proved=False).unguarded:
         for fix in point.fixes:
             if not _keeps_meaning(system, fix):
                 continue

@@ -6,8 +6,9 @@ meaning whatever the data is, general advice to rewrite the rule is left out.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.fixes.candidates import candidates
@@ -15,6 +16,7 @@ from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import infer
 from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
+from bloomish.analysis.verdicts.proved import prove
 from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
@@ -23,15 +25,20 @@ RULES = 1_000
 """The most rules that all tries together may judge.  Other points only get general advice."""
 
 
-def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Report:
-    """Return the report with fixes that settle its points of order."""
+def with_tried_fixes(
+    report: Report, target: ir.Program | ir.Deployment, proved: bool = True
+) -> Report:
+    """Return the report with fixes that settle its points of order.
+
+    If the report is `proved`, a fix must leave no gap in a proof, either.
+    """
     system = System(target)
     if {role.program.notation for role in system.roles.values()} != {"python"}:
         return report
     tries = iter(range(RULES // max(1, len(system.units))))
     points: dict[str, Point] = {}
     for point in report.unguarded:
-        found = _found(system, report, point, tries)
+        found = _found(system, point, partial(_settles, system, report, proved, point), tries)
         if found:
             certain = any(not fix.promises and not fix.changes for fix in found)
             general = (
@@ -51,7 +58,9 @@ def _with_points(verdict: Verdict, points: dict[str, Point]) -> Verdict:
     return replace(verdict, flags=tuple(flags))
 
 
-def _found(system: System, report: Report, point: Point, tries: Iterator[int]) -> list[Fix]:
+def _found(
+    system: System, point: Point, settles: Callable[[Fix], bool], tries: Iterator[int]
+) -> list[Fix]:
     """Return the fixes that settle a point, or else the pairs of fixes that do so together.
 
     Of those that rely on the data, and of those that edit the same parts, only the first counts.
@@ -63,9 +72,7 @@ def _found(system: System, report: Report, point: Point, tries: Iterator[int]) -
         for second in proposed
         if second.promises and not first.promises and not first.changes
     ]
-    return _settling(system, report, point, proposed, tries) or _settling(
-        system, report, point, pairs, tries
-    )
+    return _settling(proposed, settles, tries) or _settling(pairs, settles, tries)
 
 
 def _both(first: Fix, second: Fix) -> Fix:
@@ -73,9 +80,7 @@ def _both(first: Fix, second: Fix) -> Fix:
     return Fix("rewrite", text, edits=(*first.edits, *second.edits), promises=True)
 
 
-def _settling(
-    system: System, report: Report, point: Point, proposed: list[Fix], tries: Iterator[int]
-) -> list[Fix]:
+def _settling(proposed: list[Fix], settles: Callable[[Fix], bool], tries: Iterator[int]) -> list[Fix]:
     found: list[Fix] = []
     edited: list[set[tuple[str, str]]] = []
     for fix in proposed:
@@ -84,13 +89,13 @@ def _settling(
             continue
         if next(tries, None) is None:
             break
-        if _settles(system, report, point, fix):
+        if settles(fix):
             found.append(fix)
             edited.append(parts)
     return found
 
 
-def _settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
+def _settles(system: System, report: Report, proved: bool, point: Point, fix: Fix) -> bool:
     """Return whether the point is then gone, and no other one comes up."""
     edited = apply(system.target, fix.edits)
     roles = [edited] if isinstance(edited, ir.Program) else [r.program for r in edited.roles]
@@ -99,8 +104,12 @@ def _settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
             check(program)
     except ProgramError:
         return False
-    after = conclude(infer(System(edited)), report.replicas)
-    return _kinds(after) <= _kinds(report) - {(point.role, point.rule, point.kind)}
+    after, settled = infer(System(edited)), (point.role, point.rule, point.kind)
+    inferred = _kinds(conclude(after, report.replicas))
+    if settled in inferred:  # this saves most questions to the solver
+        return False
+    left = _kinds(prove(after, report.replicas)) if proved else inferred
+    return left <= _kinds(report) - {settled}
 
 
 def _kinds(report: Report) -> set[tuple[str, str, str]]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache, partial
 from typing import NamedTuple
 
 from bloomish import ir
@@ -124,6 +125,7 @@ class Encoder:
         self.theory = Theory()
         self.values = Values(self.theory, integers)
         self.nodes = nodes
+        self._bests: dict[object, Function] = {}
 
     def sorts(self, collection: ir.Collection) -> list[Sort]:
         """Return the sorts of the plain columns."""
@@ -156,16 +158,19 @@ class Encoder:
 
     # --------------------------------------------------------------- relations
 
-    def rows(self, collection: ir.Collection, relation: Relation) -> Clause:
-        """Return the clause that has the rows of a relation."""
-        variables = self.theory.variables(self.sorts(collection))
-        plain, row = [*variables], []
+    def rows(
+        self, collection: ir.Collection, relation: Relation, known: Mapping[int, Term] = {}
+    ) -> Clause:
+        """Return the clause that has the rows of a relation, with the `known` plain columns."""
+        sorts = zip(plain_places(collection), self.sorts(collection), strict=True)
+        at = {place: known.get(place) or self.theory.variable(sort) for place, sort in sorts}
+        variables = [term for place, term in at.items() if place not in known]
+        plain, row = [*at.values()], []
 
         def fresh(sort: Sort) -> Term:
             variables.append(self.theory.variable(sort))
             return variables[-1]
 
-        at = dict(zip(plain_places(collection), plain, strict=True))
         for place, column in enumerate(collection.columns):
             if place in at:
                 row.append(Value(at[place], carrier(column.type)))
@@ -186,10 +191,15 @@ class Encoder:
         keys = [[clause.row[i].term for i in plain_places(collection)] for clause in clauses]
         xs = self.theory.variables(self.sorts(collection))
         has = or_(*(clause.some(key, xs) for clause, key in zip(clauses, keys, strict=True)))
-        cells = {
-            place: self._cell(collection.columns[place].type, place, clauses, keys, xs)
-            for place in cell_places(collection)
-        }
+
+        @cache
+        def merged(place: int) -> Callable[..., Value]:  # late: an unused axiom only costs time
+            return self._cell(collection.columns[place].type, place, clauses, keys, xs)
+
+        def cell(place: int, *key: Term) -> Value:
+            return merged(place)(*key)
+
+        cells = {place: partial(cell, place) for place in cell_places(collection)}
         return Relation(self.theory.define(xs, has), cells)
 
     def _cell(
@@ -298,11 +308,19 @@ class Encoder:
 
         scope = Scope(self.values, moment.checker, types, outside)
         holds: dict[int, Term] = {}
+        joined: dict[tuple[ir.Expr, ir.Type], Term] = {}  # a join needs no second variable
         given: list[tuple[int, ir.Expr, Value, ir.Type]] = []
         for place, literal in enumerate(rule.body):
             if is_positive(literal):
                 collection = collections[literal.collection]
-                rows = self.rows(collection, moment.read(literal))
+                keys = {
+                    i: (literal.args[i], carrier(collection.columns[i].type))
+                    for i in plain_places(collection)
+                    if isinstance(literal.args[i], ir.Var)
+                }
+                known = {i: joined[key] for i, key in keys.items() if key in joined}
+                rows = self.rows(collection, moment.read(literal), known)
+                joined = {key: rows.row[i].term for i, key in keys.items()} | joined
                 variables += rows.variables
                 holds[place] = rows.condition
                 found = zip(literal.args, rows.row, collection.columns, strict=True)
@@ -443,7 +461,11 @@ class Encoder:
         if exact and arg.name in ("min", "max", "argmin", "argmax"):
             for one in reversed(operands):  # first the best `by`, then the best value among these
                 least = arg.name.endswith("min")
-                best = self._best([(matches, group, one.term)], xs, one.term.sort, least)(*group)
+                key = (matches.condition, one.term, least, *matches.variables, *group)
+                if key not in self._bests:  # `max_(t)` and `argmax(v, by=t)` share it
+                    found = [(matches, group, one.term)]
+                    self._bests[key] = self._best(found, xs, one.term.sort, least)
+                best = self._bests[key](*group)
                 matches = matches.where(equal(best, one.term))
             return Value(best, operands[0].type)
         element = [term for value in operands for term in values.terms(value)]
@@ -457,6 +479,9 @@ class Encoder:
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
         theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
         sorts = [w.sort for w in ws]
+        if arg.name == "count" and exact and [one.type for one in operands] == [INT]:
+            limits = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
+            self._count_within(values.total("size", bag(*xs), sorts), member, xs, ws[0], limits)
         if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):
             name = "size" if arg.name == "count" else "sum"
             return Value(values.total(name, bag(*group), sorts), INT)
@@ -472,3 +497,15 @@ class Encoder:
             chosen = matches.some(group + element, [*xs, result(bag(*xs), *xs)])
             theory.assume(forall(xs, implies(matches.some(group, xs), chosen)))
         return Value(result(bag(*group), *group), type_)
+
+    def _count_within(
+        self, size: Term, member: Term, xs: Sequence[Term], w: Term, limits: Sequence[Term]
+    ) -> None:
+        """State that there are only n ints from 0 below n, or from 1 up to n."""
+        zero = number(0, w.sort)
+        for limit in limits:
+            for low, high in ((">=", "<"), (">", "<=")):
+                inside = and_(compare(low, w, zero), compare(high, w, limit))
+                outside = exists([w], and_(member, not_(inside)))
+                bounded = or_(outside, equal(size, zero), compare("<=", size, limit))
+                self.theory.assume(forall(xs, bounded, [size]))

@@ -6,6 +6,7 @@ time.  So the answer is the same in every process, and on a busy machine.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from fractions import Fraction
@@ -37,6 +38,8 @@ def solve(theory: Theory, goal: Term, rlimit: int) -> Answer:
     if not solver_version():
         return Answer("no solver")
     script = theory.script((*theory.axioms, goal))
+    if _unfolded(script) > rlimit:  # z3 does not count the steps that reading it takes
+        return Answer("unknown")
     digest = blake2b(f"{rlimit}\n{script}".encode(), digest_size=16).hexdigest()
     file = _cache_file()
     known = _answers(file)
@@ -47,6 +50,19 @@ def solve(theory: Theory, goal: Term, rlimit: int) -> Answer:
             with file.open("a") as lines:
                 lines.write(f"{digest} {answer.result} {answer.steps}\n")
     return known[digest]
+
+
+def _unfolded(script: str) -> int:
+    """Return the length that a script has once its definitions are written out."""
+    lengths: dict[str, int] = {}
+    total = 0
+    for line in script.splitlines():
+        length = len(line) + sum(lengths.get(name, 0) for name in re.findall(r"\bd\d+", line))
+        if line.startswith("(define-fun d"):
+            lengths[line.split()[1]] = length
+        elif line.startswith("(assert"):
+            total += length
+    return total
 
 
 @cache
@@ -79,9 +95,11 @@ def _answers(file: Path) -> dict[str, Answer]:
 def _run(script: str, rlimit: int) -> tuple[Answer, Any]:
     import z3  # late: it takes a tenth of a second, and the cache may know all answers
 
-    solver = z3.SimpleSolver(ctx=z3.Context())
+    context = z3.Context()
     # Without relevancy, the solver instantiates quantifiers for all terms, and proves more.
-    solver.set(rlimit=rlimit, random_seed=0, relevancy=0)
+    search = z3.With(z3.Tactic("smt", context), relevancy=0, random_seed=0)
+    solver = z3.Then("simplify", "qe-light", search, ctx=context).solver()
+    solver.set(rlimit=rlimit)
     solver.from_string(script)
     result = str(solver.check())
     if result == "unknown" and "keyboard" in solver.reason_unknown():

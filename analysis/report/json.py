@@ -49,6 +49,10 @@ def _verdict(verdict: Verdict) -> dict[str, Any]:
         "span": asdict(verdict.span),
         "advice": verdict.advice,
         "flags": [_flag(flag) for flag in verdict.flags],
+        "evidence": verdict.evidence,
+        "facts": list(verdict.facts),
+        "assumes": [asdict(one) for one in verdict.assumes],
+        "proof": verdict.proof,
         "counterexample": verdict.counterexample and asdict(verdict.counterexample),
     }
 

@@ -56,7 +56,8 @@ def as_data(report: Report) -> dict[str, Any]:
         for point in (*report.points, *report.notes)
         if not (_is_ours(point.span) and (point.guards or point in report.notes))
     ]
-    results += [_refuted(one, len(kinds)) for one in report.verdicts if one.counterexample]
+    refuted = (one for one in report.verdicts if one.counterexample and not one.flags)
+    results += [_refuted(one, len(kinds)) for one in refuted]
     return log(
         [*map(_rule, kinds), COUNTEREXAMPLE],
         results,

@@ -41,7 +41,10 @@ def render(report: Report) -> str:
 
 def render_verdict(verdict: Verdict) -> str:
     """Return one verdict with its points of order."""
-    lines = [_verdict(verdict, len(verdict.collection)), *_counterexample(verdict.counterexample)]
+    lines = [
+        _verdict(verdict, len(verdict.collection)),
+        *_counterexample(None if verdict.flags else verdict.counterexample),
+    ]
     lines += (line for flag in verdict.flags for line in ("", *_point(flag)))
     return "\n".join(lines)
 
@@ -87,6 +90,7 @@ def _verdicts(report: Report, explained: bool) -> Iterator[str]:
     wide = max(map(len, (*protocols, *(verdict.collection for verdict in shown))), default=0)
     for verdict in shown:
         yield _verdict(verdict, wide, explained)
+        yield from _evidence(verdict) if explained else ()
     if len(shown) < len(single):
         yield f"and {len(single) - len(shown)} more collections: see --explain"
     for name, inside in protocols.items():
@@ -108,13 +112,28 @@ def _protocols(report: Report) -> dict[str, list[Verdict]]:
 
 def _verdict(verdict: Verdict, wide: int, explained: bool = False) -> str:
     advice = verdict.advice
-    if verdict.word == "needs coordination" and verdict.counterexample is None:
-        advice = DISAGREEMENT.get(verdict.label, advice)
+    if verdict.word == "needs coordination" and verdict.flags:
+        advice = advice if advice == verdict.proof else DISAGREEMENT.get(verdict.label, advice)
         ids = ", ".join(flag.point.id for flag in verdict.flags if not flag.point.guards)
         advice += f": {ids}" if ids else ""
+    if verdict.assumes and not explained and verdict.word not in ("protocol", "ordered"):
+        advice += " (assumed)"
     if explained and verdict.label:
         advice = f"[{verdict.label}]  {advice}"
     return f"{verdict.collection:<{wide}}  {judged(verdict):<18}  {advice}".rstrip()
+
+
+def _evidence(verdict: Verdict) -> Iterator[str]:
+    """Yield what is proved about a verdict, how, and on which promises it rests."""
+    if verdict.word == "needs coordination":
+        if verdict.counterexample is None and verdict.proof != verdict.advice:
+            yield from _field("open", verdict.proof)
+    elif verdict.facts:
+        yield from _field("proved", f"{', '.join(verdict.facts)}, by {verdict.proof}")
+    for one in verdict.assumes:
+        yield from _field(
+            "assumes", f"{one.text}  ({where(one.span)})" if one.span.file else one.text
+        )
 
 
 def judged(verdict: Verdict) -> str:
@@ -123,12 +142,18 @@ def judged(verdict: Verdict) -> str:
 
 
 def _counterexamples(report: Report, explained: bool) -> Iterator[str]:
-    """Yield the schedules that refute what the rules seemed to promise."""
-    refuted = [verdict for verdict in report.verdicts if verdict.counterexample is not None]
+    """Yield the witnesses.  By default, these are left out if a point of order says it all."""
+    refuted = [
+        verdict
+        for verdict in report.verdicts
+        if verdict.counterexample
+        and (explained or not verdict.flags or verdict.advice == verdict.proof)
+    ]
     for verdict in refuted if explained else refuted[:POINTS]:
         yield ""
         yield verdict.collection
         yield from _counterexample(verdict.counterexample)
+        yield from () if verdict.flags else _field("why", verdict.proof)
     if refuted:
         yield ""
 

@@ -52,6 +52,9 @@ from bloomish.analysis.rules.repetition import (
     r20_summary,
 )
 
+CORE = (r1_constant, r4_once_per_key, r6_threshold, r9_cell_export, r13_assumed, r14_contract)
+"""The refinements that stay when a missing proof is explained."""
+
 REFINEMENTS = (
     r1_constant,
     r3_tombstone,

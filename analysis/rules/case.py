@@ -32,6 +32,7 @@ class Known:
 
     def __init__(self, system: System, whole: Known | None = None) -> None:
         self.system = system
+        self.refined = True
         self.dependencies: Dependencies
         self.lineage: Lineage
         self.pace: Pace

@@ -1,4 +1,7 @@
-"""Verdicts: what a user may rely on, given the modes and points of order of a program."""
+"""The verdicts that the modes and points of order of a program suggest.
+
+The search for coordination works with these.  What a user is told comes from `proved.py`.
+"""
 
 from __future__ import annotations
 
@@ -55,12 +58,12 @@ MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent")
 
 
 def conclude(inference: Inference, replicas: dict[str, int]) -> Report:
-    """Return the report on a system whose modes are known."""
-    return _Judge(inference, replicas).report()
+    """Return the report on a system whose modes are known.  Nothing in it is proved."""
+    return Judge(inference, replicas).report()
 
 
 @dataclass(frozen=True, slots=True)
-class _Answer:
+class Answer:
     """What one run of the inference says about a collection."""
 
     word: Word
@@ -70,7 +73,9 @@ class _Answer:
     """Whether all that is wrong is that a key conflict may reject rows behind the collection."""
 
 
-class _Judge:
+class Judge:
+    """Gives each collection the word that its mode suggests."""
+
     def __init__(self, inference: Inference, replicas: dict[str, int]) -> None:
         self.inference = inference
         self.system: System = inference.system
@@ -146,14 +151,20 @@ class _Judge:
     # ------------------------------------------------------------- verdicts
 
     def _verdict(self, id: str, labelled: dict[str, str]) -> Verdict:
-        node = self.system.nodes[id]
+        return self._worded(id, *self._proposed(id, labelled))
+
+    def _proposed(self, id: str, labelled: dict[str, str]) -> tuple[Answer, str]:
+        """Return what the inference says about a collection, and its label."""
         answer = self._answer(id, self.blame)
         if answer.word == "needs coordination" and self.after_telling is not None:
             answer = self._answer(id, self.after_telling)
             labelled = self.labelled_after_telling
             if answer.word in ("monotone", "eventual"):
                 answer = replace(answer, word="convergent")
-        label = labelled.get(id, "")
+        return answer, labelled.get(id, "")
+
+    def _worded(self, id: str, answer: Answer, label: str) -> Verdict:
+        node = self.system.nodes[id]
         is_live = answer.word == "eventual" and node.kind == "output"
         advice = LIVE if is_live else ADVICE[answer.word]
         if answer.rejected:
@@ -183,7 +194,7 @@ class _Judge:
             word in MAY_BE_OWN and id in self.own,
         )
 
-    def _answer(self, id: str, blame: Blame) -> _Answer:
+    def _answer(self, id: str, blame: Blame) -> Answer:
         node = self.system.nodes[id]
         mode = blame.inference.modes[id]
         findings: tuple[Finding, ...] = ()
@@ -193,7 +204,7 @@ class _Judge:
             findings = (self._stored_part(id),)
         rejections = () if findings else blame.rejections.get(id, ())
         findings = findings or rejections
-        return _Answer(self._word(id, node, mode, findings), findings, blame, bool(rejections))
+        return Answer(self._word(id, node, mode, findings), findings, blame, bool(rejections))
 
     def _word(self, id: str, node: Node, mode: Mode, findings: tuple[Finding, ...]) -> Word:
         if findings:

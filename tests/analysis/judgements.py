@@ -13,12 +13,12 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-from bloomish.analysis.checking import analyse
 from bloomish.analysis.report.text import render
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.printer import program_text
+from tests.analysis.inferred import inferred
 from tests.analysis.mutants import mutant
 from tests.analysis.nearmiss.campaign import GENERATORS
 from tests.analysis.nearmiss.shape import compiled
@@ -35,7 +35,7 @@ def reports(group: str) -> Iterator[tuple[str, Report]]:
     if group in MUTANTS:
         first = int(group.rpartition(" ")[2])
         for program in map(mutant, range(first, first + PROGRAMS)):
-            yield program_text(program), analyse(program, explain=True)[1]
+            yield program_text(program), inferred(program)
     else:
         yield from _near_misses(group)
 
@@ -50,7 +50,7 @@ def _near_misses(rule: str) -> Iterator[tuple[str, Report]]:
         except (ProgramError, TypeError):  # not all fillings fit together
             continue
         data = made.program if isinstance(made, Compiled) else made.deployment
-        found[text] = analyse(data, explain=True)[1]
+        found[text] = inferred(data)
     yield from found.items()
 
 

@@ -205,10 +205,9 @@ def test_a_key_conflict_keeps_rows_from_other_tables() -> None:
     assert {one.collection: one.word for one in report.verdicts} == {
         "owner": "needs coordination",
         "asked": "needs coordination",
-        "other": "monotone",
+        "other": "needs coordination",  # it reads other messages, which no proof tells apart
     }
-    (point,) = report.points
-    assert point.rule == "owner_1"
+    assert {point.rule for point in report.points} == {"owner_1"}
 
 
 def test_two_rows_may_contradict_a_fact_together() -> None:

@@ -11,6 +11,7 @@ import pytest
 from bloomish.analysis.checking import analyse
 from bloomish.analysis.result import Report
 from bloomish.notation.elaborate import Compiled
+from tests.analysis.inferred import inferred
 from tests.analysis.judgements import is_worded
 from tests.analysis.nearmiss.shape import compiled
 
@@ -94,7 +95,7 @@ def test_both_sides_of_an_edge(title: str) -> None:
     for rules, wanted in programs(title):
         made = compiled(COMMON + rules)
         assert isinstance(made, Compiled)
-        report = analyse(made.program, explain=True)[1]
+        report = inferred(made.program)
         assert said(report, wanted) == wanted and is_worded(report), rules
 
 
@@ -159,7 +160,7 @@ def test_what_is_blamed(rules: str, kind: str, source: str, why: str) -> None:
     declared = "kept, view, out = table(k=int, v=int), scratch(k=int, v=int), "
     made = compiled(f"{COMMON}    {declared}output(k=int, v=int, final=True); {rules}")
     assert isinstance(made, Compiled)
-    (point,) = analyse(made.program)[1].points
+    (point,) = inferred(made.program).points
     assert (point.kind, point.source, point.why[: len(why)]) == (kind, source, why)
 
 

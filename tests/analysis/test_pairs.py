@@ -23,6 +23,8 @@ class Alike:
     rules: str
     safe: tuple[str, ...]
     unsafe: tuple[str, ...]
+    unproved: tuple[str, ...] = ()
+    """Lines that are safe, too, but have no proof."""
 
 
 FIRST_CLAIM = Alike(
@@ -39,9 +41,9 @@ FIRST_CLAIM = Alike(
         "who(x, {0}) <+ claim(_, x, _) & notin(who(x, _))",
         "who(x, {x}) <+ claim(_, x, _) & notin(taken(x))",
         "who(x, {n}) <+ claim(_, x, n) & notin(who(x, {n}))",
+        "who(x, {n}) <+ claim(_, x, n) & notin(who(x, _))",  # only `taken` gets a verdict
     ),
     unsafe=(
-        "who(x, {n}) <+ claim(_, x, n) & notin(who(x, _))",
         "who(x, {n}) <+ claim(_, x, n) & notin(taken(x))",
         "top(x, n) <+ claim(_, x, n) & notin(top(x, _))",
     ),
@@ -64,10 +66,8 @@ RETRY = Alike(
     whole(w, k, s) <= ack(_, w, k, s)
     $this
     """,
-    safe=(
-        "sent(to, k, s) <~ have(k, s) & peers(to)",
-        "sent(to, k, s) <~ have(k, s) & peers(to) & notin(whole(to, k, s))",
-    ),
+    safe=("sent(to, k, s) <~ have(k, s) & peers(to)",),
+    unproved=("sent(to, k, s) <~ have(k, s) & peers(to) & notin(whole(to, k, s))",),
     unsafe=("sent(to, k, s) <~ have(k, s) & peers(to) & notin(acked(to, k))",),
 )
 
@@ -173,10 +173,10 @@ TOLD_BY_A_TIMER = Alike(
     heard(n) <= said(_, n)
     $this
     """,
-    safe=(
+    safe=("said(to, 1) <~ beat(_) & peers(to)",),
+    unproved=(
         "said(to, n) <~ beat(_) & seen(n) & peers(to)",
         "said(to, n) <~ counter(0, n) & peers(to)",
-        "said(to, 1) <~ beat(_) & peers(to)",
     ),
     unsafe=(
         "said(to, n) <~ beat(_) & counter(0, n) & peers(to)",
@@ -225,7 +225,8 @@ MANIFEST = Alike(
     lack(b) <= expected(b, n) & arrived(b, n) & notin(rows(b, 1, 2))
     $this
     """,
-    safe=(
+    safe=(),
+    unproved=(
         "manifest(to, b, count(y)) <~ source(b, _, y) & peers(to)\n"
         "arrived(b, count(y)) <= rows(b, _, y)",
     ),
@@ -265,7 +266,7 @@ ALIKE = {
 CASES = [
     pytest.param(one.rules, line, status, id=f"{name}: {line}")
     for name, one in ALIKE.items()
-    for status, lines in enumerate((one.safe, one.unsafe))
+    for status, lines in enumerate((one.safe, one.unsafe + one.unproved))
     for line in lines
 ]
 

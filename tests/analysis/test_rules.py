@@ -48,13 +48,14 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Report
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.readers.dedalus import read_dedalus_text
+from tests.analysis.inferred import inferred
 from tests.analysis.judgements import is_worded
 
 k, n, q, s, t, to, v, w, who, x, y, z = variables("k n q s t to v w who x y z")
 
 
 def report(program: type[Program]) -> Report:
-    found = analyse(program, explain=True)[1]
+    found = inferred(program.ir)
     assert is_worded(found)
     return found
 
@@ -715,7 +716,7 @@ def test_t14_over_a_log_that_is_applied_slot_by_slot() -> None:
         L.reg(k, v) <+- L.apply(k, v) & stranger(_, k)
 
     assert mode(Overwritten, "reg") == "Seq"
-    assert report(Overwritten).verdict("reg").word == "ordered"
+    assert analyse(Overwritten)[1].verdict("reg").word == "ordered"
     assert mode(WithAStranger, "reg") == "Nondet"
 
 
@@ -746,7 +747,7 @@ def test_r2_negation_where_nothing_asynchronous_is() -> None:
     assert (mode(LocalCount, "most"), mode(LocalCount, "plain")) == ("Grow", "Det")
     assert mode(Local, "open") == "Det"
     assert "R2" in used(Local, "open_1")
-    assert report(Local).verdict("open").word == "local"
+    assert analyse(Local)[1].verdict("open").word == "local"
 
 
 def test_r3_tombstones_that_stay_and_facts_that_no_insert_can_overtake() -> None:
@@ -1254,7 +1255,7 @@ def test_a_guard_makes_points_of_order_those_of_a_protocol() -> None:
         reg = table(k=Key(int), v=int)
         reg(k, v) <+- A.a(_, k, v)
 
-    verdict = report(Ballots).verdict("reg")
+    verdict = analyse(Ballots)[1].verdict("reg")
     assert verdict.word == "protocol"
     assert verdict.points[0].guards == ("ballot order", "stable storage")
     assert not report(Ballots).needs_coordination

@@ -1,8 +1,8 @@
-"""`check`, whose verdicts are tested: the analyzer infers them, the explorer tries to refute them.
+"""`check` with witnesses: the explorer tries to show what a flagged verdict warns of.
 
-An inference can be wrong, and a few schedules often show it.  So each verdict that promises the
-same result for every order of messages is tried on a few small inputs.  The work is bounded by
-numbers of states and rules, not by time: the same program gets the same answer on every machine.
+It also tries to refute each verdict that promises the same result for every order of messages,
+because a prover can have a bug.  The work is bounded by numbers of states and rules, not by time:
+the same program gets the same answer on every machine.
 """
 
 from __future__ import annotations
@@ -52,8 +52,11 @@ ONE_OUTCOME: frozenset[Word] = frozenset({"monotone", "eventual", "ordered"})
 """Verdicts that promise the same result for every order of the same messages."""
 AGREEMENT: frozenset[Word] = frozenset({"monotone", "eventual", "convergent"})
 """Verdicts that promise equal replicas, unless a node shows something of its own."""
+FLAGGED: Word = "needs coordination"
 STATES = 3_000
 """The most states that are explored for all verdicts together."""
+WITNESS_STATES = 600
+"""The same for the witnesses of all flagged verdicts."""
 STATES_OF_INPUT = 150
 """The most states that are explored for one input."""
 RULES = 400
@@ -72,9 +75,9 @@ def check(
     """Judge which collections need coordination, and why.
 
     `replicas` is the number of nodes per role; by default a cluster's own numbers count. `explain`
-    adds how each rule got its mode. With `explore`, a few schedules are tried, and a verdict that
-    they refute becomes `needs coordination`. A program that cannot be stratified, or whose lattice
-    breaks a law, raises ProgramError.
+    adds how each rule got its mode. With `explore`, a few schedules are tried: they may witness a
+    flagged verdict, and a verdict that they refute becomes `needs coordination`. A program
+    that cannot be stratified, or whose lattice breaks a law, raises ProgramError.
     """
     if isinstance(target, (str, Path)):
         target = load(str(target))
@@ -90,27 +93,26 @@ def check(
 
 
 def without_refuted(report: Report, target: Checkable) -> Report:
-    """Return the report without the verdicts that a few schedules refute."""
+    """Return the report with witnesses, and without the verdicts that a few schedules refute."""
     promising = [verdict for verdict in report.verdicts if verdict.word in ONE_OUTCOME | AGREEMENT]
-    planned = _plan(promising, _clusters(target)) if promising else Plan()
-    refuted: dict[str, Counterexample] = {}
-    states = STATES
-    for number, experiment in enumerate(planned.experiments):
-        states -= experiment.run(states // (len(planned.experiments) - number), refuted)
-    verdicts = tuple(
-        replace(
-            verdict,
-            word="needs coordination",
-            advice="two schedules of the same messages end differently"
-            if len(refuted[verdict.collection].schedules) > 1
-            else "replicas can end with different rows",
-            counterexample=refuted[verdict.collection],
-        )
-        if verdict.collection in refuted
-        else verdict
-        for verdict in report.verdicts
-    )
+    flagged = [verdict for verdict in report.verdicts if verdict.word == FLAGGED]
+    clusters = _clusters(target) if promising or flagged else []
+    planned = _plan(promising, clusters)
+    found = planned.run(STATES) | _plan(flagged, clusters).run(WITNESS_STATES)
+    verdicts = tuple(_witnessed(one, found.get(one.collection)) for one in report.verdicts)
     return replace(report, verdicts=verdicts, too_large=tuple(sorted(planned.too_large)))
+
+
+def _witnessed(verdict: Verdict, found: Counterexample | None) -> Verdict:
+    if found is None:
+        return verdict
+    if verdict.word != FLAGGED:
+        advice = "two schedules of the same messages end differently"
+        advice = advice if len(found.schedules) > 1 else "replicas can end with different rows"
+        cause = "a promise is broken" if verdict.assumes else "this is a bug of bloomish"
+        proof = f"the runs contradict a proof: {cause}"
+        verdict = replace(verdict, word=FLAGGED, advice=advice, facts=(), proof=proof)
+    return replace(verdict, counterexample=found, evidence="witness")
 
 
 @dataclass
@@ -152,7 +154,7 @@ class Experiment:
         self, space: StateSpace, ends: Endings, inserts: Sequence[Insert], name: str
     ) -> Counterexample | None:
         verdict, wanted = self.verdicts[name], self.wanted[name]
-        if verdict.word in ONE_OUTCOME:
+        if verdict.word in ONE_OUTCOME or verdict.word == FLAGGED:
             witness = witness_among(space, ends.outcomes, inserts, wanted)
             if witness is not None:
                 return _two_schedules(witness, wanted)
@@ -180,6 +182,13 @@ class Plan:
 
     experiments: list[Experiment] = field(default_factory=list)
     too_large: set[str] = field(default_factory=set)
+
+    def run(self, states: int) -> dict[str, Counterexample]:
+        """Return the runs that end differently, by collection."""
+        found: dict[str, Counterexample] = {}
+        for number, experiment in enumerate(self.experiments):
+            states -= experiment.run(states // (len(self.experiments) - number), found)
+        return found
 
 
 def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> Plan:

@@ -74,7 +74,6 @@ SYSTEMS = {
     systems.Deltas: "shown",
     systems.OneWire: "removed",
     systems.PairOfSets: "removed",
-    systems.Text: "visible",
     systems.Siblings: "current",
     systems.SiblingsInALattice: "register",
     systems.Gossip: "known",
@@ -92,6 +91,11 @@ def test_replicated_data_types_converge(program: type[Program]) -> None:
     verdict = report.verdict(SYSTEMS[program])
     assert (verdict.word, verdict.own, verdict.label) == ("convergent", False, "Run")
     assert not report.points
+
+
+def test_a_key_that_only_a_counter_makes_unique_is_not_proved() -> None:
+    verdict = check(systems.Text, replicas=3, explore=False).verdict("visible")
+    assert (verdict.word, verdict.evidence) == (FLAGGED, "not proved")
 
 
 def test_a_total_of_what_only_grows_has_one_outcome() -> None:

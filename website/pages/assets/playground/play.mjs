@@ -54,7 +54,11 @@ const program = editor("program", () => { texts[file] = program.field.value; wai
 const legend = element("p", { className: "legend" }, "Rules with a yellow mark need coordination: their result depends on the order.");
 const report = element("code", {}, "…");
 const judged = element("summary", {});
-const verdict = element("details", {}, judged, element("pre", {}, report));
+const proved = element("code", {});
+const withSolver = element("div", {}, element("p", {}, "With the solver, the program as it is in the book gets:"), element("pre", {}, proved));
+const verdict = element("details", {}, judged,
+  element("p", {}, "The playground has no solver. What only z3 can prove is flagged here as not proved."),
+  element("pre", {}, report), withSolver);
 const whole = element("iframe", { title: "the whole run" });
 const views = element("div", { className: "ways" });
 const again = element("p", { className: "replay" });
@@ -143,6 +147,7 @@ function hear({ data }) {
     if (!whole.hidden) ask("draw");
   } else {
     report.textContent = data.report;
+    withSolver.hidden = !(system.verdict && data.unproved);
     if (!isTold()) result.textContent = "";
     if (!system.exercise) accuse(data); // in an exercise, visitors find the bug themselves
     draw();
@@ -274,6 +279,9 @@ async function begin() {
   for (const one of [run, told]) one.hidden = !isTold();
   view(Boolean(system.picture));
   whole.srcdoc = system.picture ?? "";
+  report.textContent = "…";
+  proved.textContent = system.verdict;
+  withSolver.hidden = true;
   explanation.open = system.exercise;
   verdict.open = !system.exercise;
   judged.textContent = system.exercise ? "What does bloomish check say? Guess first." : "What bloomish check says of it";

@@ -1,0 +1,214 @@
+"""Exact forms that the normal form rewrites: facts of the first tick, frame rules, cursors."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.logic.clauses import cell_places
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import walk
+
+KEPT = "kept by a frame rule"
+"""The `doc` of a channel or input that keeps its rows."""
+
+
+def are_names(args: Sequence[ir.HeadArg]) -> bool:
+    return all(isinstance(arg, ir.Var) for arg in args) and len(set(args)) == len(args)
+
+
+def with_first_tick(program: ir.Program) -> ir.Program:
+    """Let `p(x)@1` read a constant, if only facts fill `p` in the first tick."""
+    early = {rule.head for rule in program.rules if rule.op == "<="}
+    read = {
+        a.collection
+        for rule in program.rules
+        for a in rule.body
+        if isinstance(a, ir.Atom) and a.at == 1
+    }
+    known = {
+        c.name: replace(c, name=f"{c.name}@1", kind="const")
+        for c in program.collections
+        if c.name in read - early and c.kind == "scratch"
+    }
+
+    def constant(literal: ir.Literal) -> ir.Literal:
+        if isinstance(literal, ir.Atom) and literal.at == 1 and literal.collection in known:
+            return replace(literal, collection=known[literal.collection].name, at=None)
+        return literal
+
+    first = (f for f in program.facts if f.collection in known and f.at in (None, 1))
+    return (
+        replace(
+            program,
+            collections=(*program.collections, *known.values()),
+            rules=tuple(
+                replace(rule, body=tuple(map(constant, rule.body))) for rule in program.rules
+            ),
+            facts=(*program.facts, *(ir.Facts(known[f.collection].name, f.rows) for f in first)),
+        )
+        if known
+        else program
+    )
+
+
+def with_tables(program: ir.Program) -> ir.Program:
+    """Make a table of each collection with a rule `p(x) <+ p(x)`; a `notin` there deletes."""
+    rules, collections = list(program.rules), {c.name: c for c in program.collections}
+    always = {facts.collection for facts in program.facts if facts.at is None}
+    for rule in program.rules:
+        own, head = ir.Atom(rule.head, rule.args), collections[rule.head]  # type: ignore[arg-type]
+        if rule.op != "<+" or own not in rule.body or not are_names(rule.args):
+            continue
+        rest = [literal for literal in rule.body if literal != own]
+        lost = [replace(a, negated=False) for a in rest if isinstance(a, ir.Atom) and a.negated]
+        if head.kind not in ("scratch", "channel") or head.doc == KEPT or len(lost) < len(rest):
+            continue
+        deletes = (
+            program.notation == "dedalus" and not cell_places(head) and head.name not in always
+        )
+        if deletes or not lost:
+            kind = "table" if head.kind == "scratch" else head.kind
+            collections[head.name] = replace(head, kind=kind, doc=KEPT)
+            rules.remove(rule)
+            rules += (replace(rule, op="<-", body=(own, atom)) for atom in lost)
+    return replace(program, collections=tuple(collections.values()), rules=tuple(rules))
+
+
+class Steps(NamedTuple):
+    """The rows that a cursor passes.  `alone` says that its table has only one cursor."""
+
+    rows: str
+    cursor: str
+    alone: bool
+
+
+def with_cursors(program: ir.Program) -> tuple[ir.Program, dict[str, Steps]]:
+    """Replace each join of a cursor with its rows by an atom of a new source.
+
+    A cursor has the rule `at(k, n + 1) <+- at(k, n) & rows(k, n, _)`, and there is one row for each
+    `k` and `n`.  So it passes each row from its start up to the first gap, in one tick.
+    """
+    found: dict[str, Steps] = {}
+    for written in [rule for rule in program.rules if rule.op == "<+-" and len(rule.body) == 2]:
+        collections, rule = (
+            {c.name: c for c in program.collections},
+            _with_its_key(program, written),
+        )
+        pair = _advanced(program, collections, rule) if written in program.rules else None
+        if pair is None:
+            continue
+        at, rows = pair
+        name = f"{rows.collection}@{at.collection}"
+        source = replace(
+            collections[rows.collection], name=name, kind="scratch", durable=False, doc=""
+        )
+        program = replace(
+            program,
+            collections=(*program.collections, source),
+            rules=tuple(
+                _at_cursor(rule if one == written else one, at, rows, name) for one in program.rules
+            ),
+        )
+        alone = not any(isinstance(arg, ir.Var) for arg in at.args[:-1])
+        found[name] = Steps(rows.collection, at.collection, alone)
+    return program, found
+
+
+def _with_its_key(program: ir.Program, rule: ir.Rule) -> ir.Rule:
+    """Name the key of a table that has one row, if its only rule just copies that key."""
+    starts = [row for facts in program.facts if facts.collection == rule.head for row in facts.rows]
+    own = [
+        a
+        for a in rule.body
+        if is_positive(a) and (a.collection, a.args[:-1]) == (rule.head, rule.args[:-1])
+    ]
+    uses = [*walk(rule)]
+    copied = all(isinstance(arg, ir.Var) and uses.count(arg) == 2 for arg in rule.args[:-1])
+    if (
+        len(starts) != 1
+        or not own
+        or not copied
+        or sum(r.head == rule.head for r in program.rules) > 1
+    ):
+        return rule
+    key = tuple(map(ir.Const, starts[0][:-1]))
+    body = (
+        replace(own[0], args=(*key, own[0].args[-1])) if one is own[0] else one for one in rule.body
+    )
+    return replace(rule, args=(*key, rule.args[-1]), body=tuple(body))
+
+
+def _advanced(
+    program: ir.Program, collections: Mapping[str, ir.Collection], rule: ir.Rule
+) -> tuple[ir.Atom, ir.Atom] | None:
+    """Return the atoms of the cursor and its rows, if the rule advances a cursor."""
+    body = sorted(filter(is_positive, rule.body), key=lambda atom: atom.collection != rule.head)
+    if len(body) != 2 or len(rule.body) != 2 or any(atom.at is not None for atom in body):
+        return None
+    at, rows = body
+    cursor, table = collections[at.collection], collections[rows.collection]
+    names = [arg for arg in at.args if not isinstance(arg, ir.Const)]
+    if cursor.name != rule.head or cursor is table or table.kind != "table" or not at.args:
+        return None
+    *key, n = at.args
+    used = [arg for arg in rows.args if arg != ir.Wild()]
+    places = {i for i, arg in enumerate(rows.args) if arg in names}
+    unique = {i for i, column in enumerate(table.columns) if column.key} or range(len(rows.args))
+    is_log = any(table.name in guard.ordered for guard in program.guards)
+    starts = [row for facts in program.facts if facts.collection == rule.head for row in facts.rows]
+    others = [one for one in program.rules if one.head == rule.head and one.name != rule.name]
+    exact = (
+        rule.args == (*key, ir.Binary("+", n, ir.Const(1)))
+        and [column.key for column in cursor.columns] == [True] * len(key) + [False]
+        and cursor.columns[-1].type == ir.Plain("int")
+        and are_names(names)
+        and are_names(used)
+        and {n, *names} <= {*used}
+        and (is_log or places.issuperset(unique))
+        and not cell_places(table)
+        and all(facts.at is None for facts in program.facts if facts.collection == rule.head)
+        and all(ir.Const(x) == k or k in names for row in starts for x, k in zip(row, key))  # noqa: B905
+        and (
+            not others or (not starts and len(others) == 1 and _starts(others[0], at, collections))
+        )
+    )
+    return (at, rows) if exact else None
+
+
+def _starts(rule: ir.Rule, at: ir.Atom, collections: Mapping[str, ir.Collection]) -> bool:
+    """Return whether a rule is `at(k, 0) <+ constants(k) & notin(at(k, _))`."""
+    absent = ir.Atom(at.collection, (*rule.args[:-1], ir.Wild()), True)  # type: ignore[arg-type]
+    return (
+        rule.op == "<+"
+        and absent in rule.body
+        and isinstance(rule.args[-1], ir.Const)
+        and all(isinstance(a, ir.Var) or a == b for a, b in zip(at.args, rule.args, strict=True))
+        and all(isinstance(part, (ir.Var, ir.Const, ir.Wild)) for part in walk(rule))
+        and all(
+            literal == absent
+            or (
+                is_positive(literal) and collections[literal.collection].kind in ("const", "roster")
+            )
+            for literal in rule.body
+        )
+    )
+
+
+def _at_cursor(rule: ir.Rule, at: ir.Atom, rows: ir.Atom, name: str) -> ir.Rule:
+    """Return the rule with one atom of the source for a pair that joins as `at` and `rows` do."""
+    positives = [atom for atom in rule.body if is_positive(atom) and atom.at is None]
+    for cursor in (atom for atom in positives if atom.collection == at.collection):
+        for row in (atom for atom in positives if atom.collection == rows.collection):
+            if all(
+                arg in (model, ir.Wild())
+                if isinstance(model, ir.Const)
+                else isinstance(arg, (ir.Var, ir.Const)) and arg == row.args[rows.args.index(model)]
+                for arg, model in zip(cursor.args, at.args, strict=True)
+            ):
+                rest = (literal for literal in rule.body if literal is not cursor)
+                step = replace(row, collection=name)
+                return replace(rule, body=tuple(step if one is row else one for one in rest))
+    return rule

@@ -1,0 +1,117 @@
+"""Near misses: a safe program with one or two more features, each at a random place."""
+
+import random
+from dataclasses import replace
+from typing import get_args
+
+from bloomish import Program, compile, function, ir
+from bloomish.ir.walk import variables_of
+from tests.analysis.convergence.programs import idioms, systems
+from tests.analysis.mutants import MORE_CHANGES, mutated
+from tests.analysis.proofs import safe
+
+
+@function
+def is_odd(n: int) -> bool:
+    return n % 2 == 1
+
+
+BASES = [
+    value
+    for module in (safe, safe, idioms, systems)
+    for value in vars(module).values()
+    if isinstance(value, type) and issubclass(value, Program) and value is not Program
+]
+ONE, TWO = ir.Const(1), ir.Const(2)
+TERMS = {
+    ir.Var: lambda x, y: y,
+    ir.Wild: lambda x, y: ir.Wild(),
+    ir.Const: lambda x, y: ONE,
+    ir.Unary: lambda x, y: ir.Unary("-", x),
+    ir.Binary: lambda x, y: ir.Binary("+", x, ONE),
+    ir.Size: lambda x, y: ir.Size(ir.SetExpr((x, y))),
+    ir.Here: lambda x, y: ir.Here(),
+    ir.TickNumber: lambda x, y: ir.TickNumber(),
+    ir.Field: lambda x, y: ir.Field(ir.TupleExpr((x, y)), 1, ir.Plain("int")),
+}
+"""What may take the place of an argument `x`, given another variable `y`."""
+LITERALS = {
+    ir.Condition: lambda x, y: ir.Condition(ir.Binary("<", x, y)),
+    ir.Call: lambda x, y: ir.Condition(ir.Call("is_odd", (x,))),
+    ir.Now: lambda x, y: ir.Condition(ir.Binary("<", ir.Now(), ir.Const(4.0))),
+    ir.Random: lambda x, y: ir.Condition(ir.Binary("<", ir.Random(), ir.Const(0.5))),
+    ir.TupleExpr: lambda x, y: ir.Condition(
+        ir.Binary("!=", ir.TupleExpr((x, ONE)), ir.Const((1, 1)))
+    ),
+    ir.SetExpr: lambda x, y: ir.Condition(ir.Method("contains", ir.SetExpr((ONE, TWO)), (x,))),
+    ir.Method: lambda x, y: ir.Condition(ir.Method("lt", x, (TWO,))),
+    ir.MapExpr: lambda x, y: ir.Each((ir.Wild(), ir.Wild()), ir.MapExpr(((x, y),))),
+    ir.Each: lambda x, y: ir.Each((x,), ir.TupleExpr((ONE, TWO))),
+}
+"""What a rule may get as one more literal."""
+
+
+def _variables(rule, rng):
+    names = sorted(variables_of(rule)) or ["x"]
+    return ir.Var(rng.choice(names)), ir.Var(rng.choice(names))
+
+
+def _with(program, old, new):
+    return replace(program, rules=tuple(new if rule is old else rule for rule in program.rules))
+
+
+def other_term(program, rng, kinds=tuple(TERMS)):
+    rule = rng.choice(program.rules)
+    part = rng.choice([rule, *(one for one in rule.body if isinstance(one, ir.Atom))])
+    args, place = list(part.args), rng.randrange(len(part.args))
+    x, y = _variables(rule, rng)
+    args[place] = TERMS[rng.choice(kinds)](args[place] if isinstance(args[place], ir.Var) else x, y)
+    new = replace(part, args=tuple(args))
+    if part is not rule:
+        new = replace(rule, body=tuple(new if one is part else one for one in rule.body))
+    return _with(program, rule, new)
+
+
+def more_literals(program, rng, kinds=tuple(LITERALS)):
+    rule = rng.choice(program.rules)
+    literal = LITERALS[rng.choice(kinds)](*_variables(rule, rng))
+    program = _with(program, rule, replace(rule, body=(*rule.body, literal)))
+    calls = isinstance(getattr(literal, "test", None), ir.Call)
+    return replace(program, functions=(*{*program.functions, is_odd._decl},)) if calls else program
+
+
+def aggregated(program, rng):
+    rule, name = rng.choice(program.rules), rng.choice(get_args(ir.AggregateName))
+    x, y = _variables(rule, rng)
+    value = rule.args[-1] if isinstance(rule.args[-1], ir.Var) else x
+    last = ir.Aggregate(name, value, y if name.startswith("arg") else None)
+    return _with(program, rule, replace(rule, args=(*rule.args[:-1], last)))
+
+
+def at_a_tick(program, rng):
+    rule = rng.choice(program.rules)
+    body = (
+        replace(one, at=2) if isinstance(one, ir.Atom) and rng.random() < 0.5 else one
+        for one in rule.body
+    )
+    return _with(program, rule, replace(rule, body=tuple(body)))
+
+
+def final(program, rng):
+    outputs = (replace(c, final=True) if c.kind == "output" else c for c in program.collections)
+    return replace(program, collections=tuple(outputs))
+
+
+CHANGES = (*MORE_CHANGES, *[other_term] * 5, *[more_literals] * 3, aggregated, at_a_tick, final)
+
+
+def near_miss(seed):
+    """Return a program, its Python functions, and its number of nodes."""
+    rng = random.Random(seed)
+    base = compile(rng.choice(BASES))
+    program = mutated(base.program, rng, rng.choice((1, 1, 2)), CHANGES)
+    externals = replace(
+        base.externals, functions={**base.externals.functions, "is_odd": is_odd.__wrapped__}
+    )
+    listed = any(c.kind == "roster" for c in program.collections)
+    return program, externals, rng.choice((2, 2, 3)) if listed else 1

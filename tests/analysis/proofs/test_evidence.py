@@ -1,0 +1,143 @@
+"""Programs that only look safe are flagged, and each verdict says what it rests on."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from bloomish import check, coordinate
+from bloomish.analysis import check as prove
+from bloomish.analysis.logic import solver
+from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report.text import render
+from tests.analysis.nearmiss.shape import compiled
+from tests.analysis.proofs import safe
+from tests.analysis.proofs.oracle import World, contradiction
+
+START = """
+class Near(Program):
+    peers, beat = roster("node"), periodic(1.0)
+    put, stop = input(k=int, v=int), input(k=int)
+    puts, stops = table(k=int, v=int), table(k=int)
+    puts(k, v) <= put(k, v)
+    stops(k) <= stop(k)
+"""
+FLAGGED = "needs coordination"
+UNSOUND = {
+    "a cell is deleted when it equals a constant": """
+        limit = const(v=int); limit <= [(2,)]
+        most = table(k=Key(int), v=Max(int)); most(k, v) <= put(k, v)
+        most(k, v) <- most(k, v) & limit(v)
+        left = output(k=int); left(k) <= most(k, _)""",
+    "a deletion has an aggregate": """
+        rows = table(k=int, v=int); rows(k, v) <= put(k, v)
+        rows(k, min_(v)) <- puts(k, v)
+        left = output(k=int, v=int); left(k, v) <= rows(k, v)""",
+    "the best row competes for one key only": """
+        offer, best = scratch(k=int, v=int), table(k=Key(int), v=int)
+        offer(1, v) <= best(1, v); offer(k, v) <= put(k, v)
+        best(k, max_(v)) <+- offer(k, v)
+        left = output(k=int, v=int); left(k, v) <= best(k, v)""",
+    "a missing entry is not less than anything": """
+        maps = table(one=Key(int), m=MapUnion(int, Max(int))); maps(0, {k: v}) <= put(k, v)
+        left = table(k=int); left(0) <= maps(0, m) & not_(m.at(1) < 2)""",
+    "a final view shows what is not done yet": """
+        done = table(k=int); done(k) <+ stops(k)
+        left = output(k=int, final=True); left(k) <= stops(k) & notin(done(k))""",
+    "a late conflict stops the node": """
+        step = scratch(k=int); step(k) <+ stop(k)
+        left = table(k=Key(int), v=int); left <= [(1, 7)]; left(k, 0) <= step(k)""",
+}
+
+
+def near(rules):
+    lines = "".join(f"    {line.strip()}\n" for line in rules.strip().splitlines())
+    return compiled(START + lines)
+
+
+@pytest.mark.parametrize("name", UNSOUND)
+def test_what_only_looks_safe_is_flagged_with_a_point_and_a_fix(name):
+    made = near(UNSOUND[name])
+    verdict = prove(made.program).verdict("left")
+    assert verdict.word == FLAGGED and verdict.points and verdict.points[0].fixes
+    world = World(made.program, made.externals, 1)
+    assert contradiction(world, {"left": ("eventual", True)}, 0, workloads=60)
+
+
+def test_gossip_of_some_rows_does_not_make_replicas_agree():
+    rules = """
+        first = table(k=int, v=int); first(k, v) <+ put(k, v) & notin(first(k, _))
+        tell = channel(to=Address, k=int, v=int); first(k, v) <= tell(_, k, v)
+        left = output(v=int); left(v) <= first(_, v)
+        tell(to, k, v) <~ beat(_) & first(k, v) & peers(to)"""
+    verdict = prove(near(rules).program).verdict("left")
+    assert (verdict.word, verdict.facts) == ("convergent", ("ACCEPTS", "SAME"))
+    assert prove(near(rules + " & (k > 0)").program).verdict("left").word == FLAGGED
+
+
+LOG = """
+    entries, at = table(slot=Key(int), v=int), table(one=Key(int), slot=int)
+    entry = input(slot=Key(int), v=int); entries(n, v) <= entry(n, v)
+    at <= [(0, 0)]; at(0, n + 1) <+- at(0, n) & entries(n, _)
+    left = table(one=Key(int), v=int); left(0, v) <+- at(0, n) & entries(n, v) & (v > 0)
+"""
+
+
+def test_a_cursor_orders_overwrites_unless_one_of_them_is_slow():
+    assert prove(near(LOG).program).verdict("left").word == "eventual"
+    slow = """
+        one, two = scratch(v=int), scratch(v=int)
+        one(v) <+ at(0, n) & entries(n, v) & (v < 0); two(v) <+ one(v); left(0, v) <+- two(v)"""
+    assert prove(near(LOG + slow).program).verdict("left").word == FLAGGED
+
+
+def test_an_assumption_is_named():
+    rules = """
+        assume("sealed", stops, key="k")
+        left = table(k=int); left(k) <= puts(k, _) & notin(stops(k))"""
+    report = prove(near(rules).program, explain=True)
+    verdict = report.verdict("left")
+    assert (verdict.word, verdict.evidence) == ("monotone", "assumed")
+    assert [one.text[:22] for one in verdict.assumes] == ['assume("sealed", stops']
+    assert 'assumes  assume("sealed", stops' in render(report)
+    assert "(assumed)" in render(prove(near(rules).program))
+
+
+def test_a_flagged_verdict_has_a_witness_or_says_what_is_missing():
+    program = near(UNSOUND["a deletion has an aggregate"]).program
+    data = json.loads(json_report.render(check(program)))
+    (verdict,) = (one for one in data["verdicts"] if one["collection"] == "left")
+    assert verdict["evidence"] == "witness" and len(verdict["counterexample"]["schedules"]) == 2
+    unexplored = check(program, explore=False).verdict("left")
+    assert unexplored.evidence == "not proved" and unexplored.proof.startswith("not proved")
+
+
+def test_coordinate_settles_what_has_no_proof():
+    made = coordinate(
+        near(UNSOUND["the best row competes for one key only"]).program, log="contract"
+    )
+    assert (made.before.status, made.after.status) == (1, 0) and made.plan.insertions
+
+
+def test_without_a_solver_only_the_core_proves(monkeypatch):
+    monkeypatch.setattr(solver, "solver_version", lambda: "")
+    assert prove(safe.Difference).verdict("left").evidence == "proved"
+    verdict = prove(safe.Popular).verdict("popular")
+    assert verdict.word == FLAGGED and verdict.advice.startswith("not proved (no solver)")
+
+
+@pytest.mark.slow
+def test_the_questions_are_the_same_under_every_hash_seed(tmp_path):
+    code = (
+        "from bloomish.analysis import check; from tests.analysis.proofs import safe\n"
+        "for program in (safe.Ban, safe.Tags, safe.AllAgree): check(program)"
+    )
+    asked = []
+    for seed in "12":
+        env = {**os.environ, "PYTHONHASHSEED": seed, "XDG_CACHE_HOME": str(tmp_path / seed)}
+        subprocess.run([sys.executable, "-c", code], env=env, check=True)
+        (answers,) = (tmp_path / seed).glob("bloomish/answers-*")
+        asked.append(answers.read_text())
+    assert asked[0] and asked[0] == asked[1]

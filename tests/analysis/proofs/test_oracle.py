@@ -1,0 +1,139 @@
+"""No run contradicts a proved verdict, and the runs do notice a prover that is wrong."""
+
+import random
+from typing import get_args
+
+import pytest
+
+from bloomish import compile, ir
+from bloomish.analysis import check
+from bloomish.analysis.logic.clauses import Encoder
+from bloomish.analysis.logic.formulas import FALSE, TRUE
+from bloomish.analysis.logic.solver import solve
+from bloomish.analysis.proofs import core, obligations, prover, rest, ticks
+from bloomish.notation.printer import program_text
+from tests.analysis.mutants import mutated
+from tests.analysis.nearmiss.shape import compiled
+from tests.analysis.proofs import generator, safe
+from tests.analysis.proofs.oracle import World, contradiction
+
+GROUP = 20
+
+
+def tested(program, externals, size, seed, **effort):
+    """Return the contradiction, or "" if runs confirm a green verdict, or else None."""
+    words = {
+        verdict.collection: (verdict.word, verdict.own or verdict.kind == "channel")
+        for verdict in check(program).verdicts
+        if verdict.word in ("monotone", "eventual", "convergent", "snapshot")
+        and not getattr(verdict, "assumes", ())
+    }
+    return contradiction(World(program, externals, size), words, seed, **effort) if words else None
+
+
+tested.__test__ = False
+
+
+def try_near_misses(seeds):
+    confirmed = 0
+    for seed in seeds:
+        program, externals, size = generator.near_miss(seed)
+        found = tested(program, externals, size, seed)
+        assert not found, f"seed {seed}: {found}\n{program_text(program)}"
+        confirmed += found is not None
+    assert confirmed, "no program had a green verdict and a run that came to rest"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first", range(0, 200, GROUP))
+def test_no_run_contradicts_a_proof(first):
+    try_near_misses(range(first, first + GROUP))
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("first", range(1_000, 21_000, 100))
+def test_no_run_of_many_programs_contradicts_a_proof(first):
+    try_near_misses(range(first, first + 100))
+
+
+@pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
+def test_everyday_idioms_are_proved_and_runs_agree(program):
+    (verdict,) = check(program).verdicts
+    assert (verdict.word, verdict.evidence) == (safe.WORDS[program], "proved")
+    made = compile(program)
+    assert tested(made.program, made.externals, 2 if program is safe.Tags else 1, 0) == ""
+
+
+def test_the_generator_has_a_mutation_for_each_kind_of_node():
+    kinds = {*generator.TERMS, *generator.LITERALS, ir.Atom}
+    assert kinds == {*get_args(ir.Expr), *get_args(ir.Literal)}
+
+
+@pytest.mark.parametrize("kind", [*generator.TERMS, *generator.LITERALS], ids=lambda k: k.__name__)
+def test_each_mutation_makes_valid_programs(kind):
+    change = generator.other_term if kind in generator.TERMS else generator.more_literals
+    rng, kinds = random.Random(0), [lambda program, rng: change(program, rng, (kind,))]
+    assert any(mutated(base.ir, rng, 3, kinds) != base.ir for base in generator.BASES)
+
+
+@pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
+def test_the_axioms_alone_prove_nothing(program, monkeypatch):
+    def checked(theory, goal, rlimit):
+        answer = solve(theory, goal, rlimit)
+        if answer.result == "unsat" and goal != FALSE:
+            assert solve(theory, TRUE, 20_000).result != "unsat"
+        return answer
+
+    monkeypatch.setattr(prover, "solve", checked)
+    assert not check(program).needs_coordination
+
+
+START = """
+class Near(Program):
+    peers = roster("node")
+    put, stop = input(k=int, v=int), input(k=int)
+    puts, stops = table(k=int, v=int), table(k=int)
+    puts(k, v) <= put(k, v)
+    stops(k) <= stop(k)
+"""
+BEST = Encoder._best
+FAULTS = {
+    "a batch is empty": (
+        (ticks.Node, "batch", lambda *args, **named: ticks.nothing),
+        "left = table(k=int); left(k) <= put(k, _) & notin(stops(k))",
+    ),
+    "a deletion does nothing": (
+        (ticks.Tick, "_after", ticks.Tick._content),
+        "left = table(k=int); left(k) <= put(k, _); left(k) <- stop(k)",
+    ),
+    "the least is taken for the greatest": (
+        (Encoder, "_best", lambda self, *args, **named: BEST(self, *args[:3], False)),
+        "low = scratch(v=int); low(min_(v)) <= puts(_, v); left = table(k=int);"
+        "left(0) <= low(v) & (v >= 1)",
+    ),
+    "no key has a conflict": (
+        (obligations, "_conflict", lambda *args: FALSE),
+        "left = table(k=Key(int), v=int); left(k, v) <= put(k, v)",
+    ),
+    "each use of a cell rises": (
+        (core._Cells, "check", lambda self: None),
+        "most = table(k=Key(int), v=Max(int)); most(k, v) <= put(k, v);"
+        "left = table(k=int, v=int); left(k, v) <= most(k, v)",
+    ),
+    "each table spreads": (
+        (rest, "spreads", lambda *args: iter(())),
+        "tell = channel(to=Address, k=int, v=int); puts(k, v) <= tell(_, k, v);"
+        "tell(to, k, v) <~ puts(k, v) & peers(to) & (v > 0);"
+        "left = output(v=int); left(v) <= puts(_, v)",
+    ),
+}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_runs_contradict_a_prover_with_a_fault(fault, monkeypatch):
+    planted, rules = FAULTS[fault]
+    made = compiled(f"{START}    {rules}\n")
+    size = 2 if "tell" in rules else 1
+    assert not tested(made.program, made.externals, size, 0)
+    monkeypatch.setattr(*planted)
+    assert tested(made.program, made.externals, size, 0, workloads=30)
