@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -37,7 +37,10 @@ def check(
 
 
 def analyse(
-    target: Checkable, replicas: int | Mapping[str, int] = 1, explain: bool = False
+    target: Checkable,
+    replicas: int | Mapping[str, int] = 1,
+    explain: bool = False,
+    judge: Callable[[Inference, dict[str, int]], Report] = prove,
 ) -> tuple[Inference, Report]:
     """Return the inference, which pictures and questions need, and the report."""
     source = loaded(target)
@@ -47,7 +50,7 @@ def analyse(
             for broken in broken_laws(program, externals):
                 raise broken.error()
     inference = infer(System(source.data), verbose=explain)
-    report = prove(inference, _replica_counts(source.data, replicas))
+    report = judge(inference, _replica_counts(source.data, replicas))
     apart = local_inputs(inference.system, report.replicas)
     return inference, replace(report, warnings=(*source.warnings, *report.warnings, *apart))
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bloomish.analysis.remembered import file_for, remembered
+from bloomish.analysis.remembered import PACKAGE, file_for, remembered
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.layout import INSERTED
 from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
 
@@ -49,24 +51,55 @@ def _coordinated(
     program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
 ) -> CompiledCluster:
     # The analysis takes half a second to import, and most processes of nodes do not need it.
-    from bloomish.analysis.coordinate import coordinate
+    from bloomish.analysis.coordinate import may_get_a_log, planned, with_proofs
 
-    coordinated = coordinate(program, spec.mechanism, log, nodes, spec.shards)
-    if coordinated.after.status:
-        raise BloomishError(f"{spec.text} cannot be coordinated: {_reasons(coordinated.plan)}")
-    return coordinated.deployed
+    found = planned(program, spec.mechanism, log, nodes, spec.shards)
+    refused = found.after.status
+    if refused or (
+        may_get_a_log(found.deployed, spec.mechanism)
+        and not _is_ours(target_of(spec, found.deployed))
+    ):
+        found = with_proofs(found, spec.mechanism, log, spec.shards)
+    if refused and found.after.status:
+        raise BloomishError(f"{spec.text} cannot be coordinated: {_reasons(found.plan)}")
+    return found.deployed
+
+
+def _is_ours(target: Target) -> bool:
+    """Return whether all rules are the library's own.  Its tests prove these."""
+    files = {rule.span.file for one in target.programs for rule in one.program.rules}
+    return all(Path(file).resolve().is_relative_to(PACKAGE / "programs") for file in files)
 
 
 def missing_coordination(target: Target) -> str:
-    """Return a warning if a target runs without the coordination that it needs, else ""."""
-    if target.spec.coordinate or all(one.program.service for one in target.programs):
-        return ""
-    from bloomish.analysis.checking import check
+    """Return a warning if a target runs without the coordination that it needs, else "".
 
-    verdicts = check(target).verdicts
-    names = [one.collection for one in verdicts if one.word == "needs coordination"]
+    A cluster waits for this at its start.  So the solver is asked only about what the inference
+    flags, or if coordination was asked for and none is inserted.
+    """
+    if all(one.program.service for one in target.programs):
+        return ""
+    if target.spec.coordinate and (_is_ours(target) or _has_insertions(target)):
+        return ""
+    from bloomish.analysis.checking import analyse
+    from bloomish.analysis.verdicts.proved import without_proof
+    from bloomish.analysis.verdicts.verdict import conclude
+
+    inference, report = analyse(target, judge=conclude)
+    names = [
+        one.collection
+        for one in report.verdicts
+        if one.word == "needs coordination" or target.spec.coordinate
+    ]
+    if names and not _is_ours(target):
+        names = without_proof(inference, names)
     if not names:
         return ""
+    if target.spec.coordinate:
+        return (
+            f"WARNING: nothing is inserted, and these are not proved: {', '.join(names)}\n"
+            f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
+        )
     # `check` judges SQL as SQL, which knows no nodes and no races.
     verb = "coordinate --plan" if target.spec.text.endswith(".sql") else "check"
     return (
@@ -74,6 +107,11 @@ def missing_coordination(target: Target) -> str:
         "  help: add `--coordinate`, or `coordinate=True` in Python; "
         f"`bloomish {verb} {target.spec.text}` says why"
     )
+
+
+def _has_insertions(target: Target) -> bool:
+    rules = (rule for one in target.programs for rule in one.program.rules)
+    return any(rule.origin.startswith(INSERTED) for rule in rules)
 
 
 def _reasons(plan: Plan) -> str:

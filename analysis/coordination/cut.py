@@ -25,7 +25,7 @@ from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.properties.contracts import within
-from bloomish.analysis.verdicts.verdict import conclude
+from bloomish.analysis.verdicts.proved import judged
 
 SOURCE, SINK = "source", "sink"
 UNSETTLED = 1_000.0
@@ -61,12 +61,14 @@ def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
     return Cut(tuple(dict.fromkeys(cut)), sum(rates.of(name) for name in cut))
 
 
-def still_open(inference: Inference, roles: Iterable[str]) -> dict[tuple[str, str], str]:
+def still_open(
+    inference: Inference, roles: Iterable[str], proved: bool = False
+) -> dict[tuple[str, str], str]:
     """Return what has to be cut as well, after a first insertion: (role, collection) -> why.
 
     A rule may read ordered and unordered rows together.  Then the unordered ones need the log too.
     """
-    unguarded = conclude(inference, inference.system.sizes).unguarded
+    unguarded = judged(inference, proved).unguarded
     more: dict[tuple[str, str], str] = {}
     for role in roles:
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)

@@ -81,6 +81,14 @@ class Proposal:
 
 
 @dataclass(frozen=True, slots=True)
+class Unproved:
+    """A collection that has no proof after the insertions, and what is missing."""
+
+    collection: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
 class Plan:
     """All insertions, refusals and proposals for one target."""
 
@@ -88,6 +96,10 @@ class Plan:
     insertions: tuple[Insertion, ...] = ()
     refusals: tuple[Refusal, ...] = ()
     proposals: tuple[Proposal, ...] = ()
+    not_proved: tuple[Unproved, ...] = ()
+    """What `check` flags in the result, although no rule is left for which to insert anything."""
+    needless: bool = False
+    """Whether `check` proves the target without the insertions."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,7 @@ from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.verdict import conclude
+from bloomish.analysis.verdicts.proved import judged
 from bloomish.notation.cluster import CompiledCluster
 
 Pass = Callable[[CompiledCluster, Inference, Report, Sequence[Point]], Inserted]
@@ -54,6 +54,8 @@ class Request:
     """The only mechanism to insert; None: the cheapest that works."""
     log: LogKind = "paxos"
     shards: int = 1
+    proved: bool = False
+    """Whether proofs decide what is settled.  Otherwise the inference does, without a solver."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,10 +85,10 @@ class Analysed:
     report: Report
 
 
-def analysed(deployed: CompiledCluster) -> Analysed:
+def analysed(deployed: CompiledCluster, proved: bool = False) -> Analysed:
     """Analyse a deployment."""
     inference = infer(System(deployed.deployment))
-    return Analysed(deployed, inference, conclude(inference, inference.system.sizes))
+    return Analysed(deployed, inference, judged(inference, proved))
 
 
 @dataclass(slots=True)
@@ -216,7 +218,7 @@ def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
             break
         result = now
         if step.insertions:
-            result = analysed(without_unused_channels(now.deployed, step.deployed))
+            result = analysed(without_unused_channels(now.deployed, step.deployed), request.proved)
         if not _helps(now, result, mine):
             given_up |= {(p.role, p.rule) for p in mine}
             continue
@@ -277,6 +279,8 @@ def _passes(request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
     return {
         "delivery": insert_deliveries,
         "seal": partial(insert_seals, coarse=strategy.never_seal_by),
-        "consensus": partial(insert_logs, log=request.log, shards=request.shards),
+        "consensus": partial(
+            insert_logs, log=request.log, shards=request.shards, proved=request.proved
+        ),
         "atomic commit": partial(insert_transactions, log=request.log),
     }

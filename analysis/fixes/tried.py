@@ -80,7 +80,9 @@ def _both(first: Fix, second: Fix) -> Fix:
     return Fix("rewrite", text, edits=(*first.edits, *second.edits), promises=True)
 
 
-def _settling(proposed: list[Fix], settles: Callable[[Fix], bool], tries: Iterator[int]) -> list[Fix]:
+def _settling(
+    proposed: list[Fix], settles: Callable[[Fix], bool], tries: Iterator[int]
+) -> list[Fix]:
     found: list[Fix] = []
     edited: list[set[tuple[str, str]]] = []
     for fix in proposed:

@@ -15,6 +15,10 @@ from bloomish.analysis.result import Point
 from bloomish.ir.errors import counted, where
 
 WIDTH = 100
+NEEDLESS = (
+    "`check` proves that the program needs none of this. It is inserted because nodes may have "
+    "stored data with it. Run a new cluster without `--coordinate`."
+)
 
 
 def render(coordinated: Coordinated) -> str:
@@ -41,7 +45,12 @@ def _warnings(coordinated: Coordinated) -> list[str]:
 def _lines(coordinated: Coordinated) -> Iterator[str]:
     plan = coordinated.plan
     yield from (f"warning: {warning}" for warning in _warnings(coordinated))
-    free = [v for v in coordinated.before.verdicts if v.word != "needs coordination"]
+    gaps = {gap.collection for gap in plan.not_proved}
+    free = [
+        verdict
+        for verdict in coordinated.before.verdicts
+        if verdict.word != "needs coordination" and verdict.collection not in gaps
+    ]
     for word in dict.fromkeys(verdict.word for verdict in free):
         names = ", ".join(verdict.collection for verdict in free if verdict.word == word)
         yield from _wrapped(f"needs nothing ({word}): {names}", "  ")
@@ -60,6 +69,13 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
         yield ""
     if plan.refusals:
         yield "If the program settles this itself, as a protocol does, say so: `protocol(by=...)`."
+        yield ""
+    for gap in plan.not_proved:
+        yield from _wrapped(f"{gap.collection}: {gap.why}", "  ")
+    if plan.not_proved:
+        yield from ("`check --coordinate` flags these. Test them with `sim --coordinate`.", "")
+    if plan.needless:
+        yield from _wrapped(NEEDLESS, "")
         yield ""
     if plan.proposals:
         yield "Cheaper, if the program may change:"
@@ -121,4 +137,5 @@ def _summary(coordinated: Coordinated) -> str:
     before = sum(v.word == "needs coordination" for v in coordinated.before.verdicts)
     after = sum(v.word == "needs coordination" for v in coordinated.after.verdicts)
     needed = f"{counted(before, 'collection')} needed coordination"
-    return f"{coordinated.plan.name}: {needed}, {after or 'none'} now"
+    gaps = f"; {len(coordinated.plan.not_proved)} not proved" if coordinated.plan.not_proved else ""
+    return f"{coordinated.plan.name}: {needed}, {after or 'none'} now{gaps}"

@@ -6,6 +6,7 @@ order, their paths and their fixes.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import cached_property
 
@@ -18,7 +19,7 @@ from bloomish.analysis.result import Point, Report, Verdict, Word
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, Judgement, assumptions, gap_text
 from bloomish.analysis.verdicts.gaps import Gaps
-from bloomish.analysis.verdicts.verdict import LOSSY, MAY_BE_OWN, Answer, Judge
+from bloomish.analysis.verdicts.verdict import LOSSY, MAY_BE_OWN, Answer, Judge, conclude
 
 SPLIT = "the replicas hold different rows: some commands change only one of them"
 
@@ -28,6 +29,17 @@ def prove(inference: Inference, replicas: dict[str, int]) -> Report:
     report = _Proving(inference, replicas).report()
     modes = {verdict.collection: verdict.mode for verdict in report.verdicts}
     return replace(report, modes=report.modes | modes)
+
+
+def judged(inference: Inference, proved: bool) -> Report:
+    """Return the report on a deployment, from proofs or from the inference alone."""
+    return (prove if proved else conclude)(inference, inference.system.sizes)
+
+
+def without_proof(inference: Inference, ids: Iterable[str]) -> list[str]:
+    """Return those of some collections that need coordination.  The others are not looked at."""
+    judge = _Proving(inference, inference.system.sizes)
+    return [id for id in ids if judge._verdict(id, {}).word == FLAGGED]
 
 
 class _Proving(Judge):

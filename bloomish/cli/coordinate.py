@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from bloomish import ir
-from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordinate import Coordinated, with_gaps
 from bloomish.analysis.coordinate import coordinate as insert
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.load import missing_coordination
@@ -89,7 +89,7 @@ def coordinate(
             "  help: to keep the coordination of a program, write it to a file with -o"
         )
     coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
-    coordinated = _without_refuted(coordinated, loaded)
+    coordinated = with_gaps(_without_refuted(coordinated, loaded), loaded, replicas)
     only_plan = plan or form == "json"
     if form == "json":
         click.echo(json.dumps(as_data(coordinated), ensure_ascii=False, indent=2))
@@ -105,6 +105,8 @@ def coordinate(
         _write(output, coordinated.deployed.deployment)
     elif not only_plan:
         click.echo(printed(coordinated.deployed.deployment), nl=False)
+        for gap in coordinated.plan.not_proved:
+            click.echo(f"bloomish: {gap.collection}: {gap.why}", err=True)
     return 0
 
 

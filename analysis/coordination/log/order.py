@@ -69,7 +69,7 @@ from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.verdict import conclude
+from bloomish.analysis.verdicts.proved import judged
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
@@ -129,17 +129,19 @@ def insert_logs(
     points: Sequence[Point],
     log: LogKind = "paxos",
     shards: int = 1,
+    proved: bool = False,
 ) -> Inserted:
     """Insert a log for every role that has some of these points of order.
 
-    With `shards`, several logs share the work, if the rules keep to one key.
+    With `shards`, several logs share the work, if the rules keep to one key.  With `proved`, a
+    point is settled only by a proof.
     """
     deployed = before
     insertions: list[Insertion] = []
     refusals: list[Refusal] = []
     for role, (mine, goals) in _by_role(inference, points).items():
-        step = _order(deployed, inference, role, mine, goals, log, shards)
-        if open_points := _left_open(step, role, mine):
+        step = _order(deployed, inference, role, mine, goals, log, shards, proved)
+        if open_points := _left_open(step, role, mine, proved):
             # The log does not help these points, so it must not be inserted because of them.
             refusals += (
                 refused(point, inference, goals, late=late) for point, late in open_points.items()
@@ -148,14 +150,16 @@ def insert_logs(
             step = Inserted(deployed)
             if rest:
                 _, goals = _by_role(inference, rest)[role]
-                step = _order(deployed, inference, role, rest, goals, log, shards)
+                step = _order(deployed, inference, role, rest, goals, log, shards, proved)
         deployed = step.deployed
         insertions += step.insertions
         refusals += step.refusals
     return Inserted(deployed, tuple(insertions), tuple(refusals))
 
 
-def _left_open(step: Inserted, role: str, points: Sequence[Point]) -> dict[Point, bool]:
+def _left_open(
+    step: Inserted, role: str, points: Sequence[Point], proved: bool
+) -> dict[Point, bool]:
     """Return the points that the inserted log leaves flagged.
 
     The value says whether their rules are out of step with the log.
@@ -164,12 +168,9 @@ def _left_open(step: Inserted, role: str, points: Sequence[Point]) -> dict[Point
         return {}
     after = infer(System(step.deployed.deployment))
     late = {after.system.units[id].rule.name for id in after.known.pace.late}
-    open_ = conclude(after, after.system.sizes).unguarded
-    flagged = {point.rule for point in open_ if point.role == role}
+    open_ = {point.rule for point in judged(after, proved).unguarded if point.role == role}
     return {
-        point: point.rule in late
-        for point in points
-        if point.role == role and point.rule in flagged
+        point: point.rule in late for point in points if point.role == role and point.rule in open_
     }
 
 
@@ -230,6 +231,7 @@ def _order(
     goals: Sequence[Unit],
     kind: LogKind,
     shards: int,
+    proved: bool,
 ) -> Inserted:
     """Insert a log at one role, before the rules `goals`."""
     system = inference.system
@@ -247,15 +249,17 @@ def _order(
         waiting = settled(deployed, after, role, paths, ORIGIN)
         if waits := waiting is not deployed:
             deployed, after = waiting, infer(System(waiting.deployment))
-        more = {at[1]: why for at, why in still_open(after, [role]).items() if at[1] not in entries}
+        uncut = still_open(after, [role], proved)
+        more = {at[1]: why for at, why in uncut.items() if at[1] not in entries}
         if not more:
             break
         entries += more
         reasons += more.values()
-    if not waits and _is_flagged(after, role):
-        waiting = settled(deployed, after, role, paths, ORIGIN, unproved=True)
+    if not waits and _is_flagged(after, role, proved):
+        unproved = proved or bool(after.known.pace.goes_on(role))
+        waiting = settled(deployed, after, role, paths, ORIGIN, unproved)
         if waiting is not deployed and not _is_flagged(
-            later := infer(System(waiting.deployment)), role
+            later := infer(System(waiting.deployment)), role, proved
         ):
             deployed, after = waiting, later
     if why := _breaks_a_join(inference, role, entries):
@@ -285,8 +289,8 @@ def _order(
     return Inserted(deployed, (insertion,))
 
 
-def _is_flagged(after: Inference, role: str) -> bool:
-    return any(point.role == role for point in conclude(after, after.system.sizes).unguarded)
+def _is_flagged(after: Inference, role: str, proved: bool) -> bool:
+    return any(point.role == role for point in judged(after, proved).unguarded)
 
 
 def _apart(

@@ -34,7 +34,7 @@ def settled(
     """
     pace, system = after.known.pace, after.system
     rules = pace.goes_on(role)
-    late = (unproved and bool(rules)) or any(system.units[id].role == role for id in pace.late)
+    late = unproved or any(system.units[id].role == role for id in pace.late)
     if not late or any(_may_not_end(after, unit) for unit in rules):
         return deployed
     for path in paths:
