@@ -37,7 +37,7 @@ from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain
 from bloomish.analysis.proofs.core import to_all
 from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, atoms, reach
 from bloomish.checks.ephemeral import is_volatile
-from bloomish.checks.type_relations import STR
+from bloomish.checks.type_relations import ADDRESS, STR
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions, walk
 
@@ -122,7 +122,7 @@ class Question(Encoder):
     ) -> Term:
         collection, known = place.collection, [*self._promised(place, node, row)]
         if collection.kind == "channel" and not place.makers and not place.facts:
-            if carrier(collection.columns[0].type) == STR:
+            if _is_addressed(place):
                 known.append(equal(row[0], node))
             if (collection.wire or place.name) == barred[0]:
                 first = bool(_receivers(place.senders))  # who got one copy shows that all were sent
@@ -207,12 +207,15 @@ class Question(Encoder):
         """Return any rows that the origin allows.  If they are `keyed`, no two have one key."""
         theory, collection = self.theory, place.collection
         plain = plain_places(collection)
-        key = [i for i in plain if i in place.key or not keyed]
+        own = {0: here} if _is_addressed(place) else {}  # one variable less saves many steps
+        key = [i for i in plain if (i in place.key or not keyed) and i not in own]
         sorts = dict(zip(plain, self.sorts(collection), strict=True))
         ks = theory.variables(sorts[i] for i in key)
         xs, name = theory.variables(sorts.values()), next(self.ticks)
 
         def at(i: object, row: Sequence[Term], sort: str) -> Term:
+            if i in own:
+                return here
             return theory.unknown((name, i), [row[plain.index(k)] for k in key], sort)  # type: ignore[arg-type]
 
         def cell(i: int) -> Callable[..., Value]:
@@ -243,6 +246,12 @@ class Question(Encoder):
         rest = (equal(x, at(i, xs, x.sort)) for i, x in zip(plain, xs, strict=True) if i not in key)
         has_row = theory.define(xs, and_(at("has", xs, "Bool"), *rest))
         return Relation(has_row, {i: cell(i) for i in cell_places(collection)})
+
+
+def _is_addressed(place: Place) -> bool:
+    """Return whether each row of a place has the address of its node in the first column."""
+    received = place.collection.kind == "channel" and not place.makers and not place.facts
+    return received and place.collection.columns[0].type in (ADDRESS, STR)
 
 
 def _receivers(senders: Sequence[Place]) -> str:
