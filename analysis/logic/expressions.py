@@ -15,7 +15,10 @@ from bloomish.analysis.logic.formulas import (
     apply,
     compare,
     equal,
+    forall,
     if_,
+    implies,
+    is_positive_number,
     not_,
     number,
     or_,
@@ -157,9 +160,29 @@ class Scope:
             return Value(and_(not_(bottom), _order(op, left, right)), BOOL)
         if types == {INT} and (exact := self._whole(op, left.term, right.term)):
             return Value(exact, INT, bottom)
+        if numbers and (scaled := self._scaled(op, left, right)):
+            return scaled._replace(bottom=bottom)
         result = ANY if not numbers else FLOAT if op == "/" or FLOAT in types else INT
         unknown_value = values.unknown(op, [left, right], STR if types == {STR} else result)
         return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
+
+    def _scaled(self, op: str, left: Value, right: Value) -> Value | None:
+        """Return a product with a positive number, or a quotient by one.  Both keep the order."""
+        values, theory = self.values, self.values.theory
+        if op == "*" and is_positive_number(left.term):
+            left, right = right, left
+        if op not in ("*", "/", "//") or values.whole == "Int" or not is_positive_number(right.term):
+            return None
+        whole = op != "/" and left.type == right.type == INT
+        if whole and op == "*":
+            return Value(apply(op, left.term, right.term, sort="Real"), INT)
+        key = (op, left.type, right.type, right.term)
+        scale = theory.function(["Real"], "Real", key)
+        if theory.first_time(key):
+            x, y = theory.variables(["Real", "Real"])
+            rises = implies(compare("<=", x, y), compare("<=", scale(x), scale(y)))
+            theory.assume(forall([x, y], rises, [scale(x), scale(y)]))
+        return Value(scale(left.term), INT if whole else FLOAT)
 
     def _whole(self, op: str, a: Term, b: Term) -> Term | None:
         """Return arithmetic on ints as Python computes it, or None if it is unknown."""

@@ -5,6 +5,7 @@ Symbols are named by a counter.  So equal questions have equal text, which is th
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from fractions import Fraction
 from itertools import count
@@ -34,6 +35,11 @@ def number(value: int | Fraction, sort: Sort = "Real") -> Term:
     top, bottom = abs(value.numerator), value.denominator
     text = str(top) if sort == "Int" else f"{top}.0" if bottom == 1 else f"(/ {top}.0 {bottom}.0)"
     return Term(f"(- {text})" if value < 0 else text, sort)
+
+
+def is_positive_number(term: Term) -> bool:
+    """Return whether a term is a real numeral above 0, and within the range of floats."""
+    return bool(re.fullmatch(r"[1-9]\d{,300}\.0|\(/ \d+\.0 \d+\.0\)", term.text))
 
 
 def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) -> Term:

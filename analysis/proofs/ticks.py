@@ -6,6 +6,7 @@ could derive them.  This holds in every run, so it needs no induction.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from itertools import count
@@ -69,6 +70,23 @@ class Question(Encoder):
         """Return exactly the rows of a rule that reads constants alone, which all nodes share."""
         node = Node(self, role)
         return node.clause(rule, node.constants)
+
+    def clause(self, rule: ir.Rule, moment: Moment) -> Clause:
+        """Return the rows of a rule.  One with aggregates has a row for each group, by name.
+
+        The name hides the other variables of the body, over which the solver would go in circles.
+        """
+        rows = super().clause(rule, moment)
+        if moment.tick is None or not rows.variables or not mentions(rule, ir.Aggregate):
+            return rows
+        texts = (term.text for value in rows.row for term in (value.term, value.bottom))
+        shown = {*re.findall(r"\w+", " ".join(texts))}
+        group = [x for x in rows.variables if x.text in shown]
+        has = self.theory.function((x.sort for x in group), "Bool")(*group)
+        some = exists([x for x in rows.variables if x not in group], rows.condition)
+        self.theory.assume(forall(rows.variables, implies(rows.condition, has)))
+        self.theory.assume(forall(group, implies(has, some), [has]))
+        return Clause(group, has, rows.row)
 
     def row(self, place: Place) -> list[Term]:
         """Return unknown constants for the plain columns of a place."""

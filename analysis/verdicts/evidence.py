@@ -19,7 +19,7 @@ from bloomish.analysis.proofs.prover import Effort, Gap, Proof, Prover, by, ever
 from bloomish.analysis.result import Assumption, Word, assumption_text
 
 FLAGGED: Word = "needs coordination"
-HOPELESS = 50_000
+HOPELESS = 150_000
 """The solver's steps for a question about what the inference flags.  Few of these have a proof."""
 
 
