@@ -171,7 +171,11 @@ class Scope:
         values, theory = self.values, self.values.theory
         if op == "*" and is_positive_number(left.term):
             left, right = right, left
-        if op not in ("*", "/", "//") or values.whole == "Int" or not is_positive_number(right.term):
+        if (
+            op not in ("*", "/", "//")
+            or values.whole == "Int"
+            or not is_positive_number(right.term)
+        ):
             return None
         whole = op != "/" and left.type == right.type == INT
         if whole and op == "*":

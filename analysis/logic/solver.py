@@ -23,6 +23,9 @@ Result = Literal["unsat", "sat", "unknown", "no solver"]
 CACHE_BYTES = 4_000_000
 """A cache file of this size is started anew."""
 
+Search = Literal["plain", "narrow", "wide"]
+"""How z3 searches.  The last two simplify first, and "narrow" instantiates fewer quantifiers."""
+
 
 class Answer(NamedTuple):
     """What the solver says, and how many steps it took.  Only "unsat" is a proof."""
@@ -31,20 +34,22 @@ class Answer(NamedTuple):
     steps: int = 0
 
 
-def solve(theory: Theory, goal: Term, rlimit: int) -> Answer:
+def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> Answer:
     """Return whether the axioms and the goal can hold together, within `rlimit` steps."""
     if goal == FALSE:
         return Answer("unsat")
     if not solver_version():
         return Answer("no solver")
     script = theory.script((*theory.axioms, goal))
-    if _unfolded(script) > rlimit:  # z3 does not count the steps that reading it takes
+    if (
+        search != "plain" and _unfolded(script) > rlimit
+    ):  # z3 does not count the steps that reading it takes
         return Answer("unknown")
-    digest = blake2b(f"{rlimit}\n{script}".encode(), digest_size=16).hexdigest()
+    digest = blake2b(f"{rlimit} {search}\n{script}".encode(), digest_size=16).hexdigest()
     file = _cache_file()
     known = _answers(file)
     if digest not in known:
-        known[digest] = answer = _run(script, rlimit)[0]
+        known[digest] = answer = _run(script, rlimit, search)[0]
         with suppress(OSError):
             file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             with file.open("a") as lines:
@@ -92,13 +97,18 @@ def _answers(file: Path) -> dict[str, Answer]:
     return known
 
 
-def _run(script: str, rlimit: int) -> tuple[Answer, Any]:
+def _run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, Any]:
     import z3  # late: it takes a tenth of a second, and the cache may know all answers
 
     context = z3.Context()
     # Without relevancy, the solver instantiates quantifiers for all terms, and proves more.
-    search = z3.With(z3.Tactic("smt", context), relevancy=0, random_seed=0)
-    solver = z3.Then("simplify", "qe-light", search, ctx=context).solver()
+    options = {"relevancy": 2 if search == "narrow" else 0, "random_seed": 0}
+    if search == "plain":
+        solver = z3.SimpleSolver(ctx=context)
+        solver.set(**options)
+    else:
+        smt = z3.With(z3.Tactic("smt", context), **options)
+        solver = z3.Then("simplify", "qe-light", smt, ctx=context).solver()
     solver.set(rlimit=rlimit)
     solver.from_string(script)
     result = str(solver.check())

@@ -13,6 +13,8 @@ from bloomish.ir.walk import walk
 
 KEPT = "kept by a frame rule"
 """The `doc` of a channel or input that keeps its rows."""
+EVER = "@ever"
+"""Ends the name of a made-up table with all rows that a cursor's buffer ever gets, by number."""
 
 
 def are_names(args: Sequence[ir.HeadArg]) -> bool:
@@ -77,6 +79,20 @@ def with_tables(program: ir.Program) -> ir.Program:
     return replace(program, collections=tuple(collections.values()), rules=tuple(rules))
 
 
+def without_repeats(program: ir.Program) -> ir.Program:
+    """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing."""
+    losing = {rule.head for rule in program.rules if rule.op in ("<-", "<+-")}
+    tables = {c.name for c in program.collections if c.kind == "table" and not cell_places(c)}
+
+    def plain(rule: ir.Rule) -> ir.Rule:
+        if rule.op != "<+" or rule.head not in tables - losing or not are_names(rule.args):
+            return rule
+        own = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
+        return replace(rule, body=tuple(literal for literal in rule.body if literal != own))
+
+    return replace(program, rules=tuple(map(plain, program.rules)))
+
+
 class Steps(NamedTuple):
     """The rows that a cursor passes.  `alone` says that its table has only one cursor."""
 
@@ -92,6 +108,7 @@ def with_cursors(program: ir.Program) -> tuple[ir.Program, dict[str, Steps]]:
     `k` and `n`.  So it passes each row from its start up to the first gap, in one tick.
     """
     found: dict[str, Steps] = {}
+    program = replace(program, rules=tuple(_through_view(program, r) for r in program.rules))
     for written in [rule for rule in program.rules if rule.op == "<+-" and len(rule.body) == 2]:
         collections, rule = (
             {c.name: c for c in program.collections},
@@ -113,8 +130,89 @@ def with_cursors(program: ir.Program) -> tuple[ir.Program, dict[str, Steps]]:
             ),
         )
         alone = not any(isinstance(arg, ir.Var) for arg in at.args[:-1])
-        found[name] = Steps(rows.collection, at.collection, alone)
+        program, kept = _with_all_rows(program, at, rows, name)
+        found[name] = Steps(kept, at.collection, alone)
     return program, found
+
+
+def _through_view(program: ir.Program, rule: ir.Rule) -> ir.Rule:
+    """Let a rule that removes rows read a counter and a table, not the view that joins them."""
+    for atom in filter(is_positive, rule.body if rule.op in ("<-", "<+-") else ()):
+        makers = [one for one in program.rules if one.head == atom.collection]
+        if len(makers) != 1 or makers[0].op != "<=" or atom.at is not None:
+            continue
+        (view,) = makers
+        joined = [one for one in view.body if is_positive(one) and one.at is None]
+        if len(joined) != 2 or len(view.body) != 2 or not are_names(view.args):
+            continue
+        collections = {c.name: c for c in program.collections}
+        named: dict[ir.HeadArg, ir.Expr] = dict(zip(view.args, atom.args, strict=True))
+        args = [
+            arg for one in joined for arg in one.args if not isinstance(arg, (ir.Const, ir.Wild))
+        ]
+        counters = {
+            one.head
+            for one in program.rules
+            if one.op == "<+-" and one.args and isinstance(one.args[-1], ir.Binary)
+        }
+        if (
+            collections[view.head].kind == "scratch"
+            and any(one.collection in counters for one in joined)
+            and not any(facts.collection == view.head for facts in program.facts)
+            and not any(cell_places(collections[one.collection]) for one in (atom, *joined))
+            and all(c.type != ir.Plain("float") for c in collections[view.head].columns)
+            and all(
+                isinstance(named.get(x), ir.Var) or (named.get(x), args.count(x)) == (ir.Wild(), 1)
+                for x in args
+            )
+        ):
+            inner = (replace(a, args=tuple(named.get(x, x) for x in a.args)) for a in joined)
+            rest = (literal for literal in rule.body if literal != atom)
+            return replace(rule, body=tuple(dict.fromkeys((*rest, *inner))))
+    return rule
+
+
+def _with_all_rows(
+    program: ir.Program, at: ir.Atom, rows: ir.Atom, step: str
+) -> tuple[ir.Program, str]:
+    """Return the program with a table that has all rows that a cursor passes, and its name.
+
+    A buffer may lose the rows that its cursor has reached, and need not declare the number as its
+    key.  Then the table is a new one, which loses nothing and has that key.
+    """
+    table = next(c for c in program.collections if c.name == rows.collection)
+    places = {i for i, arg in enumerate(rows.args) if arg in at.args}
+    own = [rule for rule in program.rules if rule.head == table.name]
+    keyed = places.issuperset(
+        {i for i, column in enumerate(table.columns) if column.key} or range(len(rows.args))
+    )
+
+    def is_passed(rule: ir.Rule) -> bool:
+        number = rule.args[rows.args.index(at.args[-1])]
+        key = [rule.args[rows.args.index(x)] if x in rows.args else x for x in at.args[:-1]]
+        for atom in (one for one in rule.body if is_positive(one) and one.at is None):
+            if atom.collection == step and all(atom.args[i] == rule.args[i] for i in places):
+                return rule.op == "<-"
+            if atom.collection == at.collection and [*atom.args[:-1]] == key:
+                tests = (("<", number, atom.args[-1]), (">", atom.args[-1], number))
+                if any(ir.Condition(ir.Binary(*test)) in rule.body for test in tests):  # type: ignore[arg-type]
+                    return rule.op == "<-"
+        return False
+
+    passed = [rule for rule in own if rule.op == "<-" and is_passed(rule)]
+    same = keyed and (not passed or any(rule.op == "<+-" for rule in own))
+    if same or any(table.name in guard.ordered for guard in program.guards):
+        return program, table.name
+    name = step + EVER
+    columns = tuple(replace(column, key=i in places) for i, column in enumerate(table.columns))
+    copies = (replace(rule, head=name) for rule in own if rule not in passed)
+    facts = (replace(f, collection=name) for f in program.facts if f.collection == table.name)
+    return replace(
+        program,
+        collections=(*program.collections, replace(table, name=name, columns=columns)),
+        rules=(*program.rules, *copies),
+        facts=(*program.facts, *facts),
+    ), name
 
 
 def _with_its_key(program: ir.Program, rule: ir.Rule) -> ir.Rule:
@@ -157,6 +255,7 @@ def _advanced(
     used = [arg for arg in rows.args if arg != ir.Wild()]
     places = {i for i, arg in enumerate(rows.args) if arg in names}
     unique = {i for i, column in enumerate(table.columns) if column.key} or range(len(rows.args))
+    overwritten = any(one.head == table.name and one.op == "<+-" for one in program.rules)
     is_log = any(table.name in guard.ordered for guard in program.guards)
     starts = [row for facts in program.facts if facts.collection == rule.head for row in facts.rows]
     others = [one for one in program.rules if one.head == rule.head and one.name != rule.name]
@@ -167,7 +266,7 @@ def _advanced(
         and are_names(names)
         and are_names(used)
         and {n, *names} <= {*used}
-        and (is_log or places.issuperset(unique))
+        and (is_log or places.issuperset(unique) or not overwritten)
         and not cell_places(table)
         and all(facts.at is None for facts in program.facts if facts.collection == rule.head)
         and all(ir.Const(x) == k or k in names for row in starts for x, k in zip(row, key))  # noqa: B905

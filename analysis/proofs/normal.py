@@ -14,7 +14,13 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import cell_places, plain_places
-from bloomish.analysis.proofs.forms import KEPT, with_cursors, with_first_tick, with_tables
+from bloomish.analysis.proofs.forms import (
+    KEPT,
+    with_cursors,
+    with_first_tick,
+    with_tables,
+    without_repeats,
+)
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
@@ -80,6 +86,11 @@ class Place:
         """Whether it has the snapshots of a log.  The log promises that they are settled."""
         return bool(self.sequence and self.promise) and self.name.endswith(".installed")
 
+    @property
+    def is_step(self) -> bool:
+        """Whether it has the row that the only cursor of a table passes: at most one in a tick."""
+        return bool(self.sequence) and not self.promise
+
     @cached_property
     def loses_rows(self) -> bool:
         return any(rule.op in REMOVING for rule in self.rules)
@@ -104,7 +115,9 @@ class Role:
     def __init__(self, name: str, program: ir.Program, given: Container[str]) -> None:
         self.name, self.written = name, program
         self.events = ephemeral_collections(program)
-        program, steps = with_cursors(_with_sends(with_tables(with_first_tick(program))))
+        program, steps = with_cursors(
+            _with_sends(without_repeats(with_tables(with_first_tick(program))))
+        )
         self.program, self.checker = program, RuleChecker(program)
         self.places = {
             c.name: Place(

@@ -186,7 +186,8 @@ def key_by_origin(question: Question, place: Place) -> Failures:
 def key_by_tick(question: Question, place: Place) -> Failures:
     """Show that no tick has a conflict in a place, or in its next state."""
     node = Node(question, place.role)
-    for rows in _moments(place, Tick(node, node.state, node.batch())):
+    batch, steps = node.batch(), _one_row(question, [p for p in slice_of(place) if p.is_step])
+    for rows in _moments(place, Tick(node, node.state, lambda one: steps(one) or batch(one))):
         yield _conflict(question, place, rows.has)
 
 

@@ -13,11 +13,11 @@ from typing import Any, NamedTuple, TypeVar
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import cell_places, plain_places
-from bloomish.analysis.logic.solver import solve
+from bloomish.analysis.logic.solver import Search, solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs import obligations, rest
 from bloomish.analysis.proofs.core import Core, is_ignored, to_all
-from bloomish.analysis.proofs.forms import are_names
+from bloomish.analysis.proofs.forms import EVER, are_names
 from bloomish.analysis.proofs.normal import (
     REMOVING,
     Normal,
@@ -37,6 +37,8 @@ from bloomish.ir.walk import mentions
 
 RULES, NESTING = 40, 50
 """The most rules in one question, and the most proofs that wait for each other."""
+SEARCHES: tuple[Search, ...] = ("narrow", "wide")
+"""Each finds proofs that the other one misses."""
 REASONS = {"sat": "no proof", "unknown": "limit reached", "no solver": "no solver"}
 
 
@@ -45,7 +47,7 @@ class Effort:
     """The solver's steps for the next question, and for all further questions about a program."""
 
     rlimit: int = 600_000
-    left: int = 30_000_000
+    left: int = 40_000_000
 
 
 class Gap(NamedTuple):
@@ -150,8 +152,11 @@ class Prover:
             for failure in obligation(question, *(args or [place])):
                 if self.effort.left <= 0:
                     return missing(fact, place, "limit reached")
-                answer = solve(question.theory, failure, self.effort.rlimit)
-                self.effort.left -= answer.steps
+                for search in SEARCHES:
+                    answer = solve(question.theory, failure, self.effort.rlimit, search)
+                    self.effort.left -= answer.steps
+                    if answer.result != "unknown":
+                        break
                 if answer.result != "unsat":
                     return missing(fact, place, REASONS[answer.result])
         except Unsupported as reason:
@@ -388,6 +393,7 @@ class Prover:
         """Prove that no key conflict rejects a row for these places, or stops their nodes."""
         wanted = dict.fromkeys(places)
         keyed = dict.fromkeys(one for place in wanted for one in self._rejecting.get(place, ()))
+        keyed |= dict.fromkeys(place for place in wanted if place.name.endswith(EVER))
         firsts = {place.role: next(iter(place.role.places.values())) for place in wanted}
         return every(chain(map(self._key, keyed), map(self._never_stops, firsts.values())))
 
@@ -421,6 +427,7 @@ class Prover:
                 for place in role.places.values()
                 if (place.rules or (place.senders and not place.given))
                 and not self._is_cursor(place)
+                and not place.name.endswith(EVER)  # no node has it, so it rejects nothing
                 if not place.constant  # a conflict there stops the first tick of every run
                 if not set(plain_places(place.collection)) <= set(place.key)
             ]
@@ -429,6 +436,9 @@ class Prover:
 
     @_once("ACCEPTS")
     def _key(self, place: Place) -> Proof:
+        if place.name.endswith(EVER):
+            return self._solve("ACCEPTS", place, obligations.key_by_origin)
+
         def attempts() -> Iterator[Proof]:
             grouped = _is_grouped(place)
             if grouped and (not place.table or place.rules[0].op == "<+-"):
@@ -438,7 +448,7 @@ class Prover:
             )
             if all(guards):
                 yield by("promise", *guards)
-            if self._is_ordered(slice_of(place), by_log=True):  # all replicas skip the same command
+            if self.is_ordered(slice_of(place), by_log=True):  # all replicas skip the same command
                 yield by("log")
             if place.table and not place.arrives and not place.loses_rows:
                 # If no rule takes a row back, the table holds what they derive at one moment.
@@ -458,7 +468,13 @@ class Prover:
                     )
                     yield every([rising, alone])
             yield self._solve("ACCEPTS", place, obligations.key_by_origin)
-            yield self._ticks("ACCEPTS", place, obligations.key_by_tick)
+            numbered = (rows for one in slice_of(place) if one.is_step for rows in one.needs)
+            yield every(
+                [
+                    self._ticks("ACCEPTS", place, obligations.key_by_tick),
+                    *(self._key(rows) for rows in numbered if rows.name.endswith(EVER)),
+                ]
+            )
 
         return first(attempts(), "ACCEPTS", place)
 
@@ -478,7 +494,7 @@ class Prover:
 
     # ------------------------------------------------------------------ LOGGED
 
-    def _is_ordered(self, places: Iterable[Place], by_log: bool = False) -> bool:
+    def is_ordered(self, places: Iterable[Place], by_log: bool = False) -> bool:
         """Return whether places follow from one log or cursor and from constants alone."""
         places = [*places]
         sources = [place for place in places if place.arrives]
@@ -493,7 +509,7 @@ class Prover:
     def logged(self, place: Place) -> Proof:
         """Prove that a place follows from the commands of a log, however many ticks lie between."""
         places, role = slice_of(place), place.role
-        if not self._is_ordered(places):
+        if not self.is_ordered(places):
             return missing("ENDS", place)
         guards = [one.promise for one in places if one.promise]
         busy = [role.places.get(f"{guard.scope}.busy") for guard in guards]

@@ -36,6 +36,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain, is_ordered, parts
 from bloomish.analysis.proofs.core import to_all
+from bloomish.analysis.proofs.forms import are_names
 from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, atoms, reach
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS, STR
@@ -197,20 +198,49 @@ class Question(Encoder):
     def _promised(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
         """Yield what the key of an input, and `assume`, say about a row."""
         at = dict(zip(plain_places(place.collection), row, strict=True))
-        names = [column.name for column in place.collection.columns]
         outside = place.collection.kind in ("input", "channel") and not place.senders
-        pairs = [(place.key, [*at])] if outside and not place.makers and not place.facts else []
-        for one in place.role.program.assumptions:
-            if one.collection == place.name and one.kind in ("fd", "injective"):
-                key, value = ([names.index(name) for name in part] for part in (one.key, one.value))
-                pairs.append((key, value) if one.kind == "fd" else (value, key))
-                self.promises.add(one)
-        for key, value in pairs:
+        keyed = outside and not place.makers and not place.facts
+        pairs = [(place.key, [*at], [node])] if keyed else []
+        for one, key, value in _assumed(place):  # an assumption is about all nodes together
+            pairs.append((key, value, []))
+            self.promises.add(one)
+        for key, value, where in pairs:
             for i in value:
                 if i not in key and at.keys() >= {i, *key}:
-                    name = (place.role.name, place.name, i, *key)
-                    args = [node, *(at[k] for k in key)]
+                    name = (place.role.name, place.name, bool(where), i, *key)
+                    args = [*where, *(at[k] for k in key)]
                     yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
+
+    def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int = DEPTH) -> Value | None:
+        """Return the cell that an `assume` fixes for some plain columns, also in a copy of it."""
+        columns = place.collection.columns
+        for one, key, value in _assumed(place):
+            if i in value and at.keys() >= {*key}:
+                self.promises.add(one)
+                name, part = (place.role.name, place.name, i, *key), count()
+                args = [at[k] for k in key]
+                return self.values.of_type(
+                    columns[i].type,
+                    lambda sort: self.theory.unknown((name, next(part)), args, sort),  # noqa: B023
+                )
+        if place.arrives or place.facts or place.opaque or len(place.rules) != 1 or not depth:
+            return None
+        (rule,) = place.rules
+        if rule.op == "<-" or not are_names(rule.args):
+            return None
+        for atom in filter(is_positive, rule.body):
+            below = place.role.places[atom.collection]
+            copied = {
+                j: rule.args.index(arg)
+                for j, arg in enumerate(atom.args)
+                if arg in rule.args
+                and below.collection.columns[j].type == columns[rule.args.index(arg)].type
+            }
+            for j in (j for j in copied if copied[j] == i):
+                return self._fixed(
+                    below, j, {k: at[h] for k, h in copied.items() if h in at}, depth - 1
+                )
+        return None
 
     def implied(self, sent: Place, reply: Place, node: Node, replies: Relation) -> Clause:
         """Return the messages without which a node could not have these replies."""
@@ -239,7 +269,8 @@ class Question(Encoder):
         def cell(i: int) -> Callable[..., Value]:
             def value(*row: Term) -> Value:
                 part, type_ = count(), collection.columns[i].type
-                return self.values.of_type(
+                fixed = self._fixed(place, i, {k: row[plain.index(k)] for k in key})
+                return fixed or self.values.of_type(
                     type_, lambda sort: at((i, next(part)), row, sort), _may_be_none(place, i)
                 )
 
@@ -264,6 +295,15 @@ class Question(Encoder):
         rest = (equal(x, at(i, xs, x.sort)) for i, x in zip(plain, xs, strict=True) if i not in key)
         has_row = theory.define(xs, and_(at("has", xs, "Bool"), *rest))
         return Relation(has_row, {i: cell(i) for i in cell_places(collection)})
+
+
+def _assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
+    """Yield each assumption by which some columns of a place determine others, and both."""
+    names = [column.name for column in place.collection.columns]
+    for one in place.role.program.assumptions:
+        if one.collection == place.name and one.kind in ("fd", "injective"):
+            key, value = ([names.index(name) for name in part] for part in (one.key, one.value))
+            yield (one, key, value) if one.kind == "fd" else (one, value, key)
 
 
 def _is_addressed(place: Place) -> bool:

@@ -67,7 +67,8 @@ class Evidence:
         for place in self.places(id):
             if proposed == FLAGGED and any(one.guard for one in upstream(place)):
                 return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
-            if place.mixes and not self.prover.ends_empty(place):
+            in_order = self.prover.is_ordered(slice_of(place))
+            if place.mixes and not in_order and not self.prover.ends_empty(place):
                 why = "opaque: a set of `Any` keeps whichever of 1, 1.0 and True came first"
                 return Judgement(FLAGGED, (), missing("ENDS", place, why))
         for found in self._attempts(id, proposed):
@@ -142,7 +143,7 @@ class Evidence:
     def shared(self) -> frozenset[Place]:
         """The tables and channels whose rows are certain to reach all nodes of their role."""
         prover, rlimit = self.prover, self.prover.effort.rlimit
-        prover.effort.rlimit = HOPELESS
+        prover.effort.rlimit = Effort().rlimit
         found = frozenset(
             place
             for role in prover.normal.roles.values()

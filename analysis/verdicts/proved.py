@@ -55,6 +55,9 @@ class _Proving(Judge):
 
     def _verdict(self, id: str, labelled: dict[str, str]) -> Verdict:
         proposed, label = self._proposed(id, labelled)
+        if proposed.word == "protocol" and (open_ := [*filter(self._applies, proposed.findings)]):
+            self.unguarded.update(open_)
+            proposed = replace(proposed, word=FLAGGED)
         found, answer = self._proved(id, proposed)
         if label and answer.word == FLAGGED != proposed.word:
             label = "Diverge"
@@ -70,6 +73,18 @@ class _Proving(Judge):
         why = gap_text(found.proof.gap)
         advice = verdict.advice if proposed.word == FLAGGED else why
         return replace(verdict, advice=advice, proof=why)
+
+    def _applies(self, finding: Finding) -> bool:
+        """Return whether a rule is behind a program's own log.  The promise does not cover that."""
+        unit = self.system.units[finding.unit]
+        declared = (
+            g for g in self.system.program(unit.role).guards if within(unit.rule.head, g.scope)
+        )
+        return (
+            unit.head in self.after_logs
+            and all(guard.ordered and not guard.scope for guard in declared)
+            and not any(place.guard for place in self.evidence.places(unit.head))
+        )
 
     def _proved(self, id: str, answer: Answer) -> tuple[Judgement, Answer]:
         """Return what is proved about a collection, and the answer with the word that follows."""

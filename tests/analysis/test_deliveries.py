@@ -591,7 +591,7 @@ def test_what_waits_for_an_answer_is_sent_until_a_table_has_the_answer() -> None
         ack(sender, here, k) <~ memory(sender, k)
         told(sender, k) <= ack(_, sender, k)
 
-    assert not check(Answered).points
+    assert [point.rule for point in check(Answered).points] == ["copy_1"]  # not ack_1
 
 
 @pytest.mark.parametrize("program", programs(Told, OneReceiver))

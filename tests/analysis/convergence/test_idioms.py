@@ -12,11 +12,6 @@ SAFE = [
     for value in vars(idioms).values()
     if isinstance(value, type) and issubclass(value, Program) and value is not Program
 ]
-SAFE.remove(idioms.CursorThroughAView)
-
-
-def test_a_cursor_of_another_form_is_not_proved() -> None:
-    assert check(idioms.CursorThroughAView).verdict("read").evidence == "not proved"
 
 
 @pytest.mark.parametrize("program", SAFE, ids=lambda program: program.__name__)

@@ -78,10 +78,10 @@ def test_each_mutation_makes_valid_programs(kind):
 
 @pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
 def test_the_axioms_alone_prove_nothing(program, monkeypatch):
-    def checked(theory, goal, rlimit):
-        answer = solve(theory, goal, rlimit)
+    def checked(theory, goal, rlimit, search):
+        answer = solve(theory, goal, rlimit, search)
         if answer.result == "unsat" and goal != FALSE:
-            assert solve(theory, TRUE, 20_000).result != "unsat"
+            assert solve(theory, TRUE, 20_000, search).result != "unsat"
         return answer
 
     monkeypatch.setattr(prover, "solve", checked)
