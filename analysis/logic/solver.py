@@ -108,7 +108,9 @@ def _run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, An
         solver.set(**options)
     else:
         smt = z3.With(z3.Tactic("smt", context), **options)
-        solver = z3.Then("simplify", "qe-light", smt, ctx=context).solver()
+        steps = ["simplify", "qe-light"]
+        steps += ["nnf", *steps] if search == "narrow" else []
+        solver = z3.Then(*steps, smt, ctx=context).solver()
     solver.set(rlimit=rlimit)
     solver.from_string(script)
     result = str(solver.check())

@@ -121,6 +121,7 @@ class Values:
     def __init__(self, theory: Theory, integers: bool = False) -> None:
         self.theory = theory
         self.whole: Sort = "Int" if integers else "Real"
+        self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
 
     def sort(self, type_: ir.Type) -> Sort:
         plain = carrier(type_)
@@ -288,6 +289,7 @@ class Values:
         theory = self.theory
         total = theory.function(["Real"], self.whole, (name, *sorts))
         if theory.first_time((name, *sorts)):
+            self._totals.append((total, sorts))
             (i, j), w = theory.variables(["Real", "Real"]), theory.variables(sorts)
             in_i, in_j = (theory.unknown("in", [one, *w], "Bool") for one in (i, j))
             zero, one = number(0, self.whole), number(1, self.whole)
@@ -305,3 +307,15 @@ class Values:
                 differ = exists(w, not_(equal(in_i, in_j)))
                 theory.assume(forall([i, j], or_(equal(i, j), differ), both))
         return total(bag)
+
+    def add_totals(self) -> None:
+        """State that the totals of two disjoint sets add up to the total of their union."""
+        theory = self.theory
+        while self._totals:
+            total, sorts = self._totals.pop()
+            sets, w = theory.variables(["Real"] * 3), theory.variables(sorts)
+            in_i, in_j, in_both = (theory.unknown("in", [one, *w], "Bool") for one in sets)
+            other = exists(w, or_(and_(in_i, in_j), not_(equal(in_both, or_(in_i, in_j)))))
+            i, j, both = map(total, sets)
+            adds = equal(apply("+", i, j, sort=self.whole), both)
+            theory.assume(forall(sets, or_(adds, other), [i, j, both]))

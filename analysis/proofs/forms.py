@@ -8,8 +8,9 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import cell_places
+from bloomish.analysis.logic.values import is_ordered
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import mentions, walk
 
 KEPT = "kept by a frame rule"
 """The `doc` of a channel or input that keeps its rows."""
@@ -91,6 +92,41 @@ def without_repeats(program: ir.Program) -> ir.Program:
         return replace(rule, body=tuple(literal for literal in rule.body if literal != own))
 
     return replace(program, rules=tuple(map(plain, program.rules)))
+
+
+def with_maxima(program: ir.Program) -> ir.Program:
+    """Let `t(k, n) <- t(k, n) & t(k, m) & (m > n)` read the greatest `m` of each `k`.
+
+    Some `m` is greater just if the greatest is.  So the solver learns that there is a greatest.
+    """
+    collections, rules = {c.name: c for c in program.collections}, [*program.rules]
+    for number, rule in enumerate(program.rules):
+        table, uses = collections[rule.head], [*walk(rule)]
+        if rule.op != "<-" or cell_places(table) or mentions(rule, ir.Aggregate):
+            continue
+        tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+        sides: dict[ir.Expr, ir.AggregateName] = {}
+        for test in tests:
+            if isinstance(test, ir.Binary) and test.op in ("<", ">"):
+                high, low = (test.left, test.right) if test.op == ">" else (test.right, test.left)
+                sides |= {high: "max", low: "min"}
+        for atom in (a for a in rule.body if is_positive(a) and a.collection == rule.head):
+            used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
+            args = tuple(atom.args[i] for i in used)
+            best = [x for x in args if x in sides and uses.count(x) == 2]
+            if len(best) != 1 or atom.at is not None or not are_names(args):
+                continue
+            if not is_ordered(table.columns[atom.args.index(best[0])].type):
+                continue
+            name = f"{rule.head}@{number}"
+            columns = tuple(replace(table.columns[i], key=False) for i in used)
+            collections[name] = ir.Collection(name, "scratch", columns)
+            head = tuple(ir.Aggregate(sides[x], x) if x in best else x for x in args)
+            body = tuple(ir.Atom(name, args) if one is atom else one for one in rule.body)
+            rules[number] = replace(rule, body=body)
+            rules.append(replace(rule, head=name, op="<=", args=head, body=(atom,)))
+            break
+    return replace(program, collections=tuple(collections.values()), rules=tuple(rules))
 
 
 class Steps(NamedTuple):

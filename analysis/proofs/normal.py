@@ -18,6 +18,7 @@ from bloomish.analysis.proofs.forms import (
     KEPT,
     with_cursors,
     with_first_tick,
+    with_maxima,
     with_tables,
     without_repeats,
 )
@@ -116,7 +117,7 @@ class Role:
         self.name, self.written = name, program
         self.events = ephemeral_collections(program)
         program, steps = with_cursors(
-            _with_sends(without_repeats(with_tables(with_first_tick(program))))
+            _with_sends(with_maxima(without_repeats(with_tables(with_first_tick(program)))))
         )
         self.program, self.checker = program, RuleChecker(program)
         self.places = {

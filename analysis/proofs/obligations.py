@@ -38,15 +38,15 @@ SETTLING = 3
 """The most empty ticks that a node gets to settle.  Too few only lose proofs."""
 
 
-def merge(question: Question, place: Place) -> Failures:
+def merge(question: Question, place: Place, more: int = 0) -> Failures:
     """Show that two ticks end as one tick does that has the arrivals of both.
 
     Take a run at rest, and merge its last two ticks, again and again.  One tick with all arrivals
-    is left.  So the end is a function of the set of arrivals.
+    is left.  So the end is a function of the set of arrivals.  The node gets `more` ticks to settle.
     """
     node, places = Node(question, place.role), slice_of(place)
     timers = [one for one in places if one.collection.kind == "periodic"]
-    pause = [nothing] * _delay(place, ())
+    pause = [nothing] * min(_delay(place, ()) + more, SETTLING)
     settle: list[Batch] = [*pause]
     for timer in timers:
         settle += [_one_row(question, [timer], TRUE), *pause]
@@ -92,6 +92,13 @@ def merge_states(question: Question, place: Place) -> Failures:
     for one in filter(is_state, slice_of(place)):
         yield from question.exceeds(one, apart.after(one), together.after(one))
         yield from question.exceeds(one, together.after(one), apart.after(one))
+
+
+def merge_totals(question: Question, place: Place) -> Failures:
+    """Show `merge_states`, given that the totals of two disjoint sets add up to that of both."""
+    for failure in merge_states(question, place):
+        question.values.add_totals()
+        yield failure
 
 
 def _delay(place: Place, path: tuple[Place, ...]) -> int:

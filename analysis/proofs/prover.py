@@ -33,10 +33,13 @@ from bloomish.analysis.proofs.normal import (
 from bloomish.analysis.proofs.ticks import Question
 from bloomish.checks.ephemeral import is_ephemeral, is_volatile
 from bloomish.checks.waking import waiting_rules
+from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions
 
 RULES, NESTING = 40, 50
 """The most rules in one question, and the most proofs that wait for each other."""
+MOST = 1_500_000
+"""The solver's steps for a table that keeps the best row so far, or a running total."""
 SEARCHES: tuple[Search, ...] = ("narrow", "wide")
 """Each finds proofs that the other one misses."""
 REASONS = {"sat": "no proof", "unknown": "limit reached", "no solver": "no solver"}
@@ -246,10 +249,8 @@ class Prover:
         for one in places:
             found = [self.monotone(one, rule) for rule in one.rules] if not one.constant else []
             if one.opaque or not all(proof for proof, _, _ in found) or any(j for _, _, j in found):
-                kept = one.passing or self.keeps(one)
-                proofs.append(
-                    self.function(one) if one is not place and kept else missing("ENDS", place)
-                )
+                kept = one is not place and (one.passing or self.keeps(one))
+                proofs.append(self.function(one) if kept else missing("ENDS", place))
                 if not proofs[-1]:
                     break
                 continue
@@ -300,13 +301,20 @@ class Prover:
             for r in p.rules
             if r.op == "<+-"
         )
-        if picks and not timed and not place.passing:  # the best row so far: worth all steps
-            rlimit, self.effort.rlimit = self.effort.rlimit, Effort().rlimit
-            found = self._ticks("ENDS", place, obligations.merge_states)
+        totals = _adds_up(places)
+        if (picks or totals) and not timed and not place.passing:  # worth all steps
+            rlimit, self.effort.rlimit = self.effort.rlimit, MOST
+            states = obligations.merge_totals if totals else obligations.merge_states
+            found = self._ticks("ENDS", place, states)
             self.effort.rlimit = rlimit
             if found:
                 return found
-        return self._ticks("ENDS", place, obligations.merge)
+        found = self._ticks("ENDS", place, obligations.merge)
+        # A table may go through stages, each of which is a rule that reads the one before.
+        stages = sum(r.op in ("<+", "<+-") and place in place.role.read(r) for r in place.rules)
+        if stages > 1 and found.gap and found.gap.why == REASONS["sat"]:
+            return self._ticks("ENDS", place, obligations.merge, place, stages - 1)
+        return found
 
     @cached_property
     def _sleepless(self) -> dict[Role, set[str]]:
@@ -678,6 +686,20 @@ class Prover:
             if not all(proofs):
                 break
         return every(proofs) and every([*proofs, self.accepts(p for p in places if p.passing)])
+
+
+def _adds_up(places: list[Place]) -> bool:
+    """Return whether places may add the total of new rows to a number, whatever that number is."""
+    rules = [rule for place in places for rule in place.rules]
+    adding = (
+        all(map(is_positive, rule.body))
+        and any(isinstance(arg, ir.Binary) and arg.op in ("+", "-") for arg in rule.args)
+        for rule in rules
+        if rule.op == "<+-"
+    )
+    totals = (arg.name for r in rules for arg in r.args if isinstance(arg, ir.Aggregate))
+    new = any(atom.negated for rule in rules for atom in atoms(rule))
+    return new and any(adding) and not {"count", "sum"}.isdisjoint(totals)
 
 
 def _is_grouped(place: Place) -> bool:

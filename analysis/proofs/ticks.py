@@ -450,7 +450,11 @@ class Tick:
         clauses = [question.rows(collection, relation) for relation in there]
         if not place.loses_rows and not (place.table and len(place.facts) > FACTS):
             clauses += question.facts(place)
-        return question.union(collection, clauses + self.derived(place, "<="))
+        rows = question.union(collection, clauses + self.derived(place, "<="))
+        if not _is_addressed(place) or not there:
+            return rows
+        here = self.node.here  # with the address outside the union, the solver can drop it
+        return rows._replace(has=lambda to, *row: and_(equal(to, here), rows.has(here, *row)))
 
     def _after(self, place: Place) -> Relation:
         question, collection = self.node.question, place.collection
