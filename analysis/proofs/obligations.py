@@ -42,7 +42,9 @@ def merge(question: Question, place: Place, more: int = 0) -> Failures:
     """Show that two ticks end as one tick does that has the arrivals of both.
 
     Take a run at rest, and merge its last two ticks, again and again.  One tick with all arrivals
-    is left.  So the end is a function of the set of arrivals.  The node gets `more` ticks to settle.
+    is left.  So the end is a function of the set of arrivals.
+
+    The node gets `more` ticks to settle.
     """
     node, places = Node(question, place.role), slice_of(place)
     timers = [one for one in places if one.collection.kind == "periodic"]

@@ -55,7 +55,7 @@ class _Proving(Judge):
 
     def _verdict(self, id: str, labelled: dict[str, str]) -> Verdict:
         proposed, label = self._proposed(id, labelled)
-        if proposed.word == "protocol" and (open_ := [*filter(self._applies, proposed.findings)]):
+        if proposed.word == "protocol" and (open_ := [*filter(self._is_late, proposed.findings)]):
             self.unguarded.update(open_)
             proposed = replace(proposed, word=FLAGGED)
         found, answer = self._proved(id, proposed)
@@ -74,15 +74,13 @@ class _Proving(Judge):
         advice = verdict.advice if proposed.word == FLAGGED else why
         return replace(verdict, advice=advice, proof=why)
 
-    def _applies(self, finding: Finding) -> bool:
-        """Return whether a rule is behind a program's own log.  The promise does not cover that."""
+    def _is_late(self, finding: Finding) -> bool:
+        """Return whether a rule is out of step with a log.  The log's promise does not cover it."""
         unit = self.system.units[finding.unit]
-        declared = (
-            g for g in self.system.program(unit.role).guards if within(unit.rule.head, g.scope)
-        )
+        declared = self.system.program(unit.role).guards
         return (
-            unit.head in self.after_logs
-            and all(guard.ordered and not guard.scope for guard in declared)
+            self.inference.known.pace.is_late(unit)
+            and all(g.ordered and not g.scope for g in declared if within(unit.rule.head, g.scope))
             and not any(place.guard for place in self.evidence.places(unit.head))
         )
 

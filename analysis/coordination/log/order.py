@@ -256,8 +256,7 @@ def _order(
         entries += more
         reasons += more.values()
     if not waits and _is_flagged(after, role, proved):
-        unproved = proved or bool(after.known.pace.goes_on(role))
-        waiting = settled(deployed, after, role, paths, ORIGIN, unproved)
+        waiting = settled(deployed, after, role, paths, ORIGIN, flagged=True, proved=proved)
         if waiting is not deployed and not _is_flagged(
             later := infer(System(waiting.deployment)), role, proved
         ):

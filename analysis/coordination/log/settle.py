@@ -7,7 +7,7 @@ do not need it, and do not pay for it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import replace
 
 from bloomish import ir
@@ -16,6 +16,7 @@ from bloomish.analysis.coordination.template import filled, insert
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Inference
+from bloomish.analysis.logic.clauses import PICKING
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -25,32 +26,40 @@ def settled(
     role: str,
     paths: Sequence[str],
     origin: str,
-    unproved: bool = False,
+    flagged: bool = False,
+    proved: bool = False,
 ) -> CompiledCluster:
     """Return the deployment with logs that wait for the rules of a role, if they have to.
 
-    With `unproved`, rules of the role are still flagged, which the wait may settle.  Nothing
+    With `flagged`, rules of the role are still flagged, which the wait may settle.  Nothing
     changes if some rule may go on for ever.  Then its log would never deliver again.
+
+    A log that is inserted for a missing proof, which `proved` says, waits in more cases.
     """
     pace, system = after.known.pace, after.system
     rules = pace.goes_on(role)
-    late = unproved or any(system.units[id].role == role for id in pace.late)
-    if not late or any(_may_not_end(after, unit) for unit in rules):
+    late = flagged and (proved or bool(rules))
+    late |= any(system.units[id].role == role for id in pace.late)
+    if not late or any(_may_not_end(after, unit, PICKING if proved else ()) for unit in rules):
         return deployed
     for path in paths:
         deployed = _waiting(deployed, rules, role, path, origin)
     return deployed
 
 
-def _may_not_end(after: Inference, unit: Unit) -> bool:
+def _may_not_end(after: Inference, unit: Unit, picking: Container[str]) -> bool:
     """Return whether a rule may change the state again and again without any message.
 
-    A cycle that only moves rows comes to rest, but one that computes new values may not.
+    A cycle that only moves rows comes to rest, but one that computes new values may not.  The
+    aggregates in `picking` only move a value.
     """
     system = after.system
     if not system.nodes[unit.head].persisted:
         return not after.known.pace.is_prompted(unit)
-    computes = any(not isinstance(arg, (ir.Var, ir.Const)) for arg in unit.rule.args)
+    args = (
+        a.value if isinstance(a, ir.Aggregate) and a.name in picking else a for a in unit.rule.args
+    )
+    computes = any(not isinstance(arg, (ir.Var, ir.Const)) for arg in args)
     return computes and any(system.recursive(unit, use) for use in unit.positives)
 
 
