@@ -13,9 +13,10 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.logic.formulas import Term, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.solver import model
-from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered, parts
+from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered, parts, scalar_near
 from bloomish.analysis.services.states import Machine
 from bloomish.checks.type_relations import BOOL, BYTES, FLOAT, INT
+from bloomish.ir.scalars import BY_NAME
 
 ROWS = 2
 """The most rows of a table, and elements of a set or map, in the solver's example."""
@@ -114,6 +115,8 @@ class Small:
 
     def _value(self, value: Value, type_: ir.Type) -> Reader:
         values, plain = self.machine.values, carrier(type_)
+        if isinstance(type_, ir.Plain) and (type_.choices or type_.of):
+            return lambda: self._other(type_)
         if is_chain(type_):
             bottom, inner = self._term(value.bottom), self._value(value, plain)
             return lambda: None if bottom() else inner()
@@ -123,6 +126,9 @@ class Small:
             )
             number = self._term(value.term)
             return lambda: convert(number())
+        if isinstance(plain, ir.Plain) and plain.name in BY_NAME:
+            name, point = plain.name, self._term(value.term)
+            return lambda: scalar_near(name, point())
         if isinstance(plain, ir.Plain):
             text = self._text(value.term)
             return (lambda: text().encode()) if plain == BYTES else text

@@ -25,6 +25,7 @@ from bloomish.analysis.services.compiler.calls import ARGUMENTS
 from bloomish.analysis.services.compiler.invariants import EXCUSE
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.binding import assignments, is_positive
+from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import Written
 from bloomish.ir.text import expr_text
 from bloomish.ir.walk import atoms_of
@@ -32,6 +33,7 @@ from bloomish.lattices.structure import expand
 from bloomish.programs.serving.records import BARRIER
 
 _EXACT = {"int": "int", "bool": "bool", "bytes": "bytes", "str": "str", "Address": "str"}
+_EXACT |= {name: name for name in BY_NAME}
 """The types whose equal values are the same value.  1 equals 1.0, but is another key."""
 _COMMAND, _ELEMENT = ir.Var("command"), ir.Var("element")
 
@@ -153,7 +155,7 @@ def _of(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
         case ir.Var(name):
             return known.get(name)
         case ir.Const(bool() | int() | str() | bytes() as constant):
-            return frozenset({Origin(value, ir.Plain(type(constant).__name__))})  # type: ignore[arg-type]
+            return frozenset({Origin(value, ir.Plain(type(constant).__name__))})
         case ir.Field(of, place, type_) if (wholes := _of(of, known)) is not None:
             types = (one.type for one in wholes)
             if all(isinstance(t, ir.TupleOf) and t.items[place:][:1] == (type_,) for t in types):

@@ -9,10 +9,11 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.builder import CALL, NOW, test
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir.binding import is_positive
+from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import ANSWER, DUE, Written, part
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
-_SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address")))  # type: ignore[arg-type]
+_SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
 def _advised(service: Written, rule: ir.Rule, by: ir.HeadArg, advice: ir.InOrder) -> ir.Rule | None:

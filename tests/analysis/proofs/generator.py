@@ -32,6 +32,7 @@ TERMS = {
     ir.Size: lambda x, y: ir.Size(ir.SetExpr((x, y))),
     ir.Here: lambda x, y: ir.Here(),
     ir.TickNumber: lambda x, y: ir.TickNumber(),
+    ir.When: lambda x, y: ir.When(ir.Binary("<", y, TWO), x, ONE),
     ir.Field: lambda x, y: ir.Field(ir.TupleExpr((x, y)), 1, ir.Plain("int")),
 }
 """What may take the place of an argument `x`, given another variable `y`."""
