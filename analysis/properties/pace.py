@@ -60,7 +60,8 @@ class Pace:
     @cached_property
     def late(self) -> frozenset[int]:
         """The rules that are out of step with a log that does not wait, by their ids."""
-        logs = (log for log in self.lineage.logs if not self._waits(log))
+        held = (log for log in self.lineage.logs if self.system.nodes[log].role)
+        logs = (log for log in held if not self._waits(log))
         return NONE.union(*(self._out_of_step(log) for log in logs))
 
     def _waits(self, log: str) -> bool:
