@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bloomish.analysis.remembered import PACKAGE, file_for, remembered
+from bloomish.analysis.library import in_library
+from bloomish.analysis.remembered import file_for, remembered
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import CompiledCluster
@@ -67,8 +67,7 @@ def _coordinated(
 
 def _is_ours(target: Target) -> bool:
     """Return whether all rules are the library's own.  Its tests prove these."""
-    files = {rule.span.file for one in target.programs for rule in one.program.rules}
-    return all(Path(file).resolve().is_relative_to(PACKAGE / "programs") for file in files)
+    return all(in_library(rule.span.file) for one in target.programs for rule in one.program.rules)
 
 
 def missing_coordination(target: Target) -> str:

@@ -15,7 +15,7 @@ from bloomish.ir.walk import mentions, walk
 KEPT = "kept by a frame rule"
 """The `doc` of a channel or input that keeps its rows."""
 EVER = "@ever"
-"""Ends the name of a made-up table with all rows that a cursor's buffer ever gets, by number."""
+"""Ends the name of a made-up table with all rows that a buffer or queue ever gets."""
 
 
 def are_names(args: Sequence[ir.HeadArg]) -> bool:
@@ -241,14 +241,21 @@ def _with_all_rows(
         return program, table.name
     name = step + EVER
     columns = tuple(replace(column, key=i in places) for i, column in enumerate(table.columns))
-    copies = (replace(rule, head=name) for rule in own if rule not in passed)
-    facts = (replace(f, collection=name) for f in program.facts if f.collection == table.name)
+    kept = [rule for rule in own if rule not in passed]
+    return with_copy(program, table.name, replace(table, name=name, columns=columns), kept), name
+
+
+def with_copy(
+    program: ir.Program, table: str, copy: ir.Collection, rules: Sequence[ir.Rule]
+) -> ir.Program:
+    """Add a table that has the facts of another one, and some of its rules."""
+    facts = (replace(f, collection=copy.name) for f in program.facts if f.collection == table)
     return replace(
         program,
-        collections=(*program.collections, replace(table, name=name, columns=columns)),
-        rules=(*program.rules, *copies),
+        collections=(*program.collections, copy),
+        rules=(*program.rules, *(replace(rule, head=copy.name) for rule in rules)),
         facts=(*program.facts, *facts),
-    ), name
+    )
 
 
 def _with_its_key(program: ir.Program, rule: ir.Rule) -> ir.Rule:

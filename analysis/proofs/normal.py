@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.library import in_library
 from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.analysis.proofs.forms import (
     KEPT,
@@ -22,6 +23,7 @@ from bloomish.analysis.proofs.forms import (
     with_tables,
     without_repeats,
 )
+from bloomish.analysis.proofs.queues import with_queues
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
@@ -119,6 +121,7 @@ class Role:
         program, steps = with_cursors(
             _with_sends(with_maxima(without_repeats(with_tables(with_first_tick(program)))))
         )
+        program, taken = with_queues(program)
         self.program, self.checker = program, RuleChecker(program)
         self.places = {
             c.name: Place(
@@ -138,7 +141,7 @@ class Role:
                 place.arrives = True
             else:
                 place.opaque = f"{place.name} has facts at a tick"
-        for step, (rows, cursor, alone) in steps.items():
+        for step, (rows, cursor, alone) in (steps | taken).items():
             source = self.places[step]
             source.given, source.needs = True, [self.places[rows]]
             source.sequence = cursor if alone else ""
@@ -180,6 +183,13 @@ class Role:
         covered = [place for place in self.places.values() if within(place.name, guard.scope)]
         if not guard.scope and (sealed or logs):  # it promises nothing about other collections
             covered = reach([*sealed, *logs], _behind)
+            if sealed and in_library(guard.span.file):  # its messages are model-checked with it
+                covered += (
+                    place
+                    for place in self.places.values()
+                    if place.name.endswith("~")
+                    and all(rule.span.file == guard.span.file for rule in place.makers)
+                )
         for place in covered:
             place.guard = place.guard or guard
 

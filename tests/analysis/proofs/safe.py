@@ -174,9 +174,71 @@ class Difference(Program):
     left(k, b) <= added(k, b) & notin(cancelled(k))
 
 
+class HighScore(Program):
+    score = channel(to=Address, who=str, n=int)
+    best = table(who=Key(str), n=int)
+    best(k, max_(n)) <+- score(_, k, n) & best(k, m) & (n > m)
+    best(k, max_(n)) <+ score(_, k, n) & notin(best(k, _))
+
+
+class Newest(Program):
+    write = input(key=str, version=int, value=int)
+    versions = table(key=str, version=int, value=int)
+    versions(k, n, a) <= write(k, n, a)
+    versions(k, n, a) <- versions(k, n, a) & versions(k, m, _) & (m > n)
+    current = output(key=str, value=int)
+    current(k, a) <= versions(k, _, a)
+
+
+class Visitors(Program):
+    visit = input(who=int)
+    seen = table(who=int)
+    new = scratch(n=int)
+    total = table(one=Key(int), n=int)
+    total <= [(0, 0)]
+    new(count(k)) <= visit(k) & notin(seen(k))
+    seen(k) <+ visit(k)
+    total(0, m + n) <+- total(0, m) & new(n)
+
+
+class OneByOne(Program):
+    job = input(id=int, size=int)
+    jobs = table(id=int, size=int)
+    first = scratch(id=int)
+    done = table(id=int, size=int)
+    jobs(k, n) <= job(k, n)
+    first(min_(k)) <= jobs(k, _)
+    done(k, n) <+ first(k) & jobs(k, n)
+    jobs(k, n) <- first(k) & jobs(k, n)
+
+
+class Reordered(Program):
+    letter = input(n=Key(int), text=str)
+    buffer = table(n=int, text=str)
+    at = table(one=Key(int), n=int)
+    read = table(n=int, text=str)
+    at <= [(0, 0)]
+    buffer(n, a) <= letter(n, a)
+    at(0, n + 1) <+- at(0, n) & buffer(n, _)
+    read(n, a) <= at(0, n) & buffer(n, a)
+    buffer(n, a) <- buffer(n, a) & at(0, m) & (n < m)
+
+
+class TwoThirds(Program):
+    vote = input(plan=str, who=int)
+    votes = table(plan=str, who=int)
+    tally = scratch(plan=str, n=int)
+    passed = table(plan=str)
+    votes(k, a) <= vote(k, a)
+    tally(k, count(a)) <= votes(k, a)
+    passed(k) <= tally(k, n) & (3 * n > 4)
+
+
 WORDS = {
     LowestPrice: "eventual", NewestVersion: "eventual", WhoeverComesSecond: "monotone",
     Ban: "eventual", WelcomeOnce: "monotone", AllPages: "monotone", Archive: "monotone",
     Popular: "monotone", AllAgree: "monotone", Scores: "monotone", Tags: "monotone",
-    Lookup: "snapshot", Late: "monotone", Difference: "eventual",
+    Lookup: "snapshot", Late: "monotone", Difference: "eventual", HighScore: "eventual",
+    Newest: "eventual", Visitors: "eventual", OneByOne: "monotone", Reordered: "monotone",
+    TwoThirds: "monotone",
 }

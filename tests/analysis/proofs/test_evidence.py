@@ -46,6 +46,24 @@ UNSOUND = {
     "a final view shows what is not done yet": """
         done = table(k=int); done(k) <+ stops(k)
         left = output(k=int, final=True); left(k) <= stops(k) & notin(done(k))""",
+    "a buffer loses rows that its cursor has not reached": """
+        at, rows = table(one=Key(int), n=int), table(n=int); at <= [(0, 0)]; rows(n) <= stop(n)
+        at(0, n + 1) <+- at(0, n) & rows(n); rows(n) <- rows(n) & at(0, m) & (n > m)
+        left = table(n=int); left(n) <= at(0, n) & rows(n)""",
+    "a cursor has two rows for one number": """
+        at = table(one=Key(int), n=int); at <= [(0, 0)]; at(0, n + 1) <+- at(0, n) & puts(n, _)
+        left = table(n=int, v=int); left(n, v) <= at(0, n) & puts(n, v)""",
+    "the rows of a queue overwrite each other": """
+        queue, first = table(k=int), scratch(k=int); queue(k) <= stop(k)
+        first(min_(k)) <= queue(k); queue(k) <- first(k)
+        left = table(one=Key(int), k=int); left(0, k) <+- first(k)""",
+    "a queue is refilled with its first row": """
+        queue, first = table(k=int), scratch(k=int); queue(k) <= stops(k)
+        first(min_(k)) <= queue(k); queue(k) <- first(k)
+        left = table(k=int); left(k) <= first(k)""",
+    "a multiple of a count is below a limit": """
+        total = scratch(n=int); total(count(k)) <= stops(k)
+        left = table(k=int); left(0) <= total(n) & (n * 2 < 3)""",
     "a late conflict stops the node": """
         step = scratch(k=int); step(k) <+ stop(k)
         left = table(k=Key(int), v=int); left <= [(1, 7)]; left(k, 0) <= step(k)""",

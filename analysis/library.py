@@ -1,0 +1,14 @@
+"""Tells the programs that come with bloomish from those of its users."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+
+PROGRAMS = Path(__file__).resolve().parent.parent / "programs"
+
+
+@cache
+def in_library(file: str) -> bool:
+    """Return whether a source file is one of `bloomish.programs`, which the tests verify."""
+    return bool(file) and Path(file).resolve().is_relative_to(PROGRAMS)
