@@ -125,6 +125,8 @@ class Encoder:
         self.theory = Theory()
         self.values = Values(self.theory, integers)
         self.nodes = nodes
+        self.counts_ranges = False
+        """Whether to state how many ints lie below a number.  That makes other proofs harder."""
         self._bests: dict[object, Function] = {}
 
     def sorts(self, collection: ir.Collection) -> list[Sort]:
@@ -479,7 +481,8 @@ class Encoder:
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
         theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
         sorts = [w.sort for w in ws]
-        if arg.name == "count" and exact and [one.type for one in operands] == [INT]:
+        counts_ints = arg.name == "count" and exact and [one.type for one in operands] == [INT]
+        if self.counts_ranges and counts_ints:
             limits = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
             self._count_within(values.total("size", bag(*xs), sorts), member, xs, ws[0], limits)
         if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):

@@ -27,6 +27,7 @@ from bloomish.analysis.proofs.queues import with_queues
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import walk
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.Collection
 """What a program states, and a proof may rest on.  For a collection, see `Place.mixes`."""
@@ -274,6 +275,16 @@ class Normal:
             self.nodes = {name: [f"{name}-{i}" for i in range(sizes[name])] for name in programs}
         self.roles = {name: Role(name, one, given.get(name, ())) for name, one in programs.items()}
         places = [place for role in self.roles.values() for place in role.places.values()]
+        self.has_ranges = any(
+            isinstance(part, ir.Binary)
+            and part.op in ("<", "<=", ">", ">=")
+            and isinstance(part.left, ir.Var)
+            and isinstance(part.right, ir.Var)
+            for place in places
+            for rule in place.makers
+            for part in walk(rule)
+        )
+        """Whether a rule orders two variables."""
         self.sent: dict[str, list[Place]] = {}
         """What the roles send, by the name of the channel on the wire."""
         for place in places:

@@ -6,6 +6,7 @@ Each method returns a proof, or the gap that it could not close.  No step undoes
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property, wraps
 from itertools import chain
@@ -39,7 +40,7 @@ from bloomish.ir.walk import mentions
 RULES, NESTING = 40, 50
 """The most rules in one question, and the most proofs that wait for each other."""
 MOST = 1_500_000
-"""The solver's steps for a table that keeps the best row so far, or a running total."""
+"""The solver's steps for a question that is likely to have a proof, and a long one."""
 SEARCHES: tuple[Search, ...] = ("narrow", "wide")
 """Each finds proofs that the other one misses."""
 REASONS = {"sat": "no proof", "unknown": "limit reached", "no solver": "no solver"}
@@ -147,6 +148,13 @@ class Prover:
 
     def place(self, role: str, collection: str) -> Place:
         return self.normal.roles[role].places[collection]
+
+    @contextmanager
+    def _steps(self, rlimit: int) -> Iterator[None]:
+        """Give the questions of a block this many steps each."""
+        before, self.effort.rlimit = self.effort.rlimit, rlimit
+        yield
+        self.effort.rlimit = before
 
     def _solve(self, fact: str, place: Place, obligation: Any, *args: object) -> Proof:
         """Return a proof if no way in which an obligation could fail can be satisfied."""
@@ -282,9 +290,10 @@ class Prover:
         if any(one.collection.kind == "periodic" for one in reads):
             return missing("ENDS", place)
         kept = every(self.keeps(read) for read in reads if not read.passing)
-        return kept and every(
-            [kept, self._solve("ENDS", place, obligations.rises, place.role, rule)]
-        )
+        if not kept:
+            return kept
+        with self._steps(MOST if self.effort.rlimit == Effort().rlimit else self.effort.rlimit):
+            return every([kept, self._solve("ENDS", place, obligations.rises, place.role, rule)])
 
     def _merge(self, place: Place) -> Proof:
         """Prove it by Merge, which assumes that a node rests only if an empty tick does nothing."""
@@ -303,12 +312,10 @@ class Prover:
         )
         totals = _adds_up(places)
         if (picks or totals) and not timed and not place.passing:  # worth all steps
-            rlimit, self.effort.rlimit = self.effort.rlimit, MOST
             states = obligations.merge_totals if totals else obligations.merge_states
-            found = self._ticks("ENDS", place, states)
-            self.effort.rlimit = rlimit
-            if found:
-                return found
+            with self._steps(MOST):
+                if found := self._ticks("ENDS", place, states):
+                    return found
         found = self._ticks("ENDS", place, obligations.merge)
         # A table may go through stages, each of which is a rule that reads the one before.
         stages = sum(r.op in ("<+", "<+-") and place in place.role.read(r) for r in place.rules)

@@ -61,6 +61,7 @@ class Question(Encoder):
         super().__init__(nodes=normal.nodes)
         self.promises: set[Promise] = set()
         """The assumptions of the program that the formulas contain."""
+        self.counts_ranges = normal.has_ranges
         self.ticks = count()
         self._sent = normal.sent
         self._left = 0

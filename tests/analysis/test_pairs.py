@@ -225,8 +225,7 @@ MANIFEST = Alike(
     lack(b) <= expected(b, n) & arrived(b, n) & notin(rows(b, 1, 2))
     $this
     """,
-    safe=(),
-    unproved=(
+    safe=(
         "manifest(to, b, count(y)) <~ source(b, _, y) & peers(to)\n"
         "arrived(b, count(y)) <= rows(b, _, y)",
     ),

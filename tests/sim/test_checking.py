@@ -44,7 +44,6 @@ HERE = Path(__file__).parent
 k, v = variables("k v")
 
 MISSED = {
-    "M15": "it is safe, but no proof shows that a manifest closes its batch",
     "M25": "the first tick, which takes nothing, finds all but the root unreachable",
     "M40batch": "the log is kept, so the latest slot wins in the end whatever the batches",
 }

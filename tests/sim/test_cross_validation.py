@@ -13,7 +13,6 @@ from bloomish.targets.spec import TargetSpec
 from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
 
 UNCONFIRMED = {
-    "M15": "it is safe, but no proof shows that a manifest closes its batch",
     "M25": "the first tick, which takes nothing, finds all but the root unreachable",
     "M40batch": "the log is kept, so the latest slot wins in the end whatever the batches",
 }

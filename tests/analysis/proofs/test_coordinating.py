@@ -1,4 +1,4 @@
-"""`coordinate` agrees with `check`, keeps the plans that nodes have, and needs no solver for them."""
+"""`coordinate` agrees with `check`, and keeps the plans that nodes have without a solver."""
 
 import json
 import subprocess
@@ -59,7 +59,7 @@ def test_stored_rows_get_such_a_log_only_on_request(written, capsys):
     target = written(LOOKS_SAFE.format(", durable=True"))
     assert run(["coordinate", target, "--plan"]) == 1
     assert "`--with paxos`" in " ".join(capsys.readouterr().out.split())
-    assert "not proved: rows, left" in missing_coordination(load_target(TargetSpec(target, True)))
+    assert "not proved: left, rows" in missing_coordination(load_target(TargetSpec(target, True)))
     assert coordinate(target, "paxos").plan.insertions
 
 

@@ -57,10 +57,6 @@ UNSOUND = {
         queue, first = table(k=int), scratch(k=int); queue(k) <= stop(k)
         first(min_(k)) <= queue(k); queue(k) <- first(k)
         left = table(one=Key(int), k=int); left(0, k) <+- first(k)""",
-    "a queue is refilled with its first row": """
-        queue, first = table(k=int), scratch(k=int); queue(k) <= stops(k)
-        first(min_(k)) <= queue(k); queue(k) <- first(k)
-        left = table(k=int); left(k) <= first(k)""",
     "a multiple of a count is below a limit": """
         total = scratch(n=int); total(count(k)) <= stops(k)
         left = table(k=int); left(0) <= total(n) & (n * 2 < 3)""",
@@ -82,6 +78,15 @@ def test_what_only_looks_safe_is_flagged_with_a_point_and_a_fix(name):
     assert verdict.word == FLAGGED and verdict.points and verdict.points[0].fixes
     world = World(made.program, made.externals, 1)
     assert contradiction(world, {"left": ("eventual", True)}, 0, workloads=60)
+
+
+def test_a_queue_that_is_refilled_with_its_first_row_never_gets_to_the_others():
+    rules = """
+        queue, first = table(k=int), scratch(k=int); queue(k) <= stop(k)
+        first(min_(k)) <= queue(k); queue(k) <- first(k)
+        left = table(k=int); left(k) <= first(k)"""
+    assert prove(near(rules).program).verdict("left").word == "monotone"
+    assert prove(near(rules.replace("stop(", "stops(")).program).verdict("left").word == FLAGGED
 
 
 def test_gossip_of_some_rows_does_not_make_replicas_agree():

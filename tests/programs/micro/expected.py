@@ -45,7 +45,7 @@ EXPECTED = (
     Expected(growing.M12, "fine", "monotone"),
     Expected(racing.M13, "register", FLAGGED, "overwrite", ("key",), ("rewrite", "consensus")),
     Expected(unsettled.M14, "latest", "eventual"),
-    Expected(sealed.M15, "absent", FLAGGED, "latch", ("batch", "item"), ("seal",)),
+    Expected(sealed.M15, "absent", "monotone"),
     Expected(unsettled.M16, "absent", FLAGGED, "latch", ("id",), ("seal",)),
     Expected(racing.M17, "lock", FLAGGED, "key race", ("name",), ("consensus",)),
     Expected(growing.M18, "noticed", "monotone"),
