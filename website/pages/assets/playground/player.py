@@ -83,7 +83,13 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     blamed = list(_to_blame(inference, report, doubtful))
     points = [_place(one.span) for one in report.points if not one.guards]
     text = _short(render(report), asked)
-    return {"report": text, "points": points, "changed": changed, "blamed": blamed}
+    return {
+        "report": text,
+        "unproved": "no solver" in text,
+        "points": points,
+        "changed": changed,
+        "blamed": blamed,
+    }
 
 
 def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> set[str]:
