@@ -26,9 +26,7 @@ SPLIT = "the replicas hold different rows: some commands change only one of them
 
 def prove(inference: Inference, replicas: dict[str, int]) -> Report:
     """Return the report on a system, in which each green verdict has a proof."""
-    report = _Proving(inference, replicas).report()
-    modes = {verdict.collection: verdict.mode for verdict in report.verdicts}
-    return replace(report, modes=report.modes | modes)
+    return _Proving(inference, replicas).report()
 
 
 def judged(inference: Inference, proved: bool) -> Report:
@@ -64,7 +62,7 @@ class _Proving(Judge):
         elif label and proposed.word == FLAGGED != answer.word:
             label = {"monotone": "Async", "snapshot": "Run"}.get(answer.word, "Inst")
         verdict = self._worded(id, answer, label)
-        if answer.word != proposed.word:
+        if answer.word not in (proposed.word, "protocol"):
             verdict = replace(verdict, mode=self._mode(id, answer.word).word)
         if verdict.word != FLAGGED:
             return self._with_evidence(verdict, found)

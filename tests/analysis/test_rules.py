@@ -380,7 +380,7 @@ def test_r15_a_quorum_of_answers_ends_the_questions() -> None:
     stored = (
         replace(one, durable=one.name == "answers") for one in Poll.ir.collections
     )
-    assert inferred(replace(Poll.ir, collections=tuple(stored))).modes["answers"] == "Nondet"
+    assert analyse(replace(Poll.ir, collections=tuple(stored)))[1].modes["answers"] == "Nondet"
 
 
 class Needs(Program):
