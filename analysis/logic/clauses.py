@@ -125,6 +125,8 @@ class Encoder:
         self.theory = Theory()
         self.values = Values(self.theory, integers)
         self.nodes = nodes
+        self.lean = not integers
+        """Whether to save variables and axioms.  Services do not: it could change their classes."""
         self.counts_ranges = False
         """Whether to state how many ints lie below a number.  That makes other proofs harder."""
         self._bests: dict[object, Function] = {}
@@ -201,7 +203,8 @@ class Encoder:
         def cell(place: int, *key: Term) -> Value:
             return merged(place)(*key)
 
-        cells = {place: partial(cell, place) for place in cell_places(collection)}
+        places = cell_places(collection)
+        cells = {place: partial(cell, place) if self.lean else merged(place) for place in places}
         return Relation(self.theory.define(xs, has), cells)
 
     def _cell(
@@ -318,7 +321,7 @@ class Encoder:
                 keys = {
                     i: (literal.args[i], carrier(collection.columns[i].type))
                     for i in plain_places(collection)
-                    if isinstance(literal.args[i], ir.Var)
+                    if self.lean and isinstance(literal.args[i], ir.Var)
                 }
                 known = {i: joined[key] for i, key in keys.items() if key in joined}
                 rows = self.rows(collection, moment.read(literal), known)
@@ -464,7 +467,7 @@ class Encoder:
             for one in reversed(operands):  # first the best `by`, then the best value among these
                 least = arg.name.endswith("min")
                 key = (matches.condition, one.term, least, *matches.variables, *group)
-                if key not in self._bests:  # `max_(t)` and `argmax(v, by=t)` share it
+                if not self.lean or key not in self._bests:  # `max_` and `argmax` share it
                     found = [(matches, group, one.term)]
                     self._bests[key] = self._best(found, xs, one.term.sort, least)
                 best = self._bests[key](*group)

@@ -298,9 +298,8 @@ class Values:
             if name == "size":
                 grown = compare("<=", apply("+", total(i), one, sort=self.whole), total(j))
                 theory.assume(forall([i, j], or_(equal(i, j), grown, exists(w, lost)), both))
-                theory.assume(
-                    forall([i, *w], implies(in_i, compare(">=", total(i), one)), [in_i, total(i)])
-                )
+                trigger = [in_i, total(i)] if self.whole == "Real" else []
+                theory.assume(forall([i, *w], implies(in_i, compare(">=", total(i), one)), trigger))
             else:
                 falls = or_(lost, and_(in_j, not_(in_i), compare("<", w[-1], zero)))
                 theory.assume(forall([i, j], or_(compare("<=", *both), exists(w, falls)), both))
