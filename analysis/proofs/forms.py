@@ -231,7 +231,7 @@ def _with_all_rows(
                 return rule.op == "<-"
             if atom.collection == at.collection and [*atom.args[:-1]] == key:
                 tests = (("<", number, atom.args[-1]), (">", atom.args[-1], number))
-                if any(ir.Condition(ir.Binary(*test)) in rule.body for test in tests):  # type: ignore[arg-type]
+                if any(ir.Condition(ir.Binary(*test)) in rule.body for test in tests):
                     return rule.op == "<-"
         return False
 

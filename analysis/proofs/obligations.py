@@ -192,6 +192,13 @@ def key_by_origin(question: Question, place: Place) -> Failures:
     yield _conflict(question, place, lambda *row: question.origin(place)(node.here, *row))
 
 
+def key_without_facts(question: Question, place: Place) -> Failures:
+    """Show that no two rows that the rules of a place can ever derive are in conflict."""
+    node = Node(question, place.role)
+    rows = [question.possible(place.role, rule, node.here) for rule in place.rules]
+    yield _conflict(question, place, question.union(place.collection, rows).has)
+
+
 def key_by_tick(question: Question, place: Place) -> Failures:
     """Show that no tick has a conflict in a place, or in its next state."""
     node = Node(question, place.role)

@@ -482,6 +482,9 @@ class Prover:
                         else self._solve("ACCEPTS", place, obligations.key_by_rules)
                     )
                     yield every([rising, alone])
+            if place.facts and _stores_arrivals(place):
+                # A row that contradicts a fact is rejected in every run, as if it never came.
+                yield self._solve("ACCEPTS", place, obligations.key_without_facts)
             yield self._solve("ACCEPTS", place, obligations.key_by_origin)
             numbered = (rows for one in slice_of(place) if one.is_step for rows in one.needs)
             yield every(
@@ -707,6 +710,31 @@ def _adds_up(places: list[Place]) -> bool:
     totals = (arg.name for r in rules for arg in r.args if isinstance(arg, ir.Aggregate))
     new = any(atom.negated for rule in rules for atom in atoms(rule))
     return new and any(adding) and not {"count", "sum"}.isdisjoint(totals)
+
+
+def _stores_arrivals(table: Place) -> bool:
+    """Return whether a table loses nothing, and each of its rules copies one row from outside."""
+
+    def is_outside(one: Place) -> bool:
+        plain = not (one.rules or one.facts or one.senders or one.given or one.opaque)
+        return (
+            plain
+            and one.collection.kind in ("input", "channel")
+            and not cell_places(one.collection)
+        )
+
+    return (
+        table.table
+        and not (table.arrives or table.opaque)
+        and all(map(is_outside, table.reads()))
+        and all(
+            rule.op == "<="
+            and len(rule.body) == 1
+            and is_positive(rule.body[0])
+            and not (is_volatile(rule) or mentions(rule, ir.Aggregate, ir.Here))
+            for rule in table.rules
+        )
+    )
 
 
 def _is_grouped(place: Place) -> bool:
