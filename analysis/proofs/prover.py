@@ -292,7 +292,7 @@ class Prover:
         kept = every(self.keeps(read) for read in reads if not read.passing)
         if not kept:
             return kept
-        with self._steps(MOST if self.effort.rlimit == Effort().rlimit else self.effort.rlimit):
+        with self._steps(2 * MOST if self.effort.rlimit == Effort().rlimit else self.effort.rlimit):
             return every([kept, self._solve("ENDS", place, obligations.rises, place.role, rule)])
 
     def _merge(self, place: Place) -> Proof:
