@@ -166,6 +166,7 @@ def test_the_micro_programs_themselves(seed: int) -> None:
     "programs", [60, pytest.param(SAMPLE, marks=[pytest.mark.campaign, pytest.mark.timeout(1200)])]
 )
 def test_false_alarms_do_not_rise(programs: int) -> None:
-    found = false_alarms(programs)
+    """Each false alarm of the inference costs a log, because `coordinate` searches with it."""
+    found = false_alarms(programs, proved=False)
     assert found.confluent > programs / 4
     assert found.share <= CEILING

@@ -13,6 +13,7 @@ from bloomish import ir
 from bloomish.analysis.checking import analyse
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Report, Verdict
+from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import row_text
@@ -85,7 +86,7 @@ def near_miss(shapes: Sequence[Shape], seed: int, states: int) -> NearMiss:
         text = chance.choice(shapes).text(chance)
         try:
             made = _changed(compiled(text), chance)
-            _, report = analyse(_data(made), explain=True)
+            _, report = analyse(_data(made), explain=True, judge=conclude)
         except (ProgramError, TypeError):
             continue
         if isinstance(made, Compiled):
