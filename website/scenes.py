@@ -26,8 +26,6 @@ from website.titles import title
 PACKAGE = "bloomish.programs."
 PROGRAMS = Path(str(files(PACKAGE.rstrip("."))))
 IMPORT = re.compile(rf"^from ({re.escape(PACKAGE)}\S+) import", re.MULTILINE)
-VERDICT = re.compile(r"^\$ bloomish check .*\n((?:(?![$`]).*\n)+)", re.MULTILINE)
-"""What `check` prints on the page of a system.  The tests hold the page to it."""
 MANY_NODES, MANY_MESSAGES = 5, 40
 """From so many nodes or messages on, a run opens as a diagram: the lists would be too long."""
 HELLO = "hello_world"
@@ -100,7 +98,6 @@ def _data(system: System) -> dict[str, object]:
         "exercise": part == "exercise",
         "page": f"programs/{system.folder.relative_to(PROGRAMS).as_posix()}/index.html",
         "about": markdown(_introduction(system), extensions=["tables", "fenced_code"]),
-        "verdict": "".join(VERDICT.findall(system.page.read_text(encoding="utf-8"))[:1]),
     }
     stories = {path.stem: path.read_text(encoding="utf-8") for path in system.story_files}
     data["stories"] = stories

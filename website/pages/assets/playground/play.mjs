@@ -54,11 +54,9 @@ const program = editor("program", () => { texts[file] = program.field.value; wai
 const legend = element("p", { className: "legend" }, "Rules with a yellow mark need coordination: their result depends on the order.");
 const report = element("code", {}, "…");
 const judged = element("summary", {});
-const proved = element("code", {});
-const withSolver = element("div", {}, element("p", {}, "With the solver, the program as it is in the book gets:"), element("pre", {}, proved));
 const verdict = element("details", {}, judged,
-  element("p", {}, "The playground has no solver. What only z3 can prove is flagged here as not proved."),
-  element("pre", {}, report), withSolver);
+  element("p", {}, "The playground has no solver, so these verdicts are inferred. The installed command proves them."),
+  element("pre", {}, report));
 const whole = element("iframe", { title: "the whole run" });
 const views = element("div", { className: "ways" });
 const again = element("p", { className: "replay" });
@@ -147,7 +145,6 @@ function hear({ data }) {
     if (!whole.hidden) ask("draw");
   } else {
     report.textContent = data.report;
-    withSolver.hidden = !(system.verdict && data.unproved);
     if (!isTold()) result.textContent = "";
     if (!system.exercise) accuse(data); // in an exercise, visitors find the bug themselves
     draw();
@@ -279,9 +276,6 @@ async function begin() {
   for (const one of [run, told]) one.hidden = !isTold();
   view(Boolean(system.picture));
   whole.srcdoc = system.picture ?? "";
-  report.textContent = "…";
-  proved.textContent = system.verdict;
-  withSolver.hidden = true;
   explanation.open = system.exercise;
   verdict.open = !system.exercise;
   judged.textContent = system.exercise ? "What does bloomish check say? Guess first." : "What bloomish check says of it";

@@ -69,11 +69,12 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     from bloomish.analysis.checking import analyse, loaded
     from bloomish.analysis.fixes.tried import with_tried_fixes
     from bloomish.analysis.report.text import render
+    from bloomish.analysis.verdicts.verdict import conclude
 
     texts, original = _texts(asked["texts"]), _texts(asked["original"])
     target = _target(asked["target"], texts)
-    inference, report = analyse(target)
-    report = with_tried_fixes(report, loaded(target).data)
+    inference, report = analyse(target, judge=conclude)  # the browser has no solver
+    report = with_tried_fixes(report, loaded(target).data, proved=False)
     failed = set(asked["failed"])
     changed = False
     if failed and texts != original:
@@ -83,13 +84,7 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     blamed = list(_to_blame(inference, report, doubtful))
     points = [_place(one.span) for one in report.points if not one.guards]
     text = _short(render(report), asked)
-    return {
-        "report": text,
-        "unproved": "no solver" in text,
-        "points": points,
-        "changed": changed,
-        "blamed": blamed,
-    }
+    return {"report": text, "points": points, "changed": changed, "blamed": blamed}
 
 
 def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> set[str]:
