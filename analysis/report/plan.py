@@ -93,13 +93,13 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
     reasons = {point.rule: f": {point.why}" for point in own_role_last}
     for reason in dict.fromkeys(reasons.get(rule, "") for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, "") == reason]
-        yield from _field("settles", ", ".join(rules) + reason)
-    yield from _field("cut at", ", ".join(insertion.entries))
+        yield from _field("rules", ", ".join(rules) + reason)
+    yield from _field("channels", ", ".join(insertion.entries))
     for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
         yield from _field("because", f"{entry}: {reason}")
     if insertion.gate:
         shards = f", in {insertion.shards} shards" if insertion.shards > 1 else ""
-        yield from _field("gate", f"per ({', '.join(insertion.gate)}){shards}")
+        yield from _field("scope", f"per ({', '.join(insertion.gate)}){shards}")
     if insertion.whole:
         yield from _field(
             "shards", "none: no column is a key that all rules behind the log keep to"
@@ -110,7 +110,7 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
     if insertion.apart:
         names = ", ".join(insertion.apart)
         yield from _field(
-            "apart",
+            "warning",
             f"{names}: rows for some of the nodes change only these; send them to all nodes if "
             "all have to hold the same",
         )

@@ -137,8 +137,8 @@ def _evidence(verdict: Verdict) -> Iterator[str]:
 
 
 def judged(verdict: Verdict) -> str:
-    """Return the word of a verdict, with `own` if each node also shows inputs of its own."""
-    return f"{verdict.word}, own" if verdict.own else verdict.word
+    """Return the word of a verdict, with `per node` if each node also shows inputs of its own."""
+    return f"{verdict.word}, per node" if verdict.own else verdict.word
 
 
 def _counterexamples(report: Report, explained: bool) -> Iterator[str]:
@@ -186,7 +186,7 @@ def _points(report: Report, explained: bool) -> Iterator[str]:
         yield from _point(flags[0], told.get(point.fixes, ""))
         told.setdefault(point.fixes, point.id)
         if explained and not point.guards:
-            yield from _field("gate", gate(point))
+            yield from _field("scope", gate(point))
             for flag in flags[1:]:
                 yield from _field("path", way(flag.path))
     if affected:

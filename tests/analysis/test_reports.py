@@ -29,7 +29,7 @@ def test_text_says_verdict_point_path_and_fixes() -> None:
     assert "P1  " in said and ": export\n" in said
     assert "unsettled.py:" in said
     assert "    report(peer, x) <~ live(x) & peers(peer)" in said
-    assert "gate     per (id)" in text.render(check(unsettled.M26, explain=True))
+    assert "scope    per (id)" in text.render(check(unsettled.M26, explain=True))
     words = " ".join(said.split())
     assert "remove -[removed_1]-> removed -[live_1]-> live -[report_1]-> report" in words
     assert "-[reports_1]-> reports" in words

@@ -534,7 +534,7 @@ class ToOne(Asked):
 def test_the_plan_says_what_only_some_nodes_keep() -> None:
     made = coordinate(Cluster(replica=Replica * 3, sender=ToSome), log="contract")
     assert made.plan.insertions[0].apart == ("Register.write",)
-    assert "apart    Register.write: rows for some of the nodes change only these" in rendered(made)
+    assert "warning  Register.write: rows for some of the nodes change only these" in rendered(made)
     assert made.after.verdict("replica.register").label == "Diverge"
     forwarding = Cluster(replica=Forwarding * 3, client=ToOne)
     for target in (cluster(ToAll), forwarding):
