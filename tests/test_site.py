@@ -13,6 +13,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from threading import Thread
 from typing import Any
+from urllib.request import urlopen
 
 import psutil
 import pytest
@@ -90,9 +91,9 @@ def test_a_system_of_the_book_stands_beside_its_program(browser: Any, site: str)
     assert not errors(browser)
 
 
-def test_coding_assistants_find_a_summary(browser: Any, site: str) -> None:
-    browser.get(f"{site}/llms.txt")
-    until(browser, "body", "bloomish check app.py")
+def test_coding_assistants_find_a_summary(site: str) -> None:
+    with urlopen(f"{site}/llms.txt") as page:
+        assert b"bloomish check app.py" in page.read()
 
 
 def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str) -> None:
