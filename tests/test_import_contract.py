@@ -57,6 +57,8 @@ EXCEPTIONS = {
     # Which names `from bloomish import ...` offers: asked for messages and for printed programs.
     ("bloomish/notation/names.py", "bloomish"),
     ("bloomish/notation/program.py", "bloomish"),
+    # Old names of modules.
+    ("programs/__init__.py", "bloomish.deprecated.log"),
     # Where the package is installed, for processes that are started.
     ("runtime/cluster/launcher.py", "bloomish"),
 }
@@ -156,7 +158,7 @@ def test_the_nodes_of_a_program_import_nothing_of_ours() -> None:
 
 def test_a_program_needs_one_import() -> None:
     """A program imports everything from `bloomish` itself."""
-    for path in sorted((ROOT / "programs").glob("*.py")):
+    for path in sorted([*ROOT.glob("programs/[!_]*.py"), *ROOT.glob("programs/log/*.py")]):
         for line, _, module in imports(path):
             if module.startswith("bloomish") and room_of(module) != "programs":
                 where = f"{path.relative_to(ROOT)}:{line}"

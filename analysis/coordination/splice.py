@@ -18,7 +18,7 @@ from bloomish.targets.load import load
 
 
 def module(name: str) -> Compiled:
-    """Return a coordination module, such as `bloomish.programs.ordering:Outbox`."""
+    """Return a coordination module, such as `bloomish.programs.log.ordering:Outbox`."""
     (compiled,) = load(name).programs
     return compiled
 
@@ -60,8 +60,8 @@ def embed(
 ) -> CompiledCluster:
     """Embed a module in a role's program under `path`, as `use(Module, replica="server")` does.
 
-    `source` names the module: "bloomish.programs.ordering:Outbox". `roles` maps the roles in its
-    rosters to roles of the deployment. Several modules may be embedded under one path. Then the
+    `source` names the module: "bloomish.programs.log.ordering:Outbox". `roles` maps the roles in
+    its rosters to roles of the deployment. Several modules may be embedded under one path. Then the
     declarations that they share, such as channels, are there once.
     """
     inner = instance(path, source, roles, {}, origin)

@@ -3,6 +3,7 @@
 All shims are in this package.  The code that they stand for has a hook of one line:
 
 - `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
+- `log/`: the same for `bloomish.programs`.
 - `running.py`: arguments and files of `launch`, `connect` and `bloomish run`.
 - `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.
 - `programs.py`, `paxos.py`: programs that were written against the first log.
@@ -34,6 +35,16 @@ MOVED = {
     },
 }
 """Names that have left a package which still exists."""
+MODULES = {
+    "bloomish.programs.images": "bloomish.programs.log.snapshots",
+    "bloomish.programs.membership": "bloomish.programs.log.membership",
+    "bloomish.programs.versions": "bloomish.programs.log.versions",
+    "bloomish.programs.ordering": "bloomish.programs.log.ordering",
+    "bloomish.programs.ordering_contract": "bloomish.programs.log.contract",
+    "bloomish.programs.turns": "bloomish.programs.log.rounds",
+    "bloomish.programs.log_status": "bloomish.programs.log.status",
+}
+"""Programs that have moved.  Stores name their functions by the old paths."""
 RELATIONS = {"mend": "fix"}
 """Old relations of `bloomish ask`, and their present names."""
 VERBS = {"set_aside": "rejected_rows"}
@@ -62,6 +73,12 @@ def moved(package: str, name: str) -> Any:
     warn(f"`{package}.{name}`", f"use `{present}`")
     module, _, name = present.rpartition(".")
     return getattr(import_module(module), name)
+
+
+def become_moved(module: str) -> None:
+    """Let the import of a program that has moved give the present module."""
+    warn(f"`{module}`", f"use `{MODULES[module]}`")
+    sys.modules[module] = import_module(MODULES[module])
 
 
 def present_name(name: str, names: Mapping[str, str]) -> str:

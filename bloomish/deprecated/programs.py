@@ -25,7 +25,7 @@ _AGAIN = "print the program again, with `bloomish coordinate -o`"
 def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
     """Return the arguments of an atom, completed if it is `Log.propose(command)`."""
     if len(arguments) == 1 and [column.name for column in declared.columns] == ["command", "keys"]:
-        log = import_module("bloomish.programs.multipaxos").Log
+        log = import_module("bloomish.programs.log.paxos").Log
         if declared.span == log.propose._data.span:
             warn("`propose(command)`", "write `propose(command, ())`, or name the command's keys")
             return (*arguments, ())
@@ -35,7 +35,7 @@ def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any,
 def moved_collection(program: type, name: str) -> Any:
     """Return a collection that a program of the library has passed on to another one, or None."""
     if (program.__name__, name) == ("MultiPaxos", "replicas"):
-        library = import_module("bloomish.programs.multipaxos")
+        library = import_module("bloomish.programs.log.paxos")
         if program is library.MultiPaxos:
             warn("`MultiPaxos.replicas`", "write `Log.replicas`, or `Log.members`")
             return library.Log.replicas
@@ -67,7 +67,7 @@ def repaired(made: Compiled, new: Sequence[ir.Rule]) -> tuple[Compiled, Sequence
 def _with_old_ballots(made: Compiled) -> Compiled:
     """Replace the functions that the copy imports from Multi-Paxos by those for its own ballots."""
     library, old = (
-        import_module(f"bloomish.{m}") for m in ("programs.multipaxos", "deprecated.paxos")
+        import_module(f"bloomish.{m}") for m in ("programs.log.paxos", "deprecated.paxos")
     )
     pythons, declared = dict(made.externals.functions), []
     for one in made.program.functions:

@@ -7,6 +7,7 @@ import sys
 from typing import Any
 
 from bloomish import ir
+from bloomish.deprecated import MODULES
 from bloomish.ir.externals import Externals
 
 
@@ -26,6 +27,7 @@ def find_externals(program: ir.Program) -> Externals | None:
 def find_external(decl: ir.FunctionDecl | ir.LatticeDecl) -> Any:
     """Return the function or class that `module:Outer.inner` names."""
     module, _, name = decl.path.partition(":")
+    module = MODULES.get(module, module)
     value: Any = sys.modules.get(module) or importlib.import_module(module)
     for part in name.split("."):
         value = getattr(value, part)

@@ -11,7 +11,7 @@ from bloomish import (
     Address, Any, Key, Max, Program, _, as_record, const, each, either, input, notin,
     protocol, scratch, table, use, variables,
 )
-from bloomish.programs.ordering import ReplicatedPeer
+from bloomish.programs.log.ordering import ReplicatedPeer
 from bloomish.programs.serving.evaluation import Evaluation
 from bloomish.programs.serving.records import (
     BUNDLE, CALL, DECLINED, FAILED, OK, REFUSED, RETRY, Bundle, Call, Command, Configuration,

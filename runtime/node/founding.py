@@ -8,7 +8,7 @@ must find out whether it has ever been part of the log:
 - Before its first tick, a replica tells its name and its disk's name to all others.  It begins only
   when all have answered.  So each replica that has begun knows the disks of all founders.
 - If a replica that has begun knows another disk under this name, or none, then this one is not a
-  founder.  It must be added to the log: see `programs/membership.py`.
+  founder.  It must be added to the log: see `programs/log/membership.py`.
 - Founders that run different versions of the program would apply commands differently.  So they do
   not begin, either.
 

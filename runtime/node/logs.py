@@ -1,9 +1,9 @@
 """What the runtime knows about the replicated logs of a node, and about its senders of commands.
 
-A log is what `programs/multipaxos.py` keeps: the program `Log`, inherited or embedded.  A sender is
-`Submitting` in `programs/ordering.py`.  Their collections are read as they are after the last tick.
+A log is what `programs/log/paxos.py` keeps: the program `Log`, inherited or embedded.  A sender is
+`Submitting` in `programs/log/ordering.py`.  Their collections are read after the last tick.
 The names that appear here are fixed, because replicas also run the stored rules of older releases.
-Any other log declares the same with `LogStatus` in `programs/log_status.py`.
+Any other log declares the same with `LogStatus` in `programs/log/status.py`.
 No other file of a running node reads the rows of a log.
 """
 

@@ -1,6 +1,6 @@
 """The collections with which a runtime and an operator change the replicas of a log.
 
-`programs/membership.py` and `programs/versions.py` declare them, and say what they mean.
+`programs/log/membership.py` and `programs/log/versions.py` declare them, and say what they mean.
 """
 
 from __future__ import annotations

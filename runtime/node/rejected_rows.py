@@ -9,7 +9,7 @@ like a lost message.  The node keeps it, so that clients can list it and replay 
 
 A tick may also fail without any arrived row.  If it fails because of commands that a log
 delivers, the log skips these.  A module with a log has an input `skip` for this purpose,
-which only this file fills: see `programs/turns.py`.  All replicas of a log skip the same
+which only this file fills: see `programs/log/rounds.py`.  All replicas of a log skip the same
 commands, because a replica's ticks depend only on the log.  If this does not help, the
 node suspends the view that fails (`suspended.py`).  If it cannot, it stops.
 

@@ -1,6 +1,6 @@
 """Gives the senders of a node a new session when its disk is empty.
 
-A log recognises a repeated command by its session and its number: see `programs/ordering.py`. A
+A log recognises a repeated command by its session and its number: see `programs/log/ordering.py`. A
 node with an empty disk numbers from 0 again, so it needs a session that the log has never seen.
 """
 

@@ -1,9 +1,9 @@
 """Chooses the version of the program that a replica of a log runs.
 
 All replicas must apply a command with the same rules, so they change to a new version at the same
-slot: see `programs/versions.py`.  Until then, a replica that is started with a new version goes on
-with the old one.  Its store holds the old program, but not its Python functions.  These must still
-be there, unchanged: under the same names, or as functions of the new version.
+slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version
+goes on with the old one.  Its store holds the old program, but not its Python functions.  These
+must still be there, unchanged: under the same names, or as functions of the new version.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ MEASURED = ("SetUnion", "MapUnion", "Antichain")
 """Lattices whose size is the length of their carrier."""
 
 
-FAST = {"bloomish.programs.turns.batched": "batched"}
+FAST = {"bloomish.programs.log.rounds.batched": "batched"}
 """Functions that the engine has itself, because they take long for every batch of a log."""
 
 

@@ -34,7 +34,7 @@ from bloomish import (
 from bloomish.analysis.coordinate import deployed_of
 from bloomish.analysis.report import text
 from bloomish.notation.program import compile as compile_program
-from bloomish.programs.ordering import Sequenced
+from bloomish.programs.log.ordering import Sequenced
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
 from bloomish.runtime.simulation.explore.space import ExplorationLimits

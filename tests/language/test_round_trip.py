@@ -25,9 +25,10 @@ NUMBERS = itertools.count()
 
 def _shipped() -> list[ir.Program]:
     found = []
-    for path in sorted((ROOT / "programs").glob("*.py")):
+    for path in sorted([*ROOT.glob("programs/*.py"), *ROOT.glob("programs/log/*.py")]):
         if path.stem != "__init__":
-            module = __import__(f"bloomish.programs.{path.stem}", fromlist=["x"])
+            parts = path.relative_to(ROOT).with_suffix("").parts
+            module = __import__(".".join(("bloomish", *parts)), fromlist=["x"])
             found += [
                 value.ir
                 for value in vars(module).values()

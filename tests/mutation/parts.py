@@ -97,10 +97,11 @@ TESTS: dict[str, tuple[str, ...]] = {
         RUNTIME, "test_agreement_cases.py", "test_agreement_rare.py", "test_decisions.py",
         "test_series.py", "test_turns.py", "test_agreement.py", "engine",
     ),
-    "programs/images.py": (*_in(PROGRAMS, "test_images.py", "test_multipaxos.py"), *QUICK),
-    "programs/membership.py": (*_in(PROGRAMS, "test_membership.py", *LOG), *QUICK),
+    "programs/log/snapshots.py": (*_in(PROGRAMS, "test_images.py", "test_multipaxos.py"), *QUICK),
+    "programs/log/membership.py": (*_in(PROGRAMS, "test_membership.py", *LOG), *QUICK),
+    "programs/log/paxos.py": (*_in(PROGRAMS, *LOG, "test_membership.py"), *QUICK),
     "programs/multipaxos.py": (*_in(PROGRAMS, *LOG, "test_membership.py"), *QUICK),
-    "programs/ordering.py": _in(
+    "programs/log/ordering.py": _in(
         PROGRAMS, "test_ordering_scripts.py", "test_replicated_scripts.py", "test_ordering.py",
     ),
     "programs/paxos.py": _in(PROGRAMS, "test_paxos_scripts.py", "test_paxos.py"),
@@ -112,7 +113,7 @@ TESTS: dict[str, tuple[str, ...]] = {
     "programs/two_phase_commit.py": _in(
         PROGRAMS, "test_two_phase_commit_scripts.py", "test_two_phase_commit.py",
     ),
-    "programs/versions.py": (*_in(PROGRAMS, "test_versions.py", "test_multipaxos.py"), *QUICK),
+    "programs/log/versions.py": (*_in(PROGRAMS, "test_versions.py", "test_multipaxos.py"), *QUICK),
 }  # fmt: skip
 
 

@@ -47,7 +47,7 @@ def test_a_file_without_permission_is_not_called_damaged(reader, tmp_path, monke
 def test_sarif_has_no_alerts_in_the_modules_of_bloomish(tmp_path, capsys) -> None:
     (tmp_path / "shop.py").write_text(
         "from bloomish import Program, use\n"
-        "from bloomish.programs.ordering import Outbox\n"
+        "from bloomish.programs.log.ordering import Outbox\n"
         "class Shop(Program):\n"
         "    order = use(Outbox)\n"
     )

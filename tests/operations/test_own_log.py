@@ -6,7 +6,7 @@ import asyncio
 from types import SimpleNamespace
 
 from bloomish import Address, Max, Program, _, channel, here, input, notin, table, use, variables
-from bloomish.programs.log_status import LogStatus
+from bloomish.programs.log.status import LogStatus
 from bloomish.runtime.node import node as nodes
 from tests.runtime.nodes.support import in_virtual_time, now
 from tests.runtime.nodes.test_requests import Caller, started

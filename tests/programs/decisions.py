@@ -16,6 +16,7 @@ import bloomish.programs
 import tests.programs
 from bloomish import Cluster, Program, coordinate
 from bloomish.analysis.checking import loaded
+from bloomish.deprecated import MODULES
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import is_source
 
@@ -32,7 +33,7 @@ def modules() -> Iterator[str]:
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             is_test = module.name.rpartition(".")[2].startswith("test_")
             slow = module.name in TOO_SLOW or module.name.rpartition(".")[0] in TOO_SLOW
-            if not module.ispkg and not is_test and not slow:
+            if not module.ispkg and not is_test and not slow and module.name not in MODULES:
                 yield module.name
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from bloomish import input, variables
-from bloomish.programs.membership import PATIENCE, Epochs
+from bloomish.programs.log.membership import PATIENCE, Epochs
 from bloomish.programs.multipaxos import Client, Replica
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster

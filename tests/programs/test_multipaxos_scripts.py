@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bloomish.programs.failure_detector import FIRST_PATIENCE
-from bloomish.programs.membership import PATIENCE
+from bloomish.programs.log.membership import PATIENCE
 from bloomish.programs.multipaxos import NEVER, NO_OP, WINDOW, Replica
 from tests.programs.scripted import Row, Said, Scripted
 

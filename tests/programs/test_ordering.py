@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import check, launch
-from bloomish.programs.ordering import BLOCK, WINDOW
+from bloomish.programs.log.ordering import BLOCK, WINDOW
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
@@ -22,7 +22,7 @@ from tests.programs.ordering_loads import words, words_and_usurpers
 from tests.programs.planted import Bug, found, planted, telling_seeds
 from tests.programs.planted.ordering import REPLICATED, SEQUENCED
 
-MODULE = "bloomish.programs.ordering"
+MODULE = "bloomish.programs.log.ordering"
 REPLICAS = ("replica-0", "replica-1", "replica-2")
 # One node numbers all commands. If it never comes back, nothing more is delivered.
 COMES_BACK = replace(FAULTS, crash=0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bloomish import Address, Any, input, output, table, variables
-from bloomish.programs.ordering import (
+from bloomish.programs.log.ordering import (
     BLOCK,
     SHOWN,
     STEP,

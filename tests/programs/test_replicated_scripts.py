@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bloomish import Any, input, output, table, variables
 from bloomish.programs.failure_detector import FIRST_PATIENCE
+from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
 from bloomish.programs.multipaxos import NEVER, NO_OP
-from bloomish.programs.ordering import Replicated, ReplicatedPeer, Submitting
 from tests.programs.scripted import Row, Said, Scripted
 
 A, B, C = REPLICAS = ("replica-0", "replica-1", "replica-2")

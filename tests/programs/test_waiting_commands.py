@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import Address, Program, input, table, use, variables
 from bloomish.notation.program import compile
-from bloomish.programs.ordering import WINDOW, Windowed
+from bloomish.programs.log.ordering import WINDOW, Windowed
 from bloomish.runtime.evaluator import Evaluator, Row
 from bloomish.runtime.evaluators import engine_built, make_evaluator
 from bloomish.runtime.node.clients import ClientRequests

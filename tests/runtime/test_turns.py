@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from bloomish import Any as AnyValue
 from bloomish import Program, input, scratch, variables
 from bloomish.notation.program import compile
-from bloomish.programs.turns import LARGEST, batched
+from bloomish.programs.log.rounds import LARGEST, batched
 from bloomish.runtime.native import NativeEvaluator
 from bloomish.runtime.reference.evaluator import ReferenceEvaluator
 

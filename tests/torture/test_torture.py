@@ -137,12 +137,14 @@ SPLIT = "partition replica-0,client-0|replica-1,replica-2,client-1 0.5-4"
 def test_a_planted_bug_is_found(tmp_path: Path) -> None:
     """Find one that needs no coincidence.  The others are for the simulator, which makes them."""
     (bug,) = (one for one in BUGS if one.name == "half for a majority")
-    text = (PROGRAMS / "multipaxos.py").read_text()
+    text = (PROGRAMS / "log" / "paxos.py").read_text()
     for right, wrong in bug.changes:
-        assert right in text, f"multipaxos.py no longer has {right!r}"
+        assert right in text, f"paxos.py no longer has {right!r}"
         text = text.replace(right, wrong)
-    target = tmp_path / f"{bug.copy_of(bug.program)}.py"
-    target.write_text(text)
+    copy, target = bug.copy_of(bug.program), tmp_path / f"{bug.copy_of('store')}.py"
+    (tmp_path / f"{copy}.py").write_text(text)
+    store = (PROGRAMS / "multipaxos.py").read_text()
+    target.write_text(store.replace("bloomish.programs.log.paxos", copy))
     what = settings(str(target), STORE_OPERATIONS, tmp_path, client=2)
     what = replace(what, schedule=parse_schedule(SPLIT, what.declared.nodes))
     outcomes = (run(what, seed) for seed in range(8))

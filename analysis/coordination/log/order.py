@@ -73,8 +73,8 @@ from bloomish.analysis.verdicts.proved import judged
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
-ORDERING = "bloomish.programs.ordering"
-CONTRACT = "bloomish.programs.ordering_contract"
+ORDERING = "bloomish.programs.log.ordering"
+CONTRACT = "bloomish.programs.log.contract"
 ORIGIN = "coordination: order"
 NO_KEY = Shard((), ())
 

@@ -18,7 +18,7 @@ command, node, nodes, number, parts, row, saved = variables(
 
 
 class Log(Program):
-    """What the log's module offers: see `programs/ordering.py`."""
+    """What the log's module offers: see `programs/log/ordering.py`."""
 
     submit = scratch(command=Any)
     deliver = scratch(slot=int, command=Any)

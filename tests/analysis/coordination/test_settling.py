@@ -31,7 +31,7 @@ from bloomish import (
 )
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.splice import role_of, with_role
-from bloomish.programs.ordering_contract import AgreedPeer
+from bloomish.programs.log.contract import AgreedPeer
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.space import ExplorationLimits

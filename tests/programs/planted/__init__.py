@@ -35,7 +35,7 @@ class Bug:
 
     def copy_of(self, module: str) -> str:
         """Return the name of the copy of a module in which the bug has an effect."""
-        return f"{module}_with_{self.name.replace(' ', '_')}"
+        return f"{module.replace('.', '_')}_with_{self.name.replace(' ', '_')}"
 
 
 def found(campaign: Campaign, bug: Bug) -> int | None:
@@ -62,6 +62,7 @@ def telling_seeds(*bugs: Bug) -> list[int]:
 def planted(bug: Bug, world: str, folder: Path) -> SimulatedCluster:
     """Return the world (a module, or `module:cluster`) over the program with the bug."""
     texts = {path.stem: path.read_text() for path in PROGRAMS.glob("*.py")}
+    texts |= {f"log.{path.stem}": path.read_text() for path in PROGRAMS.glob("log/*.py")}
     for right, wrong in bug.changes:
         assert right in texts[bug.program], f"{bug.program}.py no longer has {right!r}"
         texts[bug.program] = texts[bug.program].replace(right, wrong)

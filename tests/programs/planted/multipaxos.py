@@ -2,7 +2,7 @@
 
 from tests.programs.planted import Bug
 
-PROGRAM = "multipaxos"
+PROGRAM, STORE = "log.paxos", "multipaxos"
 PROMISED = "promised = table(ballot=Max(Ballot), durable=True)"
 VOTE = "vote = table(slot=Key(int), vote=Vote, durable=True)"
 EXECUTED = " & notin(executed(command))"
@@ -44,10 +44,10 @@ BUGS = [
         "torn",
         seed=10,
     ),
-    Bug("sessions not looked at", PROGRAM, [(EXECUTED, "")], "executed_twice"),
+    Bug("sessions not looked at", STORE, [(EXECUTED, "")], "executed_twice"),
     Bug(
         "reads past the log",
-        PROGRAM,
+        STORE,
         [
             (
                 LOST,
@@ -102,7 +102,7 @@ def _step(replicas: Any, wish: Any) -> Any:
 """
 SEVERAL_AT_ONCE = Bug(
     "several replicas changed at once",
-    "membership",
+    "log.membership",
     [
         ("    joins, node, disk = wish\n", SEVERAL_STEPS),
         ("Wish = (bool, Address, str)", "Wish = Any"),
@@ -114,7 +114,7 @@ SEVERAL_AT_ONCE = Bug(
 """The majorities of two epochs need not meet, so the new one may have nobody with the state."""
 GOES_ON = Bug(
     "commands applied with the old rules",
-    "multipaxos",
+    PROGRAM,
     [
         (
             "current(slot, base) & log(slot, batch) & notin(Versions.halted(_))",
@@ -126,7 +126,7 @@ GOES_ON = Bug(
 )
 AMNESIA = Bug(
     "a vote for a replica without its disk",
-    "membership",
+    "log.membership",
     [("(member == (here, name))", "(field(member, 0, Address) == here)")],
     "torn",
     seed=28,

@@ -18,32 +18,32 @@ NEXT = """(
 SEQUENCED = [
     Bug(
         "repetitions in the log",
-        "ordering",
+        "log.ordering",
         [(FRESH, "Sequencing.sequencer(here)\n")],
         "appended_twice",
     ),
     Bug(
         "what was seen forgotten in a crash",
-        "ordering",
+        "log.ordering",
         [(SEEN, SEEN.replace("True", "False"))],
         "appended_twice",
     ),
     Bug(
         "numbers used twice",
-        "ordering",
+        "log.ordering",
         [(RESERVED, RESERVED.replace("True", "False"))],
         "settled",
         seed=9,
     ),
     Bug(
         "what is kept numbered anew",
-        "ordering",
+        "log.ordering",
         [(KEPT, KEPT.replace("True", "False"))],
         "appended_twice",
     ),
     Bug(
         "settled too early",
-        "ordering",
+        "log.ordering",
         [
             (
                 "    numbered(number + rank, low, command) <= " + NEXT,
@@ -54,7 +54,7 @@ SEQUENCED = [
     ),
     Bug(
         "stored before it is on disk",
-        "ordering",
+        "log.ordering",
         [
             (
                 "log = table(slot=Key(int), entries=Any, durable=True)",
@@ -66,7 +66,7 @@ SEQUENCED = [
     ),
     Bug(
         "slots used twice",
-        "ordering",
+        "log.ordering",
         [("free = table(slot=Max(int), durable=True)", "free = table(slot=Max(int))")],
         "settled",
     ),
@@ -75,33 +75,33 @@ SEQUENCED = [
 REPLICATED = [
     Bug(
         "repetitions delivered",
-        "ordering",
+        "log.ordering",
         [(SKIPPED, "turn(slot, session, number, _, command)")],
         "appended_twice",
     ),
     Bug(
         "what was seen not in the image",
-        "ordering",
+        "log.ordering",
         [("    log.part((SEEN, session, number)) <= log.imaged(_) & seen(session, number)\n", "")],
         "appended_twice",
         seed=12,
     ),
     Bug(
         "what was seen forgotten in a crash",
-        "ordering",
+        "log.ordering",
         [(SEEN, SEEN.replace("True", "False"))],
         "fork",
     ),
     Bug(
         "accepted by who leads before it is in the log",
-        "ordering",
+        "log.ordering",
         [(KNOWN, KNOWN.replace("known(session, number)", "incoming(session, number, _, _)"))],
         "settled",
         seed=2,
     ),
     Bug(
         "proposed once and never again",
-        "ordering",
+        "log.ordering",
         [("rising(_) & waiting(", "rising(_) & was_ready(_) & waiting(")],
         "settled",
     ),

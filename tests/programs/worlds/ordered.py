@@ -3,7 +3,7 @@
 from bloomish import (
     Cluster, Key, Program, _, each, field, input, notin, output, roster, table, use, variables,
 )
-from bloomish.programs.ordering import (
+from bloomish.programs.log.ordering import (
     DetectingOutbox, Outbox, Replicated, Sequenced, SequencedPeer,
 )
 

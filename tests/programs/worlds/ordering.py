@@ -8,7 +8,7 @@ from bloomish import (
     Address, Cluster, Key, Program, _, channel, each, eventually, field, function, here, input,
     invariant, notin, roster, scratch, table, use, variables,
 )
-from bloomish.programs.ordering import (
+from bloomish.programs.log.ordering import (
     DetectingOutbox, Outbox, ReplicatedPeer, SequencedPeer,
 )
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from bloomish.programs.turns import batched
+from bloomish.programs.log.rounds import batched
 from bloomish.runtime.node.digests import code_digest
 from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.targets.modules import run_file

@@ -4,7 +4,7 @@ from bloomish import (
     Address, Cluster, Key, Program, _, each, field, here, input, notin, output, scratch, table, use,
     variables,
 )
-from bloomish.programs.ordering import ReplicatedPeer, SequencedPeer
+from bloomish.programs.log.ordering import ReplicatedPeer, SequencedPeer
 
 command, id, key, node, op, parts, row, text, word = variables(
     "command id key node op parts row text word"

@@ -7,7 +7,7 @@ profit", 2013, chapter 2).  A write is answered when the replica that was asked 
 from bloomish import (
     Cluster, Key, _, field, here, input, notin, output, table, variables,
 )
-from bloomish.programs.ordering import Outbox, Sequenced, Submitting
+from bloomish.programs.log.ordering import Outbox, Sequenced, Submitting
 
 command, id, key, value = variables("command id key value")
 

@@ -8,4 +8,4 @@ DIFFERENCE = """
 -     & notin(helped(_)) & notin(Versions.halted(_))
 +     MultiPaxos.fetch(_, replica, 0)
 """
-cluster = changed(__file__, DIFFERENCE, module="bloomish.programs.multipaxos")
+cluster = changed(__file__, DIFFERENCE, module="bloomish.programs.log.paxos")

@@ -7,7 +7,7 @@ from bloomish import (
     Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, collect, converged, field,
     function, input, roster, scratch, table, use, variables,
 )
-from bloomish.programs.ordering import Outbox, Sequenced
+from bloomish.programs.log.ordering import Outbox, Sequenced
 
 before, command, room, word, words = variables("before command room word words")
 

@@ -13,8 +13,8 @@ from bloomish import (
     Address, Any, Key, _, channel, collect, count, each, either, field, here, index, max_,
     notin, protocol, scratch, table, variables,
 )
-from bloomish.programs.membership import Members, Roll
-from bloomish.programs.versions import Versions
+from bloomish.programs.log.membership import Members, Roll
+from bloomish.programs.log.versions import Versions
 
 beats, block, giver, member, mine, n, number, reached = variables(
     "beats block giver member mine n number reached"

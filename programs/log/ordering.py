@@ -16,7 +16,7 @@ is any tuple.
 - If the effects of a command take several ticks, derive `busy` until they are complete. The next
   command waits for that, so that it finds the same state at every replica.
 - Commands are delivered one per tick, unless the program says in `touched` which keys a command
-  touches. Commands with different keys share a tick. See `turns.py`, also for commands that fail.
+  touches. Commands with different keys share a tick. See `rounds.py`, also for commands that fail.
 
 It is safe if messages are lost, repeated, reordered or delayed, and if nodes crash and restart. A
 sender may also lose its disk. It uses no clock: standing sends do the repeating.
@@ -31,9 +31,9 @@ from bloomish import (
     Address, Any, Key, Max, Program, _, channel, collect, count, each, field, function, here, index,
     min_, notin, protocol, roster, scratch, table, use, variables,
 )
-from bloomish.programs.membership import Watching
-from bloomish.programs.multipaxos import Log
-from bloomish.programs.turns import InTurns, batched
+from bloomish.programs.log.membership import Watching
+from bloomish.programs.log.paxos import Log
+from bloomish.programs.log.rounds import InTurns, batched
 
 command, count_, first, keys, limit, low, number, rank, replica, session, slot = variables(
     "command count_ first keys limit low number rank replica session slot"

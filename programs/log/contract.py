@@ -10,7 +10,7 @@ from bloomish import (
     Address, Any, Key, Max, Program, _, channel, count, here, index, min_, notin, protocol,
     roster, scratch, table, variables,
 )
-from bloomish.programs.turns import InTurns
+from bloomish.programs.log.rounds import InTurns
 
 command, count_, first, number, rank, replica, session, slot, standing = variables(
     "command count_ first number rank replica session slot standing"

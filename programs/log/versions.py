@@ -23,7 +23,7 @@ from bloomish import (
     Address, Any, Key, _, channel, field, here, input, notin, output, scratch, table,
     variables,
 )
-from bloomish.programs.membership import Epochs
+from bloomish.programs.log.membership import Epochs
 
 mine, now, other, replica, replicas, version = variables(
     "mine now other replica replicas version"

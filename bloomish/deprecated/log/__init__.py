@@ -1,0 +1,1 @@
+"""Old modules of `bloomish.programs`, which imports them as its own."""

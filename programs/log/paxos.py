@@ -1,0 +1,537 @@
+"""Multi-Paxos: a replicated log.
+
+- One ballot covers all slots. A new leader asks once for promises for all slots that it has not
+  applied. In each of these slots it proposes the vote with the highest ballot. An empty slot below
+  a voted one gets a no-op. After that, a batch of commands costs one round trip.
+- A slot holds a batch: all commands that have reached the leader when it opens the slot, or as many
+  as fit into a message. The leader keeps less than `WINDOW` slots open. So slots do not wait for
+  each other, commands gather under load, and slow replicas are not flooded.
+- Commands of a batch that touch different keys share a tick: see `rounds.py`. A cursor says how far
+  a replica is in the batch.
+- A read takes no slot. The leader answers it after a majority has confirmed that it still leads.
+- With each beat of the failure detector, a replica reports how far it has come. A replica that is
+  behind asks for the missing entries, or for an image of the state if they are deleted: see
+  `snapshots.py`.
+- Votes and entries are deleted below the *floor*: the slots that every unsuspected replica has
+  applied. An acceptor promises nothing to a leader that would need deleted votes. That leader must
+  catch up first. So a wrong suspicion costs an image, and nothing else.
+
+- The log decides who its replicas are: see `membership.py`. Each ballot begins with the epoch that
+  it is for. Replicas only vote in their own epoch.
+
+With n replicas, a batch costs 3(n - 1) messages: `accept`, `voted` and `decide`, for each replica
+except the leader.
+
+It is safe if messages are lost, repeated, reordered or delayed, and if nodes crash and restart. It
+makes progress while a majority is up and connected. A replica that has lost its disk has no vote
+until it is added again.
+
+Sources: Lamport, "Paxos Made Simple" (2001), section 3; van Renesse, Altinbuken, "Paxos Made
+Moderately Complex" (Computing Surveys 2015).
+"""
+
+from bloomish import (
+    Address, Any, Key, Lex, MapUnion, Max, Program, SetUnion, _, channel, collect, each, either,
+    field, function, here, min_, notin, protocol, scratch, size, table, variables,
+)
+from bloomish.programs.log.snapshots import Images
+from bloomish.programs.log.membership import Epochs, Roll
+from bloomish.programs.log.rounds import batched
+from bloomish.programs.log.versions import Versions
+
+acceptor, acceptors, ballot, base, batch, best, cast, command, commands, end = variables(
+    "acceptor acceptors ballot base batch best cast command commands end"
+)
+first, floor_, higher, leader, mine, parts, reached, replica, row, slot = variables(
+    "first floor_ higher leader mine parts reached replica row slot"
+)
+change, epoch, keys, least, next_, now, other, replicas, times, turn, turns = variables(
+    "change epoch keys least next_ now other replicas times turn turns"
+)
+number, question, value, version, votes = variables("number question value version votes")
+
+Ballot = (int, int, Address)
+"""An epoch, a round, and the replica that leads it."""
+NEVER = (0, 0, "")
+"""The ballot of a vote that nobody cast."""
+Batch = (int, Any)
+"""A batch of commands: how many turns it has, and the turns as a tuple.
+
+If there are none, the tuple may begin a new epoch instead: its replicas, and their version.
+"""
+NO_OP = (0, ())
+Vote = Lex(Max(Ballot), Max(Batch))
+Votes = MapUnion(int, Vote)
+WINDOW = 2
+"""How many slots may be open, counted from the one that is being applied."""
+AT_ONCE = 100
+"""How many entries a replica gets for one request when it catches up."""
+IDENTITY = "log: identity"
+"""The name of the row of a snapshot that has the identity of the log."""
+
+
+@function
+def above(ballot: tuple[int, int, Address], node: Address) -> tuple[int, int, Address]:
+    """Return the smallest ballot of a node in a higher round."""
+    return (ballot[0], ballot[1] + 1, node)
+
+
+@function
+def gaps(
+    votes: Votes, first: int
+) -> SetUnion(int):
+    """Return the empty slots, from the first one on, that lie below a voted slot."""
+    voted: dict[int, Any] = dict(votes)
+    return frozenset(slot for slot in range(first, max(voted)) if slot not in voted)
+
+
+@function
+def after(votes: Votes, first: int) -> int:
+    """Return the first slot above all voted ones."""
+    known: dict[int, Any] = dict(votes)
+    return max(first, max(known) + 1)
+
+
+class MultiPaxos(Program):
+    """The messages between replicas."""
+
+    prepare = channel(to=Address, ballot=Ballot, leader=Address, first=int)
+    promise = channel(
+        to=Address, ballot=Ballot, acceptor=Address,
+        votes=Votes,
+    )
+    accept = channel(to=Address, ballot=Ballot, leader=Address, slot=int, batch=Batch)
+    voted = channel(to=Address, ballot=Ballot, slot=int, acceptor=Address)
+    overtaken = channel(to=Address, ballot=Ballot)
+    decide = channel(to=Address, ballot=Ballot, slot=int)
+
+    progress = channel(to=Address, replica=Address, slot=int)
+    fetch = channel(to=Address, replica=Address, first=int)
+    entry = channel(to=Address, slot=int, batch=Batch)
+
+
+class Log(MultiPaxos, Images):
+    """The log.
+
+    A program that embeds or inherits it derives `propose`, which counts at the leader, and reads
+    `apply`. That gives one turn per tick, numbered from 1 without gaps. A command is proposed with
+    the keys that it touches: see `rounds.py`. For images, the program
+    derives `part` from its state when `imaged` holds, and replaces its state by `installed`. No
+    command is applied in these ticks, nor while `busy` holds.
+    """
+
+    propose = scratch(command=Any, keys=Any)
+    apply = scratch(number=int, command=Any)
+    busy = scratch(yes=bool)
+
+    promised = table(ballot=Max(Ballot), durable=True)
+    vote = table(slot=Key(int), vote=Vote, durable=True)
+    log = table(slot=Key(int), batch=Batch, durable=True)       # decided batches
+    applied = table(number=Max(int), durable=True)              # the turn to apply next
+    current = table(slot=Max(int), base=Max(int), durable=True) # its slot and base
+    floor = table(slot=Max(int), durable=True)                  # everything below is deleted
+    installed = scratch(number=int, parts=Any)                  # the parts of an image
+    protocol(
+        by=("ballot order", "majorities meet", "one turn per tick"),
+        regained=(log, apply, applied, current, floor, installed),
+    )
+
+    promised <= [(NEVER,)]
+    vote <= [(0, (NEVER, NO_OP))]       # so that a promise has at least one row
+    applied <= [(1,)]
+    current <= [(1, 1)]
+    floor <= [(1,)]
+
+    # --- the acceptor: as in single-decree Paxos, with one promise for all slots
+
+    offered = scratch(leader=Address, ballot=Ballot)
+    # what leaders want this node to vote for, and what it votes for
+    wanted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
+    accepted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
+
+    offered(leader, ballot) <= MultiPaxos.prepare(_, ballot, leader, _)
+    offered(leader, ballot) <= MultiPaxos.accept(_, ballot, leader, _, _)
+    promised(ballot) <= offered(_, ballot) & Epochs.voting(field(ballot, 0, int))
+    promised(ballot) <= MultiPaxos.overtaken(_, ballot) & Epochs.voting(field(ballot, 0, int))
+    promised((epoch, 0, "")) <= Epochs.voting(epoch)
+    wanted(leader, ballot, slot, batch) <= MultiPaxos.accept(_, ballot, leader, slot, batch)
+    accepted(leader, ballot, slot, batch) <= (
+        wanted(leader, ballot, slot, batch) & promised(ballot) & floor(first) & (slot >= first)
+    )
+    vote(slot, (ballot, batch)) <= accepted(_, ballot, slot, batch)
+    MultiPaxos.promise(leader, ballot, here, {slot: cast}) <~ (
+        MultiPaxos.prepare(_, ballot, leader, first) & promised(ballot)
+        & floor(floor_) & (first >= floor_)
+        & vote(slot, cast) & either(slot >= first, slot == 0)
+        & either(slot == 0, field(cast.version(), 0, int) == field(ballot, 0, int))
+    )
+    MultiPaxos.voted(leader, ballot, slot, here) <~ (
+        accepted(leader, ballot, slot, _) & (leader != here)
+    )
+    MultiPaxos.overtaken(leader, higher) <~ (
+        offered(leader, ballot) & promised(higher) & (higher > ballot)
+    )
+
+    # --- the leader: it uses its own ballot while that is the highest it has heard of. Nothing here
+    # survives a crash, but the next ballot is always higher than the last one.
+
+    campaign = table(ballot=Max(Ballot))
+    leading = scratch(ballot=Ballot)
+    promises = table(
+        ballot=Key(Ballot), acceptors=SetUnion(Address),
+        votes=Votes,
+    )
+    won = scratch(
+        ballot=Key(Ballot), votes=Votes
+    )
+    established = table(ballot=Ballot)
+    free = table(ballot=Key(Ballot), slot=int)          # the next slot for a batch
+    proposal = table(ballot=Key(Ballot), slot=Key(int), batch=Batch)
+
+    campaign(above(ballot, here)) <+ (
+        Epochs.detector.leader(here) & promised(ballot) & notin(campaign(ballot))
+    )
+    promised(ballot) <= campaign(ballot)
+    leading(ballot) <= Epochs.detector.leader(here) & campaign(ballot) & promised(ballot)
+
+    MultiPaxos.prepare(replica, ballot, here, first) <~ (
+        leading(ballot) & notin(established(ballot)) & current(first, _)
+        & Epochs.members(replica)
+    )
+    promises(ballot, {acceptor}, votes) <= MultiPaxos.promise(_, ballot, acceptor, votes)
+    won(ballot, votes) <= (
+        leading(ballot) & notin(established(ballot)) & promises(ballot, acceptors, votes)
+        & Epochs.quorum(_, least) & (size(acceptors) >= least)
+    )
+    established(ballot) <+ won(ballot, _)
+    free(ballot, after(votes, first)) <+ won(ballot, votes) & current(first, _)
+    proposal(ballot, slot, best.value()) <+ (
+        won(ballot, votes) & current(first, _) & each(slot, best, votes) & (slot >= first)
+    )
+    proposal(ballot, slot, NO_OP) <+ (
+        won(ballot, votes) & current(first, _) & each(slot, gaps(votes, first))
+    )
+
+    # --- commands: all that are waiting when a slot opens share it
+
+    ready = scratch(ballot=Ballot)
+    queue = table(command=Any, keys=Any)                # those that wait for a slot
+    pending = scratch(command=Any, keys=Any)            # those for the next batch
+    opened = scratch(ballot=Key(Ballot), slot=int)
+    gathered = scratch(commands=Any)
+    arranged = scratch(turns=Any)
+    closed = scratch(batch=Batch)
+
+    ready(ballot) <= leading(ballot) & established(ballot)
+    opened(ballot, slot) <= (
+        ready(ballot) & free(ballot, slot) & current(first, _) & (slot < first + WINDOW)
+        & notin(Epochs.proposed(_, _))
+    )
+    pending(command, keys) <= propose(command, keys) & leading(_)
+    queue(command, keys) <+ pending(command, keys) & notin(opened(_, _))
+    pending(command, keys) <= queue(command, keys) & opened(_, _)
+    gathered(collect((command, keys))) <= pending(command, keys) & opened(_, _)
+    arranged(batched(commands, slot)) <= gathered(commands) & opened(_, slot)
+    closed((field(turns, 0, int), field(turns, 1, Any))) <= arranged(turns)
+    proposal(ballot, slot, batch) <= opened(ballot, slot) & closed(batch)
+    free(ballot, slot + 1) <+- opened(ballot, slot) & closed(_)
+    queue(command, keys) <- queue(command, keys) & opened(_, _)
+    queue(field(row, 0, Any), field(row, 1, Any)) <+ (
+        arranged(turns) & each(row, field(turns, 2, Any))
+    )
+    queue(command, keys) <- queue(command, keys) & notin(leading(_))
+
+    proposal(ballot, slot, (0, (replicas, version))) <= (
+        ready(ballot) & free(ballot, slot) & Epochs.proposed(replicas, version)
+    )
+    free(ballot, slot + 1) <+- ready(ballot) & free(ballot, slot) & Epochs.proposed(_, _)
+
+    # The leader votes in the tick after its proposal. So the proposal leaves without waiting for
+    # the disk, and all replicas vote at the same time.
+    wanted(here, ballot, slot, batch) <+ leading(ballot) & proposal(ballot, slot, batch)
+    MultiPaxos.accept(replica, ballot, here, slot, batch) <~ (
+        leading(ballot) & proposal(ballot, slot, batch) & Epochs.members(replica)
+        & (replica != here)
+    )
+
+    # --- decisions: a majority has voted in one ballot. The others know the batch from their vote.
+
+    tally = table(ballot=Key(Ballot), slot=Key(int), acceptors=SetUnion(Address))
+    settled = scratch(slot=int, batch=Batch)
+    learned = scratch(slot=int, batch=Batch)
+    decided = scratch(ballot=Ballot, slot=int, batch=Batch)
+    turning = scratch(yes=bool)         # the next tick belongs to another epoch
+
+    tally(ballot, slot, {here}) <= accepted(here, ballot, slot, _) & proposal(ballot, slot, _)
+    tally(ballot, slot, {acceptor}) <= (
+        MultiPaxos.voted(_, ballot, slot, acceptor) & proposal(ballot, slot, _)
+    )
+    decided(ballot, slot, batch) <= (
+        tally(ballot, slot, acceptors) & Epochs.quorum(field(ballot, 0, int), least)
+        & (size(acceptors) >= least) & proposal(ballot, slot, batch)
+    )
+    settled(slot, batch) <= decided(_, slot, batch)
+    MultiPaxos.decide(replica, ballot, slot) <~ (
+        decided(ballot, slot, _) & Epochs.members(replica) & (replica != here)
+    )
+    settled(slot, cast.value()) <= (
+        MultiPaxos.decide(_, ballot, slot) & vote(slot, cast) & (cast.version() >= ballot)
+        & Epochs.quorum(field(ballot, 0, int), _)
+    )
+    # A decision is void if an earlier slot begins a new epoch. What another replica has applied is
+    # certain, and replaces it.
+    learned(slot, batch) <= (
+        settled(slot, batch) & notin(turning(_)) & notin(MultiPaxos.entry(_, slot, _))
+    )
+    learned(slot, batch) <= MultiPaxos.entry(_, slot, batch)
+    log(slot, batch) <+- learned(slot, batch) & current(first, _) & (slot >= first)
+
+    Epochs.awaited(0) <= (
+        Epochs.detector.beat(_) & Epochs.detector.leader(here) & notin(ready(_))
+    )
+    Epochs.awaited(slot) <= (
+        Epochs.detector.beat(_) & ready(ballot) & current(slot, _) & proposal(ballot, slot, _)
+    )
+
+    # --- delete what is finished
+
+    proposal(ballot, slot, batch) <- proposal(ballot, slot, batch) & learned(slot, _)
+    proposal(ballot, slot, batch) <- (
+        proposal(ballot, slot, batch) & campaign(mine) & (ballot != mine)
+    )
+    tally(ballot, slot, acceptors) <- (
+        tally(ballot, slot, acceptors) & notin(proposal(ballot, slot, _))
+    )
+    promises(ballot, acceptors, votes) <- (
+        promises(ballot, acceptors, votes) & established(ballot)
+    )
+    promises(ballot, acceptors, votes) <- (
+        promises(ballot, acceptors, votes) & campaign(mine) & (ballot != mine)
+    )
+    established(ballot) <- established(ballot) & campaign(mine) & (ballot != mine)
+    free(ballot, slot) <- free(ballot, slot) & campaign(mine) & (ballot != mine)
+
+    # --- one turn per tick
+
+    step = scratch(on=bool)
+    due = scratch(slot=int, base=int, end=int)
+    line = scratch(base=int, rank=int, commands=Any)
+    current_turn = scratch(number=int, commands=Any)
+
+    due(slot, base, base + field(batch, 0, int)) <= (
+        current(slot, base) & log(slot, batch) & notin(Versions.halted(_))
+    )
+    line(base, field(turn, 0, int), field(turn, 1, Any)) <= (
+        current(slot, base) & log(slot, batch) & (field(batch, 0, int) > 0)
+        & each(turn, field(batch, 1, Any))
+    )
+    current_turn(number, commands) <= (
+        step(_) & applied(number) & due(_, base, _) & line(base, number - base, commands)
+        & notin(Images.imaged(_)) & notin(installed(_, _)) & notin(busy(_))
+    )
+    apply(number, command) <= current_turn(number, commands) & each(command, commands)
+    applied(number + 1) <+ current_turn(number, _)
+    current(slot + 1, end) <+ current_turn(number, _) & due(slot, _, end) & (number + 1 == end)
+    current(slot + 1, end) <+ due(slot, end, end)
+
+    # A step is an event: its results vanish after the tick, so they need no maintenance.
+    step(True) <+ learned(_, _)
+    step(True) <+ current_turn(_, _)
+    step(True) <+ due(_, end, end)
+    step(True) <+ Images.imaged(_)
+    step(True) <+ installed(_, _)
+    step(True) <+ busy(_)
+    # After a start. Not `<=`: if the turn failed, the beat would be rejected, and nothing skipped.
+    step(True) <+ Epochs.detector.beat(_) & due(_, _, _)
+
+    # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
+
+    changed = scratch(slot=int, replicas=Any, version=str)
+
+    changed(slot, field(change, 0, Any), field(change, 1, str)) <= (
+        due(slot, end, end) & log(slot, batch) & (change == field(batch, 1, Any)) & (change != ())
+    )
+    Epochs.roll((slot + 1, replicas, version)) <+ changed(slot, replicas, version)
+    turning(True) <= changed(_, _, _)
+    turning(True) <= installed(_, _)
+    log(slot, batch) <- turning(_) & current(first, _) & log(slot, batch) & (slot > first)
+
+    # --- catching up
+
+    heard = table(replica=Key(Address), slot=int)       # the last report, which a crash can lower
+    silent = scratch(replica=Address)
+    stable = scratch(slot=int)
+    bound = scratch(slot=int)
+    helped = scratch(yes=bool)
+
+    MultiPaxos.progress(replica, here, slot) <~ (
+        Epochs.detector.beat(_) & current(slot, _) & Epochs.peers(replica) & (replica != here)
+    )
+    # A replica that does not know yet that it was removed asks, and is answered.
+    MultiPaxos.progress(replica, here, slot) <~ (
+        MultiPaxos.progress(_, replica, first) & current(slot, _) & (first < slot)
+        & notin(Epochs.peers(replica))
+    )
+    heard(replica, min_(slot)) <+- (
+        MultiPaxos.progress(_, replica, slot) & Epochs.members(replica) & (replica != here)
+    )
+    heard(here, slot) <+- current(slot, _)
+    heard(replica, slot) <- turning(_) & heard(replica, slot)
+
+    MultiPaxos.fetch(replica, here, first) <~ (
+        MultiPaxos.progress(_, replica, slot) & current(first, _) & (slot > first)
+        & notin(log(first, _)) & notin(Images.taking(_, _, _, _))
+    )
+    MultiPaxos.entry(replica, slot, batch) <~ (
+        MultiPaxos.fetch(_, replica, first) & floor(floor_) & (first >= floor_)
+        & log(slot, batch) & (slot >= first) & (slot < first + AT_ONCE)
+        & current(next_, _) & (slot < next_)
+    )
+    # What a halted replica lacks is in no entry. It needs a state that the new version has made.
+    MultiPaxos.fetch(replica, here, 0) <~ (
+        MultiPaxos.progress(_, replica, slot) & current(first, _) & (slot > first)
+        & Versions.halted(_) & notin(Images.taking(_, _, _, _))
+    )
+
+    # The leader gives no image if another replica can, because that takes time.
+    helped(True) <= (
+        MultiPaxos.fetch(_, _, _) & leading(_) & floor(floor_) & heard(other, slot)
+        & (slot >= floor_) & (other != here) & notin(Epochs.detector.suspect(other))
+    )
+    Images.takers(replica) <= (
+        MultiPaxos.fetch(_, replica, first) & floor(floor_) & (first < floor_) & notin(busy(_))
+        & notin(helped(_)) & notin(Versions.halted(_))
+    )
+    Images.reaches((number, slot, base, now)) <= (
+        Images.imaged(_) & applied(number) & current(slot, base) & Epochs.roll(now)
+    )
+    Images.outdated(True) <= (
+        Epochs.detector.beat(_) & Images.giving(_, reached, _) & floor(first)
+        & (field(reached, 1, int) < first)
+    )
+    # A replica that lacks the state should not lead.
+    Epochs.failures(here, times + 1) <+ (
+        Images.best(_) & Epochs.detector.leader(here) & Epochs.failures(here, times)
+    )
+    installed(field(reached, 0, int), parts) <= (
+        Images.finished(reached) & Images.whole(parts) & applied(number) & current(slot, _)
+        & either(field(reached, 0, int) > number, field(reached, 1, int) > slot)
+    )
+    applied(number) <+ installed(number, _)
+    current(field(reached, 1, int), field(reached, 2, int)) <+ (
+        installed(_, _) & Images.finished(reached)
+    )
+    floor(field(reached, 1, int)) <+ installed(_, _) & Images.finished(reached)
+    Epochs.roll(field(reached, 3, Roll)) <+ installed(_, _) & Images.finished(reached)
+
+    # --- a restored log has an identity of its own, which a new replica learns from its snapshot
+
+    identity = table(name=Max(str), durable=True)
+
+    identity <= [("",)]
+    Images.part((IDENTITY, value)) <= Images.imaged(_) & identity(value) & (value != "")
+    identity(field(row, 1, str)) <+ (
+        installed(_, parts) & each(row, parts) & (field(row, 0, str) == IDENTITY)
+    )
+
+    # --- truncation
+
+    silent(replica) <= (
+        Epochs.members(replica) & notin(heard(replica, _)) & notin(Epochs.detector.suspect(replica))
+    )
+    bound(slot) <= (
+        Epochs.detector.beat(_) & heard(replica, slot) & notin(Epochs.detector.suspect(replica))
+    )
+    bound(slot) <= Epochs.detector.beat(_) & Images.needed(_, slot, _)
+    stable(min_(slot)) <= bound(slot) & notin(silent(_))
+    floor(slot) <+ stable(slot)
+    log(slot, batch) <- (
+        Epochs.detector.beat(_) & floor(first) & log(slot, batch) & (slot < first)
+    )
+    vote(slot, cast) <- (
+        Epochs.detector.beat(_) & floor(first) & vote(slot, cast) & (slot < first) & (slot > 0)
+    )
+
+
+# ------------------------------------------------------------------ reads beside the log
+
+
+class Reads(Log):
+    """Linearizable reads that need no slot, no vote and no disk.
+
+    A leader notes its next free slot, and asks the others whether they have promised nobody else.
+    If a majority says so, no later leader can have decided anything before that moment. So
+    everything decided by then is below the noted slot. Once the leader has applied all of that, its
+    state answers the read. Reads that arrive during a round share the next one, which costs 2(n -
+    1) messages for all of them.
+
+    A program that inherits it derives `ask`, which counts at the leader, and answers from its state
+    when `granted` holds. A question is lost with its leader, and must be asked again.
+
+    Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 6.4, without leases,
+    because this protocol must not rely on clocks.
+    """
+
+    confirm = channel(to=Address, ballot=Ballot, number=int, leader=Address)
+    confirmed = channel(to=Address, ballot=Ballot, number=int, acceptor=Address)
+
+    ask = scratch(question=Any)
+    granted = scratch(question=Any)
+
+    asked = table(question=Any)
+    last = table(number=Max(int))                               # the last round
+    begun = scratch(ballot=Ballot, number=int, slot=int)
+    round_ = table(ballot=Key(Ballot), number=int, slot=int)
+    of_round = table(question=Any)
+    backing = table(ballot=Key(Ballot), number=Key(int), acceptors=SetUnion(Address))
+    backed = scratch(slot=int)
+    cleared = table(question=Any, slot=int)                     # waiting until the log is applied
+
+    last <= [(0,)]
+    asked(question) <= ask(question)
+    begun(ballot, number + 1, slot) <= (
+        Log.free(ballot, slot) & last(number) & asked(_) & notin(round_(_, _, _))
+    )
+    last(number) <+ begun(_, number, _)
+    round_(ballot, number, slot) <+ begun(ballot, number, slot)
+    of_round(question) <+ begun(_, _, _) & asked(question)
+    asked(question) <- begun(_, _, _) & asked(question)
+
+    confirm(replica, ballot, number, here) <~ (
+        Log.leading(ballot) & round_(ballot, number, _) & Epochs.members(replica)
+        & (replica != here)
+    )
+    Log.offered(leader, ballot) <= confirm(_, ballot, _, leader)
+    confirmed(leader, ballot, number, here) <~ (
+        confirm(_, ballot, number, leader) & Log.promised(ballot)
+    )
+
+    backing(ballot, number, {here}) <= round_(ballot, number, _)
+    backing(ballot, number, {acceptor}) <= (
+        confirmed(_, ballot, number, acceptor) & round_(ballot, number, _)
+    )
+    backed(slot) <= (
+        round_(ballot, number, slot) & backing(ballot, number, acceptors)
+        & Epochs.quorum(field(ballot, 0, int), least) & (size(acceptors) >= least)
+    )
+    granted(question) <= (
+        backed(slot) & Log.current(first, _) & (first >= slot) & of_round(question)
+    )
+    cleared(question, slot) <+ (
+        backed(slot) & Log.current(first, _) & (first < slot) & of_round(question)
+    )
+    granted(question) <= cleared(question, slot) & Log.current(first, _) & (first >= slot)
+
+    Log.awaited(-number) <= Log.detector.beat(_) & round_(_, number, _)
+
+    # --- delete what is finished
+
+    of_round(question) <- of_round(question) & backed(_)
+    round_(ballot, number, slot) <- round_(ballot, number, slot) & backed(_)
+    cleared(question, slot) <- cleared(question, slot) & granted(question)
+    asked(question) <- asked(question) & notin(Log.leading(_))
+    of_round(question) <- of_round(question) & round_(ballot, _, _) & notin(Log.leading(ballot))
+    backing(ballot, number, acceptors) <- (
+        backing(ballot, number, acceptors) & notin(round_(ballot, number, _))
+    )
+    round_(ballot, number, slot) <- round_(ballot, number, slot) & notin(Log.leading(ballot))
