@@ -60,7 +60,7 @@ def record(name, commit="HEAD"):
             subprocess.run(command, cwd=HERE / "programs", env=environment, check=True)
 
         run(HERE / "surface.py", release / "surface.json")
-        run(HERE / "store_data.py", data, store_format)
+        run(HERE / "store_data.py", data, name)
         for file, target in PRINTED.items():
             printed = data / f"printed_{file}.py"
             run("-m", "bloomish", "coordinate", target, "-o", printed)

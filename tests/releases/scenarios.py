@@ -15,8 +15,8 @@ class Scenario:
     target = ""
     coordinate = False
     shards = 1
-    since_format = 2
-    """The first format of stores whose release had this program."""
+    since = "0.1.0-format2"
+    """The first release that had this program."""
     nodes = ()
     """In the order in which a crash takes them."""
 
@@ -189,7 +189,7 @@ class SharedState(Scenario):
 
     target = "bloomish.programs.state"
     coordinate = True
-    since_format = 3
+    since = "0.1.0-format3"
     nodes = ("replica-2", "replica-1", "replica-0")
 
     async def write(self, n):
@@ -227,6 +227,29 @@ class SharedState(Scenario):
                 done.add(job.value)
 
 
+class Kiosk(Scenario):
+    """A service.  When it is killed, some free calls are not in the log yet."""
+
+    target = str(PROGRAMS / "kiosk.py")
+    since = "0.2.0"
+    nodes = ("kiosk-2", "kiosk-1", "kiosk-0")
+
+    async def write(self, n):
+        kiosk = self.at["kiosk-0"]
+        await kiosk.ask("sign_up", n)
+        await kiosk.ask("restock", "tea", 10)
+        await kiosk.ask("buy", "tea", n)
+        await kiosk.ask("restock", f"item {n}", n)
+
+    async def found(self):
+        stock = dict(await self.agreed("kiosk", "stock"))
+        sold = [number for _, number in await self.agreed("kiosk", "sales")]
+        assert len(set(sold)) == len(sold) and (stock.pop("tea") + len(sold)) % 10 == 0
+        assert stock == {f"item {n}": n for n in stock.values()}
+        assert {*stock.values()} <= {*sold} <= {n for (n,) in await self.agreed("kiosk", "names")}
+        return set(stock.values())
+
+
 SCENARIOS = {
     "tables": Tables,
     "seats": Seats,
@@ -235,5 +258,6 @@ SCENARIOS = {
     "transfers": Transfers,
     "key_values": KeyValues,
     "shared_state": SharedState,
+    "kiosk": Kiosk,
 }
 ENDS = ("stopped", "killed")

@@ -1,4 +1,4 @@
-"""Makes data folders: `python store_data.py FOLDER FORMAT`, run by the release to record."""
+"""Makes data folders: `python store_data.py FOLDER RELEASE`, run by the release to record."""
 
 import asyncio
 import itertools
@@ -12,8 +12,8 @@ WRITES = 12
 CLIENTS = 4
 
 
-def launched(scenario, folder, store_format):
-    if store_format > 2:
+def launched(scenario, folder, release):
+    if release != "0.1.0-format2":
         from bloomish import launch
 
         options = {"coordinate": scenario.coordinate, "shards": scenario.shards}
@@ -24,11 +24,11 @@ def launched(scenario, folder, store_format):
     return launch(scenario.target + options, data=folder)
 
 
-async def store(scenario, end, folder, store_format):
+async def store(scenario, end, folder, release):
     """Write until the cluster ends.  Return the numbers of sent and of acknowledged writes."""
     sent, acknowledged = [], []
     numbers = itertools.count(1) if end == "killed" else iter(range(1, WRITES + 1))
-    async with launched(scenario, folder, store_format) as cluster:
+    async with launched(scenario, folder, release) as cluster:
         running = scenario({name: await cluster.connect(name) for name in scenario.nodes})
 
         async def client():
@@ -57,14 +57,14 @@ async def store(scenario, end, folder, store_format):
     return {"sent": sent, "acknowledged": sorted(acknowledged)}
 
 
-def main(top, store_format):
+def main(top, release):
     for (name, scenario), end in itertools.product(SCENARIOS.items(), ENDS):
-        if scenario.since_format <= store_format:
+        if scenario.since <= release:
             folder = top / f"{name}-{end}"
-            writes = asyncio.run(asyncio.wait_for(store(scenario, end, folder, store_format), 120))
+            writes = asyncio.run(asyncio.wait_for(store(scenario, end, folder, release), 120))
             (folder / "writes.json").write_text(json.dumps(writes))
             print(f"{folder.name}: {len(writes['acknowledged'])} of {len(writes['sent'])} writes")
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), int(sys.argv[2]))
+    main(Path(sys.argv[1]), sys.argv[2])

@@ -17,10 +17,6 @@ LATER = 1000
 """The number of a write that no release has made."""
 
 
-def store_format(release):
-    return json.loads((release / "release.json").read_text())["store_format"]
-
-
 def unpacked(release, name, tmp_path):
     with tarfile.open(release / "data.tar.xz") as archive:
         members = [one for one in archive if one.name.split("/")[0] == name]
@@ -90,7 +86,7 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
         for release in RELEASES
         for name, scenario in SCENARIOS.items()
         for end in ENDS
-        if scenario.since_format <= store_format(release)
+        if scenario.since <= release.name
     ],
 )
 def test_a_data_folder_opens_and_takes_writes(release, name, end, tmp_path):
