@@ -17,7 +17,7 @@ def replicated(target: Target) -> Target:
     if not any(is_source(one.program) for one in target.programs):
         return target
     from bloomish.analysis.services.compiler.service import compile_service
-    from bloomish.analysis.services.plan import free_operations
+    from bloomish.analysis.services.plan import plan_of
 
     if target.spec.coordinate and not all(one.program.service for one in target.programs):
         raise BloomishError(
@@ -26,7 +26,10 @@ def replicated(target: Target) -> Target:
         )
 
     def runnable(one: Compiled, role: str = "") -> Compiled:
-        return compile_service(one, free_operations(one), role) if is_source(one.program) else one
+        if not is_source(one.program):
+            return one
+        plan = plan_of(one)
+        return compile_service(one, plan.free, role, plan.escrow)
 
     if target.cluster is None:
         return replace(target, programs=tuple(map(runnable, target.programs)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import textwrap
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 from typing import Any
@@ -65,8 +66,9 @@ def _details(one: Explanation) -> Iterator[tuple[str, str]]:
 
 def _summary(services: Sequence[Explained]) -> str:
     words = [one.word for service in services for one in service.operations if one.word != "query"]
-    free = words.count("free")
-    return f"{counted(len(words), 'operation')}, {free} free, {len(words) - free} ordered"
+    counts = {"free": 0, "escrow": 0, "ordered": 0} | Counter(words)
+    shown = (f"{n} {word}" for word, n in counts.items() if n or word != "escrow")
+    return ", ".join((counted(len(words), "operation"), *shown))
 
 
 def as_data(service: Explained) -> dict[str, Any]:

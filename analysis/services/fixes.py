@@ -5,7 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
+from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.prover import Prover, Question
+
+COST = "if a replica dies, nobody can spend its share until it is back or removed"
+"""What escrow costs."""
 
 
 class Fixes:
@@ -32,38 +36,26 @@ class Fixes:
             lost = ", ".join(one.question.operation for one in prover.unproved(questions))
             yield ", and ".join((*steps, late)) + f", and {lost} would be ordered" * bool(lost)
 
-    def notes(self, name: str) -> tuple[str, ...]:
-        """Return what escrow does, or would do, for an ordered operation."""
-        counters = [
-            t for t in self.prover.footprints.of(name).changes if t in self.written.counters
-        ]
-        if asked := [one for one in counters if self.written.counters[one].escrow]:
-            return (
-                f"{', '.join(asked)} has `escrow=True`, but this release has no escrow: "
-                f"{name} goes through the log",
+    def escrow(self, operation: ir.Operation) -> Iterator[str]:
+        """Yield the fix `escrow=True`, if that would let an ordered operation be answered early."""
+        written, name = self.written, operation.name
+        dropped = {rule.head for rule in written.program.rules if rule.op == "<-"}
+        bounded = frozenset[str]().union(
+            *bounds_of(written, written.counters.keys() - dropped).values()
+        )
+        more = self.prover.lowers(name, bounded - asked_for(written))
+        if more and not operation.ordered and self.prover.with_escrow(more).is_free(name):
+            yield (
+                f"declare {', '.join(more)} with `escrow=True`; each replica then spends a share "
+                f"of its own, but {COST}"
             )
-        bounds = {one: self._bounds(one) for one in counters}
-        without = frozenset[str]().union(*bounds.values())
-        if not without or not Prover(self.written, without).is_free(name):
-            return ()
-        names = ", ".join(one for one in counters if bounds[one])
-        return (
-            f"only the lower bound of {names} needs the order; `escrow=True` is for this case, but "
-            "this release still orders it",
-        )
 
-    def _bounds(self, counter: str) -> frozenset[str]:
-        """Return the invariants that only say `counter(..., n) & (n < 0)`."""
-
-        def is_bound(rule: ir.Rule) -> bool:
-            match rule.body:
-                case (ir.Atom(name, args, False), ir.Condition(ir.Binary("<", n, ir.Const(0)))):
-                    return name == counter and args[-1] == n
-            return False
-
-        rules = self.prover.footprints.rules
-        return frozenset(
-            name
-            for name in self.written.invariants
-            if rules[name] and all(map(is_bound, rules[name]))
-        )
+    def notes(self, name: str) -> Iterator[str]:
+        """Yield why `escrow=True` has no effect on a counter that an operation lowers."""
+        asked = {one.name for one in self.written.counters.values() if one.escrow}
+        for one in self.prover.lowers(name, asked - asked_for(self.written)):
+            columns = "_, " * self.written.key_size(one)
+            yield (
+                f"`escrow=True` has no effect on {one}: it needs an invariant that only says "
+                f"`{one}({columns}n) & (n < 0)`"
+            )

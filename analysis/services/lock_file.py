@@ -25,7 +25,7 @@ FORMAT = 1
 class Decision(NamedTuple):
     """The class of an operation, and the reason for it."""
 
-    word: Literal["free", "ordered"]
+    word: Literal["free", "escrow", "ordered"]
     reason: str
 
 
@@ -70,7 +70,7 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
     calls = [one for one in program.service.operations if one.kind != "query"]
     decisions = _decisions(entry)
     if decisions.keys() != {one.name for one in calls} or any(
-        decisions[one.name].word == "free"
+        decisions[one.name].word != "ordered"
         for one in calls
         if one.ordered or one.kind != "operation"
     ):
@@ -134,7 +134,7 @@ def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
     return {
         name: Decision(one["class"], str(one.get("reason", "")))
         for name, one in (operations.items() if isinstance(operations, dict) else ())
-        if isinstance(one, dict) and one.get("class") in ("free", "ordered")
+        if isinstance(one, dict) and one.get("class") in ("free", "escrow", "ordered")
     }
 
 

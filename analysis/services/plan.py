@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from bloomish import ir
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.remembered import remembered_data
+from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.lock_file import (
     Decision,
     digest_of,
@@ -46,6 +47,10 @@ class Plan:
     @property
     def free(self) -> frozenset[str]:
         return frozenset(name for name, one in self.decisions.items() if one.word == "free")
+
+    @property
+    def escrow(self) -> frozenset[str]:
+        return frozenset(name for name, one in self.decisions.items() if one.word == "escrow")
 
 
 def free_operations(service: Compiled) -> frozenset[str]:
@@ -92,6 +97,10 @@ def _decision(prover: Prover, operation: ir.Operation) -> Decision:
         return Decision("ordered", "it is declared with `ordered=True`")
     for _, why, _ in prover.stamps.faults(operation.name):
         return Decision("ordered", why)
+    if lowered := ", ".join(prover.lowers(operation.name, asked_for(prover.written))):
+        for obstacle in prover.with_escrow().obstacles(operation.name):
+            return Decision("ordered", reason(obstacle))
+        return Decision("escrow", f"answered at once while its replica has rights to {lowered}")
     for obstacle in prover.obstacles(operation.name):
         return Decision("ordered", reason(obstacle))
     if operation.late:

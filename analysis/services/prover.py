@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from functools import cache
+from functools import cache, partial
 from typing import Any, NamedTuple
 from typing import Literal as OneOf
 
@@ -23,6 +23,7 @@ from bloomish import ir
 from bloomish.analysis.logic.formulas import Term, and_, compare, exists, not_
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.calls import Outcome
 from bloomish.analysis.services.examples import ROWS, Example, Small
 from bloomish.analysis.services.footprints import Footprints, only_adds
@@ -86,6 +87,17 @@ class Prover:
         self._results: dict[Question, str] = {}
         self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
         self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
+        self._without = cache(partial(Prover, written))
+
+    def with_escrow(self, more: Iterable[str] = ()) -> Prover:
+        """Return the prover that leaves out the bounds of counters with escrow, and of `more`."""
+        without = frozenset(bounds_of(self.written, {*asked_for(self.written), *more}))
+        return self._without(without) if without else self
+
+    def lowers(self, name: str, counters: Iterable[str]) -> list[str]:
+        """Return those of the counters that a call of an operation may lower."""
+        written = self.footprints.of(name).changes.keys() & counters
+        return [one for one in sorted(written) if not self._raises(name, one)]
 
     def is_free(self, name: str, late: bool | None = None) -> bool:
         """Return whether an operation meets all conditions, perhaps with another `late`."""

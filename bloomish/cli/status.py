@@ -16,6 +16,7 @@ from rich.table import Table
 
 from bloomish.cli.options import FORMAT
 from bloomish.cli.terminal import unfiltered
+from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -37,8 +38,8 @@ def status(cluster_file: str, form: str) -> int:
         bloomish status --cluster cluster.toml
 
     It shows which replicas lead, vote and lag, and what waits or was rejected. Then it lists the
-    warnings and the problems. A cluster is healthy if commands get through its log, and all members
-    are up, have their votes and reach each other.
+    escrow rights, the warnings and the problems. A cluster is healthy if commands get through its
+    log, and all members are up, have their votes and reach each other.
 
     Exit status: 0 if there is no problem, 1 if there is one.
     """
@@ -52,6 +53,8 @@ def status(cluster_file: str, form: str) -> int:
         return 1 if problems else 0
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
     console.print(_table(statuses))
+    for held in _rights(statuses):
+        print(visible(held))
     for warning in found.warnings:
         print(f"warning: {warning}")
     print("healthy" if not problems else "\n".join(["", "problems:", *problems]))
@@ -74,6 +77,19 @@ async def _ask_all(file: ClusterFile) -> dict[str, dict[str, Any] | str]:
             return str(fault)
 
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
+
+
+def _rights(statuses: Statuses) -> Iterator[str]:
+    """Yield who holds which escrow rights, as the leaders know it."""
+    for one in statuses.values():
+        if not isinstance(one, str) and any(log["leads"] for log in one["logs"]):
+            for held in (one.get("service") or {}).get("rights", ()):
+                keys = [
+                    f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]
+                ]
+                if more := held["keys"] - len(keys):
+                    keys.append(f"and {counted(more, 'more key')}: {held['amount']:,} in all")
+                yield f"rights: {held['replica']} holds {', '.join(keys)}"
 
 
 def _upgrades(statuses: Statuses) -> Iterator[str]:

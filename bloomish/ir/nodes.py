@@ -529,7 +529,8 @@ class Service:
     It remembers given idempotency keys for `hours`, and at most `ids` of them.
 
     A service is written for one machine, and compiled to a program for replicas.  In that program,
-    `source` holds the rules as they were written, and `free` names the free operations.
+    `source` holds the rules as they were written, and `free` names the operations that a replica
+    may answer at once.  Those in `escrow` need rights for that.
     """
 
     operations: tuple[Operation, ...]
@@ -538,6 +539,7 @@ class Service:
     ids: int = 10_000_000
     source: Program | None = None
     free: tuple[str, ...] = ()
+    escrow: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

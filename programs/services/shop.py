@@ -1,7 +1,8 @@
 """A shop: it never sells more than it has, and confirms each order by mail.
 
 Restocks and reviews cannot harm any other call, so each replica answers them at once. Two purchases
-may want the last item, so they pass the log.
+may want the last item. So each replica sells from a share of the stock, and the last items pass the
+log.
 """
 
 import logging
@@ -25,7 +26,7 @@ def send_mail(key: str, order: str, user: str) -> str:
 class Shop(Service):
     """Keeps stock, orders and reviews."""
 
-    stock = counter(item=str)
+    stock = counter(item=str, escrow=True)
     orders = table(order=Key(str), item=Key(str), user=str, qty=int, at=float)
     reviews = table(review=Key(str), item=str, text=str, at=float)
     mailed = table(order=Key(str), receipt=str)

@@ -15,6 +15,7 @@ rules that run the operations.
 | `requests.py` | the way of a request to its answer |
 | `reads.py` | queries that must see all earlier calls |
 | `scheduling.py` | timers and tasks |
+| `escrow.py` | rights to lower a counter without the log |
 | `replica.py` | `Serving`, which has all of these |
 
 Source: Burckhardt, Leijen, Protzenko, Faehndrich, "Global Sequence Protocol" (ECOOP 2015).

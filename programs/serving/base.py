@@ -116,7 +116,8 @@ class Base(Program):
     logged.call(call.id, call.operation, call.arguments) <= running(call)
 
     recorded(call.id, result, call.given, False) <= (
-        running(call) & logged.result(call.id, result) & (result.outcome != FAILED)
+        running(call) & logged.result(call.id, result)
+        & either(result.outcome == OK, result.outcome == REFUSED)
         & operations(call.operation, kind, False) & either(kind == "operation", kind == "task")
     )
     recorded(call.id, result, call.given, either(call.given == True, call.retry == True)) <= (

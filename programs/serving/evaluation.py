@@ -3,7 +3,7 @@
 from bloomish import (
     Any, Key, Max, Program, _, collect, min_, notin, scratch, variables,
 )
-from bloomish.programs.serving.records import FAILED, OK, REFUSED, Result
+from bloomish.programs.serving.records import FAILED, OK, REFUSED, RETRY, Result
 
 id_, rank, reason, row, rows, time = variables("id_ rank reason row rows time")
 
@@ -21,6 +21,7 @@ class Evaluation(Program):
     answer = scratch(id=str, rank=int, row=Any)
     write = scratch(id=str, write=Any)                  # only of calls that are answered early
 
+    postponed = scratch(id=str, reason=str)             # it lacks escrow rights
     succeeded = scratch(id=str)
     result = scratch(id=str, result=Result)
     first = scratch(id=Key(str), refusal=(int, str))
@@ -30,7 +31,13 @@ class Evaluation(Program):
 
     now(time) <= clock(time)
 
-    succeeded(id_) <= call(id_, _, _) & notin(refusal(id_, _, _)) & notin(failure(id_, _))
+    succeeded(id_) <= (
+        call(id_, _, _) & notin(refusal(id_, _, _)) & notin(failure(id_, _))
+        & notin(postponed(id_, _))
+    )
+    result(id_, Result(RETRY, reason, ())) <= (
+        postponed(id_, reason) & notin(refusal(id_, _, _)) & notin(failure(id_, _))
+    )
     answered(id_, collect((rank, row))) <= answer(id_, rank, row)
     result(id_, Result(OK, "", rows)) <= succeeded(id_) & answered(id_, rows)
     result(id_, Result(OK, "", ())) <= succeeded(id_) & notin(answered(id_, _))

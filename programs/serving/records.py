@@ -14,8 +14,10 @@ LOST = "lost"
 FULL = "full"
 """The service remembers as many given keys as it may."""
 
-CALL, BUNDLE = "call", "bundle"
-"""The kinds of commands."""
+CALL, BUNDLE, RETURN = "call", "bundle", "return"
+"""The kinds of commands. The last one gives back escrow rights."""
+SPEND = "serving.spend"
+"""Begins the write of a pending call that says which escrow rights it spends."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
 """The operations of the protocol itself."""
 

@@ -105,6 +105,10 @@ def _of_service(status: Status) -> Iterator[str]:
     for log in status["logs"]:
         for silent in log["silent"] if log["leads"] else ():
             yield f"cannot forget the ids of some calls until {silent} is back or removed"
+            for one in service.get("rights", ()):
+                if one["replica"] == silent:
+                    share = f"{one['amount']:,} of {one['counter']}"
+                    yield f"nobody can spend {share} until {silent} is back or removed"
 
 
 def _of_log(

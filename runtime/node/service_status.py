@@ -1,11 +1,17 @@
-"""What the status of a node says about its service.  It shows no row."""
+"""What the status of a node says about its service.  Of its data, it shows only escrow rights."""
 
 from __future__ import annotations
 
+from heapq import nlargest
+from operator import itemgetter
 from typing import Any
 
 from bloomish.ir.service import SERVING
+from bloomish.ir.text import value_text
 from bloomish.runtime.evaluator import Evaluator
+
+SHOWN = 5
+"""How many keys of each holder and counter are named."""
 
 
 def service_status(evaluator: Evaluator) -> dict[str, Any]:
@@ -18,4 +24,30 @@ def service_status(evaluator: Evaluator) -> dict[str, Any]:
     for operation, _, calls, *_ in tries:
         rows, most = still_due.get(operation, (0, 0))
         still_due[operation] = (rows + 1, max(most, calls))
-    return {"pending": len(evaluator.contents(f"{SERVING}.live")), "still_due": still_due}
+    pending = len(evaluator.contents(f"{SERVING}.live"))
+    return {"pending": pending, "still_due": still_due, "rights": _rights(evaluator)}
+
+
+def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:
+    """Return the escrow rights of each replica to each counter, as the log has them."""
+    try:
+        holding: list[Any] = evaluator.contents(f"{SERVING}.holding")
+    except KeyError:  # during an update from release 0.2.0, the old rules still run
+        return []
+    held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
+    for (counter, *key), (replica, _), _, amount in holding:
+        if amount:
+            held.setdefault((counter, replica), []).append((amount, key))
+    return [
+        {
+            "counter": counter,
+            "replica": replica,
+            "keys": len(some),
+            "amount": sum(amount for amount, _ in some),
+            "largest": [
+                (", ".join(map(value_text, key)), amount)
+                for amount, key in nlargest(SHOWN, some, itemgetter(0))
+            ],
+        }
+        for (counter, replica), some in sorted(held.items())
+    ]

@@ -86,7 +86,8 @@ class Caller:
                     return answer
                 problem = NodeUnavailable(f"{name}: {attempts.problem}")
             left = round(end - time() - PAUSE, 2)
-            if left <= 0 or self._session.closed:
+            # An attempt without time for its reply would leave the outcome unknown.
+            if left < PAUSE or self._session.closed:
                 if attempts.unanswered and not isinstance(problem, OutcomeUnknown):
                     raise OutcomeUnknown(f"an attempt may have taken effect; {problem}")
                 raise problem

@@ -97,8 +97,6 @@ def test_fixes_and_notes():
     assert not explained("Feed")["sign_up"].fixes
     assert explained("Enabled")["use"].fixes == ("remove `late=True` from allow",)
     assert explained("Clocks")["note"].fixes == ("fill visits.at from a parameter",)
-    assert "this release has no escrow" in explained("Shop")["buy"].notes[0]
-    assert "`escrow=True` is for this case" in explained("Bank")["transfer"].notes[0]
 
 
 @pytest.fixture

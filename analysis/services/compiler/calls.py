@@ -61,7 +61,7 @@ class Calls:
         )
         self._refuse()
         self._answer()
-        self._write(early)
+        self.writes = self._write(early)
         for scratch in self._own:
             self._scratch(scratch)
 
@@ -172,7 +172,7 @@ class Calls:
 
     # --- writes and invariants
 
-    def _write(self, early: bool) -> None:
+    def _write(self, early: bool) -> list[Writes]:
         out, service, reader = self._out, self._service, self._reader
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self._rules:
@@ -202,6 +202,7 @@ class Calls:
                     out.rule(self._its("write", CALL, write), *body)
             else:
                 apply(out, service, one.table, one.changes, CALL, self._its("succeeded", CALL))
+        return writes
 
     def _violate(self, kind: str, found: list[tuple[str, tuple[ir.Var, ...], Body]]) -> Body:
         """Refuse the calls for which a body has rows.  Return what holds for all other calls."""

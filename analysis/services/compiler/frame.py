@@ -23,7 +23,7 @@ from bloomish.ir.json import to_json
 from bloomish.ir.service import ANSWER, SERVING, Written, part, result_input
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import source_of
-from bloomish.programs.serving.base import TABLES
+from bloomish.programs.serving import base, escrow
 from bloomish.programs.serving.records import BARRIER, DECIDED, Attempt, Token
 from bloomish.programs.serving.replica import Serving
 
@@ -117,7 +117,7 @@ def add_facts(out: Builder, service: Written, free: AbstractSet[str]) -> None:
 def add_snapshots(out: Builder, service: Written) -> None:
     """Let the snapshots of the log carry the base."""
     parts, saved = ir.Var("parts"), ir.Var("saved")
-    for table in (*service.tables, *map(serving, TABLES)):
+    for table in (*service.tables, *map(serving, (*base.TABLES, *escrow.TABLES))):
         columns = out.collections[table].columns
         stored, name = atom(table, *fresh("v", len(columns))), ir.Const(table)
         out.rule(

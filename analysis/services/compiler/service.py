@@ -16,6 +16,7 @@ from bloomish.analysis.services.compiler.builder import (
     serving,
 )
 from bloomish.analysis.services.compiler.calls import Calls
+from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
 from bloomish.analysis.services.compiler.footprints import Footprint, add_keys
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
@@ -31,19 +32,24 @@ from bloomish.programs.serving.replica import Serving
 LOGGED, LOCAL = serving("logged"), serving("local")
 
 
-def compile_service(source: Compiled, free: AbstractSet[str], role: str = "") -> Compiled:
+def compile_service(
+    source: Compiled, free: AbstractSet[str], role: str = "", escrow: AbstractSet[str] = frozenset()
+) -> Compiled:
     """Return the Program that the replicas of a service run.
 
-    `free` names the operations that a replica may answer at once.  `role` is the role of the
-    replicas in their cluster; by default it is the name of the service in lower case.
+    `free` names the operations that a replica may answer at once, and `escrow` those that need
+    rights for that.  `role` is the role of the replicas in their cluster; by default it is the name
+    of the service in lower case.
     """
+    free = free | escrow
     service, protocol = Written(source.program), compiled(Serving)
     externals = Externals(
         {**protocol.externals.functions, **source.externals.functions}, source.externals.lattices
     )
     start = frame.start(service, protocol.program, free, role or source.program.name.lower())
+    start = with_escrow(start, escrow)
     out = Builder(start, Values(start.lattices, externals.lattices))
-    _Compiler(out, service, free).run()
+    _Compiler(out, service, free, escrowed(service, escrow)).run()
     frame.add_inputs(out, service)
     frame.add_facts(out, service, free)
     frame.add_snapshots(out, service)
@@ -51,8 +57,10 @@ def compile_service(source: Compiled, free: AbstractSet[str], role: str = "") ->
 
 
 class _Compiler:
-    def __init__(self, out: Builder, service: Written, free: AbstractSet[str]) -> None:
-        self.out, self.service, self.free = out, service, free
+    def __init__(
+        self, out: Builder, service: Written, free: AbstractSet[str], escrowed: AbstractSet[str]
+    ) -> None:
+        self.out, self.service, self.free, self.escrowed = out, service, free, escrowed
         self.views = Views(service)
         self.pending: dict[str, set[Write]] = {}
         for name in sorted(free):
@@ -75,8 +83,10 @@ class _Compiler:
                 )
                 rules = out.rules[first:]
                 footprints[name] = Footprint(service, self.views, name, calls.arrived, rules)
+                add_spending(out, calls.writes, self.escrowed, early=False)
             if operation.kind == "query" or name in self.free:
-                Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
+                calls = Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
+                add_spending(out, calls.writes, self.escrowed, early=True)
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("reads_free_writes", (name,))
             if operation.kind in ("timer", "task"):

@@ -165,6 +165,12 @@ class Writes:
             yield [added, sums, test(">", total, ir.Const(LARGEST)), test(">", amount, zero)]
             yield [added, sums, test("<", total, ir.Const(-LARGEST)), test("<", amount, zero)]
 
+    def lowered(self) -> tuple[ir.Expr, ir.Expr, Body]:
+        """Return by how much a call lowers `key` of a counter, what is left, and the body."""
+        amount, left = self._row[-1], ir.Var("total")
+        added, sums = self._made["add"](CALL, *self._row), self._made["sum"](CALL, *self.key, left)
+        return ir.Unary("-", amount), left, [added, test("<", amount, ir.Const(0)), sums]
+
     def packed(self) -> Iterator[tuple[ir.Expr, Body]]:
         """Yield each write as a pending call keeps it, with the body that derives it."""
         made, row, key = self._made, self._row, self.key

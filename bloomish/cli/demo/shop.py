@@ -69,22 +69,25 @@ class _Play:
 
     async def run(self, network: ProxyNetwork) -> ShopStory:
         call, say, (first, second, alone) = self.call, self.say, REPLICAS
-        say("\n2. Three replicas run the shop. It has one teapot.\n")
+        say("\n2. Three replicas run the shop. It has one teapot, and 60 cups.\n")
         await call(first, "restock", "teapot", 1)
+        await call(alone, "restock", "cup", 60)
+        await call(alone, "buy", "di", {"cup": 1})
         await self.look()
 
-        say(f"\n3. The network is cut: {alone} is alone. Free calls go on at both sides.\n")
+        say(f"\n3. The network is cut: {alone} is alone. It still sells its share of cups.\n")
         network.cut(CUT)
         free = [
+            await call(alone, "buy", "ed", {"cup": 2}),
             await call(alone, "review", "teapot", "pours well"),
             await call(alone, "restock", "tea", 10),
             await call(first, "review", "teapot", "too small"),
             await call(second, "restock", "tea", 5),
         ]
-        self.expect(set(free) == {OK}, "a free call had no answer while the network was cut")
+        self.expect(set(free) == {OK}, "an early call had no answer while the network was cut")
 
         say(
-            "\n4. Three customers want the last teapot. `buy` is ordered, so it needs a majority.\n"
+            "\n4. Three customers want the last teapot. Nobody has rights to it: the log decides.\n"
         )
         bought = await asyncio.gather(
             call(first, "buy", "ada", {"teapot": 1}),
@@ -101,7 +104,7 @@ class _Play:
         await self.look()
         for replica, rows in self.story.tables.items():
             say(f"  {replica}  " + ", ".join(f"{name}: {number}" for name, number in rows.items()))
-            expected = {"tea": 15, "teapots": 0, "orders": 1, "reviews": 2}
+            expected = {"tea": 15, "teapots": 0, "cups": 57, "orders": 3, "reviews": 2}
             self.expect(rows == expected, f"{replica} has {rows}")
         return self.story
 
@@ -109,7 +112,7 @@ class _Play:
         """Note what each replica has, once it has all calls so far."""
         for replica, node in self.nodes.items():
             stock = {}
-            for name, item in (("tea", "tea"), ("teapots", "teapot")):
+            for name, item in (("tea", "tea"), ("teapots", "teapot"), ("cups", "cup")):
                 answer = await node.ask("in_stock", item, latest=True, timeout=60)
                 stock[name] = sum(row.qty for row in answer.rows)
             counted = {name: len(await node.contents(name)) for name in ("orders", "reviews")}

@@ -7,9 +7,10 @@ from functools import cache
 from itertools import islice
 
 from bloomish import ir
+from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.compiler.indexes import scans
 from bloomish.analysis.services.explanation import Explained, Explanation, Witness
-from bloomish.analysis.services.fixes import Fixes
+from bloomish.analysis.services.fixes import COST, Fixes
 from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.checks.lattice_elements import Elements
@@ -38,7 +39,7 @@ def explain(service: Compiled) -> Explained:
 
 class _Explainer:
     def __init__(self, service: Compiled, prover: Prover, plan: Plan) -> None:
-        self.prover, self.plan, self.fixes = prover, plan, Fixes(prover, plan.free)
+        self.prover, self.plan = prover, plan
         self.machine = Machine(service.program, service.externals)
         self.elements = Elements(self.machine.values)
         self.timed = frozenset(filter(self._reads_the_time, prover.calls))
@@ -55,22 +56,29 @@ class _Explainer:
         if operation.kind == "query":
             return Explanation(operation, "query", "answered at once, from its replica", span)
         plain = Explanation(operation, *self.plan.decisions[name], span)
+        if plain.word == "escrow":
+            return replace(plain, notes=(f"without rights it uses the log; {COST}",))
         if plain.word == "free" or operation.kind != "operation":
             return plain
-        found = replace(plain, fixes=tuple(self.fixes.of(operation)), notes=self.fixes.notes(name))
+        prover = self.prover
+        if prover.lowers(name, asked_for(prover.written)):
+            prover = prover.with_escrow()  # the bound is not what needs the order
+        fixes = Fixes(prover, self.plan.free)
+        proposed = (*fixes.of(operation), *fixes.escrow(operation))
+        found = replace(plain, fixes=proposed, notes=tuple(fixes.notes(name)))
         if operation.ordered:
             return found
-        for question, _ in islice(self.prover.obstacles(name), QUESTIONS):
-            if witness := self._witness(question.canonical()):
+        for question, _ in islice(prover.obstacles(name), QUESTIONS):
+            if witness := self._witness(prover, question.canonical()):
                 reason = BREAKS[question.condition].format(other=question.other)
                 witness = replace(witness, condition=question.condition)
                 return replace(found, reason=reason, witness=witness)
         rules = (rule for rule, _, _ in self.prover.stamps.faults(name))
         return replace(found, rule=next(rules, None))
 
-    def _sought(self, question: Question) -> Witness | None:
+    def _sought(self, prover: Prover, question: Question) -> Witness | None:
         replay = Replay(self.machine, question.condition, self.timed)
-        example = self.prover.example(question, lambda type_: self.elements.small(type_)[-1])
+        example = prover.example(question, lambda type_: self.elements.small(type_)[-1])
         found = confirmed(self.machine, question.operation, question.other, example, replay.story)
         if found is None:
             return None

@@ -1,0 +1,40 @@
+"""Tells the protocol of escrow which counters a call lowers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.bounds import asked_for
+from bloomish.analysis.services.compiler.builder import CALL, Builder, atom, serving
+from bloomish.analysis.services.compiler.writes import Writes
+from bloomish.ir.service import Written
+
+
+def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program:
+    """Return a compiled service that knows its operations of the class escrow."""
+    assert program.service is not None
+    names = tuple(sorted(operations))
+    facts = [ir.Facts(serving("escrowed"), tuple((name,) for name in names))] if names else []
+    service = replace(program.service, escrow=names)
+    return replace(program, service=service, facts=(*program.facts, *facts))
+
+
+def escrowed(service: Written, operations: AbstractSet[str]) -> frozenset[str]:
+    """Return the counters to which replicas hold rights."""
+    writes = (service.write_of(rule) for name in operations for rule in service.rules_of(name))
+    return asked_for(service).intersection(table for table, _ in filter(None, writes))
+
+
+def add_spending(
+    out: Builder, writes: Iterable[Writes], counters: AbstractSet[str], early: bool
+) -> None:
+    """Report what the calls of an operation take from these counters, early or in the log."""
+    for one in writes:
+        if one.table in counters:
+            amount, left, body = one.lowered()
+            key = ir.TupleExpr((ir.Const(one.table), *one.key))
+            name, value = ("lowering", amount) if early else ("spending", left)
+            out.rule(atom(serving(name), CALL, key, value), *body)
