@@ -19,7 +19,7 @@ from bloomish import (
     Any, Key, _, as_record, collect, const, count, each, either, field, here, index, notin, now,
     or_zero, scratch, sum_, table, variables,
 )
-from bloomish.programs.ordering import node_of
+from bloomish.programs.log.ordering import node_of
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
 from bloomish.programs.serving.pending import Bundles
