@@ -28,6 +28,8 @@ ROOMS = (
     "readers",
     "targets",
     "analysis.coordination.templates",
+    "programs.log.interface",
+    "programs.log.restoring",
     "programs.serving",
     "analysis",
     "runtime",
@@ -122,6 +124,8 @@ def may_import(here: str, there: str) -> bool:
         return there != "cli"
     if (here, there) == ("programs.serving", "programs"):
         return True
+    if here.startswith("programs") and there in ("", "programs.log.interface"):
+        return True
     if here in ("", *PROGRAMS):
         return there in (here, "") or (here == "" and there in ROOMS[: ROOMS.index("targets")])
     return there in ROOMS[: ROOMS.index(here) + 1]
@@ -160,6 +164,6 @@ def test_a_program_needs_one_import() -> None:
     """A program imports everything from `bloomish` itself."""
     for path in sorted([*ROOT.glob("programs/[!_]*.py"), *ROOT.glob("programs/log/*.py")]):
         for line, _, module in imports(path):
-            if module.startswith("bloomish") and room_of(module) != "programs":
+            if module.startswith("bloomish") and not room_of(module).startswith("programs"):
                 where = f"{path.relative_to(ROOT)}:{line}"
                 assert module == "bloomish", f"{where}: write `from bloomish import ...`"

@@ -1,1 +1,16 @@
-"""The replicated log."""
+"""The replicated log: it puts commands into one order for all replicas.
+
+- `interface.py`: what a runtime may know of the log. Nothing else here is read by its name.
+- `paxos.py`: decides the slots, and applies them.
+- `membership.py`: which nodes are the replicas.
+- `snapshots.py`: brings the state of one replica to another.
+- `versions.py`: which program the replicas run.
+- `rounds.py`: which commands share a tick.
+- `ordering.py`: senders, their sessions, and the delivery of each command once.
+- `contract.py`: the promise of `ordering.py` without faults, for exploration.
+- `restoring.py`: the tables with which a restored log begins.
+- `status.py`: what a log of your own tells the runtime.
+
+A few collections have another name on disk and in messages than in the rules, because stores and
+replicas of earlier releases use it. `named` gives that name.
+"""

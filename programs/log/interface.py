@@ -1,0 +1,111 @@
+"""What a runtime may know of a log: its records, and the names of some collections.
+
+Replicas also run the stored rules of earlier releases. So no name here may change, and none of
+these collections may change its columns. A name follows the path under which a program embeds the
+log or the sender.
+"""
+
+from typing import Any, NamedTuple
+
+from bloomish import Address
+
+
+class Member(NamedTuple):
+    """A replica with its disk. The disks of founders have no name."""
+
+    replica: Address
+    disk: str
+
+
+class Configuration(NamedTuple):
+    """The first slot of an epoch, its `Member`s, and the version of the program that they run."""
+
+    epoch: int
+    members: Any
+    version: str
+
+
+class Reached(NamedTuple):
+    """How far a snapshot goes: the next round, its slot, and the first round of that slot."""
+
+    position: int
+    slot: int
+    first_of_slot: int
+    configuration: Configuration
+
+
+# --- what a runtime and an operator insert
+
+NEW_DISK = "new_disk"
+"""Gets a name that no other disk has, before the first tick on an empty disk. Founders get none."""
+ADD, REMOVE = "add", "remove"
+"""Get a row for every replica that an operator adds or removes."""
+RUNS, OFFERS = "runs", "offers"
+"""Get the version of the program that a node runs, and the newest one that it has."""
+INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS)
+
+# --- members and versions
+
+CONFIGURATION = "roll"
+"""Has the `Configuration`, once the replica knows one."""
+FOUNDERS, MEMBERS = "replicas", "members"
+"""Have the nodes of the first epoch, and those of the current one."""
+DISK, VOTING = "disk", "voting"
+"""Have the name of this replica's disk, and the epoch if that disk has a vote."""
+RUNNING, NEWEST = "running", "newest"
+"""Have one row: 0, and the version that this replica runs, or has offered last."""
+SWITCH, ABLE, DEMANDED = "switch", "able", "demanded"
+"""Have the version that a node should run, those that it can run, and the one of the log."""
+
+# --- progress
+
+CURRENT, APPLIED = "current", "applied"
+"""Begin with the slot, and with the round, that this replica applies next."""
+HEARD = "heard"
+"""Has each member with the slot that it has reported."""
+LEADER, SUSPECT = "detector.leader", "detector.suspect"
+"""Have the replica that seems to lead, and those that seem to be down."""
+READY, FREE = "ready", "free"
+"""At a leader that a majority has accepted: its ballot, and its ballot with its next slot."""
+HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress")
+"""How the channels end on which nodes send all the time, whether anything happens or not."""
+OWN_TO_A_DISK = (DISK, "promised", APPLIED)
+"""Tables that a replica may never take from another disk, or from an older copy of its own."""
+
+# --- snapshots: a runtime may give them in place of the rules of `snapshots.py`
+
+COPYING, REACHES, PART = "imaged", "reaches", "part"
+"""While a snapshot is made: the replica that wants it, how far it goes, and its rows."""
+GIVING, KEPT_PARTS = "giving", "kept"
+"""Have the snapshot that this replica offers, with the number of its rows, and these rows."""
+MORE, PIECE = "more", "piece"
+"""Carry the request for a block, and its rows."""
+BLOCK = 100
+"""How many rows of a snapshot travel together."""
+BUSY, INSTALLED = "busy", "installed"
+"""Have a row while the effects of a command are incomplete, and when a snapshot is installed."""
+
+# --- delivering commands: see `rounds.py`
+
+DUE, DELIVER, SKIP = "due", "deliver", "skip"
+"""Have the commands of this tick, those that take effect, and the ranks of those that must not."""
+ENTRANCES = ("submit", "keep", "propose", "touched", BUSY)
+"""Where a program hands rows to a log or a sender. These stay safe if some rows are missing."""
+
+# --- senders: see `ordering.py`
+
+SESSION, RESERVED = "disk_session", "reserved"
+"""Durable tables of a sender: the session of its disk, and the numbers that it may have used."""
+OUTSTANDING = "outstanding"
+"""Has the commands that no log has yet."""
+LOWEST, OLDEST = "lowest", "oldest"
+"""Have the lowest number among them, and its block."""
+BASE, COUNTED = "base", "counted"
+"""Have the next number before this tick, and how many numbers this tick has used."""
+DATED = "#t"
+"""Stands between the node and the time in a session. It sorts after those without a time."""
+
+
+def session_of(node: str, disk: str, now: float | None = None) -> str:
+    """Return the session of a node with a new disk. Only sessions with a time expire others."""
+    return f"{node}#{disk}" if now is None else f"{node}{DATED}{int(now * 1000):012x}{disk}"
