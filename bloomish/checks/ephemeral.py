@@ -38,7 +38,7 @@ def ephemeral_collections(program: ir.Program | Schema) -> frozenset[str]:
     for rule in schema.program.rules:
         if rule.op not in ("<=", "<+") or kinds[rule.head] not in VIEWS:
             continue
-        if is_volatile(rule) and rule.head not in ephemeral:
+        if rule.head not in ephemeral and is_volatile(rule):
             ephemeral.add(rule.head)
             work.append(rule.head)
         for literal in rule.body:

@@ -164,7 +164,7 @@ class _Builder:
         for collection in program.collections:
             self.add(collection)
         self.rules += program.rules
-        if embedding._columns and owner is self.cls:
+        if embedding._columns and "_bloomish_compiled" not in vars(owner):
             self.new += program.rules
         for rule in program.rules:
             self.ordinals[rule.head] = self.ordinals.get(rule.head, 0) + 1
@@ -206,7 +206,7 @@ class _Builder:
             stated.rule = self.rule(stated)
         rule = replace(stated.rule, name=f"{head}_{ordinal}")
         self.rules.append(rule)
-        if owner is self.cls:
+        if "_bloomish_compiled" not in vars(owner):
             self.new.append(rule)
 
     def rule(self, stated: Stated) -> ir.Rule:
@@ -375,7 +375,9 @@ def elaborate(cls: type[Any]) -> tuple[Compiled, Sequence[ir.Rule]]:
 
 
 def compiled(cls: type[Any]) -> Compiled:
-    """Return the program of a class, which was made when the class was created."""
+    """Return the program of a class, which is made only once."""
+    if "_bloomish_compiled" not in vars(cls):
+        cls._bloomish_build()
     found = vars(cls)["_bloomish_compiled"]
     assert isinstance(found, Compiled)
     return found

@@ -78,7 +78,7 @@ def find(source: str) -> ir.Program | None:
             found = getattr(found, part)
     except (ImportError, AttributeError):
         return None
-    is_program = isinstance(found, type) and "_bloomish_compiled" in vars(found)
+    is_program = isinstance(found, type) and "_bloomish_scope" in vars(found)
     return compiled(found).program if is_program else None
 
 

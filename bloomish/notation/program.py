@@ -175,6 +175,9 @@ DEDALUS = {"notation": "dedalus"}
 Its nodes share one database, and the first column of a row says which node holds it.
 """
 
+ON_DEMAND = ("bloomish.programs.log.", "bloomish.programs.serving.")
+"""The packages whose classes are built at their first use.  Most of them are only base classes."""
+
 
 class ProgramMeta(type):
     """Builds, checks and keeps the program of a class."""
@@ -202,14 +205,17 @@ class ProgramMeta(type):
             )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
+        if not cls.__module__.startswith(ON_DEMAND):
+            cls._bloomish_build(options == DEDALUS)
+        return cls
+
+    def _bloomish_build(cls, is_dedalus: bool = False) -> None:
         result, new = repaired(*elaborate(cls))
-        if options == DEDALUS:
+        if is_dedalus:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
         narrow(result.program)
-        result = with_service(cls, result)
-        type.__setattr__(cls, "_bloomish_compiled", result)
-        return cls
+        type.__setattr__(cls, "_bloomish_compiled", with_service(cls, result))
 
     def __call__(cls, *args: Any, **kwargs: Any) -> NoReturn:
         fail(

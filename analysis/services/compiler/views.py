@@ -6,9 +6,8 @@ failed.  So a view that can fail is never kept.
 
 from __future__ import annotations
 
-import networkx as nx
-
 from bloomish import ir
+from bloomish.checks.strata import components
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
 from bloomish.ir.walk import Node, atoms_of, group_of, mentions, walk
@@ -38,15 +37,15 @@ class Views:
 
     def __init__(self, service: Written) -> None:
         self._service = service
-        graph: nx.DiGraph[str] = nx.DiGraph()
+        reads: dict[str, list[str]] = {}
         for rule in service.program.rules:
             if rule.op == "<=":
-                graph.add_edges_from((one.collection, rule.head) for one in atoms_of(rule))
+                reads.setdefault(rule.head, []).extend(one.collection for one in atoms_of(rule))
         self._cycles = {
-            name: sorted(part)
-            for part in nx.strongly_connected_components(graph)
+            name: part
+            for part in components(reads, reads)
             for name in part
-            if len(part) > 1 or graph.has_edge(name, name)
+            if len(part) > 1 or name in reads.get(name, ())
         }
         self._safe: dict[str, bool] = {}
 
