@@ -38,7 +38,12 @@ def pytest_configure(config: pytest.Config) -> None:
         config.add_cleanup(cache.cleanup)
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for item in items:
+        sample = item.get_closest_marker("sample")
+        if sample is not None and item.name.partition("[")[2][:-1] not in sample.args:
+            item.add_marker(pytest.mark.campaign)
     if "campaign" in config.option.markexpr:
         return
     campaigns = [item for item in items if item.get_closest_marker("campaign")]

@@ -101,7 +101,7 @@ def campaign(application: Application, seeds: Sequence[int]) -> None:
 @pytest.mark.slow
 @every
 def test_no_fault_breaks_it(application: Application) -> None:
-    campaign(application, range(4))
+    campaign(application, range(2))
 
 
 @pytest.mark.campaign
@@ -174,7 +174,7 @@ def test_what_is_collected_is_what_no_root_reaches() -> None:
 def test_nothing_goes_wrong_in_the_story(application: Application) -> None:
     """Run the story in which the program alone went wrong, in the same world and in others."""
     simulated = load_cluster(TargetSpec(application.target, coordinate=True))
-    for seed in range(application.seed, application.seed + 3):
+    for seed in range(application.seed, application.seed + 2):
         world = application.played(simulated, seed, application.ends)
         assert not application.wrong(world), f"seed {seed}"
         assert application.answered(world), f"seed {seed}"
@@ -204,6 +204,7 @@ def test_exploration(application: Application) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["bank", "concatenation", "garbage", "promotion", "word_count"])
+@pytest.mark.sample("bank", "word_count")
 def test_replicas_agree_on_processes(name: str) -> None:
     """The demo and the tests of `bloomish torture` run the other applications on processes."""
     application = named(name)

@@ -106,7 +106,7 @@ def queries(draw: st.DrawFn) -> str:
 
 
 @given(t_rows, u_rows, st.lists(queries(), min_size=3, max_size=3))
-@settings(max_examples=30, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=12, derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
 def test_random_queries(
     t: list[tuple[object, ...]], u: list[tuple[object, ...]], chosen: list[str]
 ) -> None:

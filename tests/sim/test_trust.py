@@ -79,18 +79,20 @@ def compare(drawn: list[tuple[ir.Program, SimulatedCluster]]) -> None:
     assert states[1] < 0.8 * states[0]
 
 
-def test_random_programs_end_in_the_same_ways() -> None:
+@pytest.mark.parametrize("seeds", [10, pytest.param(300, marks=pytest.mark.campaign)])
+def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
-    for seed in range(30):
+    for seed in range(seeds):
         one = case(seed, PLAIN)
         members = tuple(ClusterMember(node, one.program, EXTERNALS) for node in NODES)
         drawn.append((one.program, SimulatedCluster("random", members, dict(one.rosters))))
     compare(drawn)
 
 
-def test_changed_programs_end_in_the_same_ways() -> None:
+@pytest.mark.parametrize("seeds", [15, pytest.param(500, marks=pytest.mark.campaign)])
+def test_changed_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
-    for seed in range(50):
+    for seed in range(seeds):
         program = mutant(seed)
         members = tuple(ClusterMember(node, program, Externals()) for node in NODES)
         drawn.append((program, SimulatedCluster("random", members, ROSTERS)))

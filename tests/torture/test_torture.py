@@ -70,6 +70,7 @@ def told(outcome: TortureResult) -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("replicas", [3, 5])
+@pytest.mark.sample("3")
 def test_registers_and_locks_are_linearizable_under_faults(
     replicas: int, tmp_path: Path, fresh_seed: int
 ) -> None:
@@ -209,6 +210,7 @@ def application(name: str, coordinate: bool, folder: Path) -> TortureSettings:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SMALL)
+@pytest.mark.sample("register")
 def test_what_is_not_coordinated_is_found(name: str, tmp_path: Path) -> None:
     """This needs several seeds, because the processes decide which message comes first."""
     what = application(name, False, tmp_path)
@@ -217,6 +219,7 @@ def test_what_is_not_coordinated_is_found(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["sequenced", "replicated"])
+@pytest.mark.sample("replicated")
 def test_what_goes_through_one_order_holds(name: str, tmp_path: Path, fresh_seed: int) -> None:
     """The clients ask the replicas themselves, which are killed meanwhile."""
     target = f"{CLUSTERS / 'ordered_texts.py'}:{name}"
@@ -227,6 +230,7 @@ def test_what_goes_through_one_order_holds(name: str, tmp_path: Path, fresh_seed
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SMALL)
+@pytest.mark.sample("register")
 def test_what_is_coordinated_holds(name: str, tmp_path: Path, fresh_seed: int) -> None:
     outcome = run(application(name, True, tmp_path), fresh_seed)
     assert outcome.status == 0, told(outcome)
