@@ -9,10 +9,11 @@ from itertools import islice
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
 from bloomish.ir.binding import is_positive
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.why.matching import ARRIVING, Derived, Match, Matcher, Stop
+from bloomish.runtime.why.matching import Derived, Match, Matcher, Stop
 from bloomish.runtime.why.patterns import (
     OPEN,
     SMALL,
@@ -90,7 +91,7 @@ def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> 
         place
         for place, literal in enumerate(matcher.rule.body)
         if is_positive(literal)
-        and rules.kind(literal.collection) in ARRIVING
+        and rules.kind(literal.collection) in SOURCES
         and not (sees_arrivals and state.source.has(literal.collection))
     ]
     attempt, places = Attempt(state, assumed), given_places(pattern)

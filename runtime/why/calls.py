@@ -237,10 +237,9 @@ class After(State):
                 start = matcher.bound(zip(atom.args, types, pattern, strict=True))
                 if start is None:
                     continue
-                if matcher.pattern(self, rule.head, head, start).count(OPEN) == head.count(
-                    ir.Wild()
-                ):
-                    yield matcher.pattern(self, rule.head, head, start)
+                known = matcher.pattern(self, rule.head, head, start)
+                if known.count(OPEN) == head.count(ir.Wild()):
+                    yield known
                     continue
                 for state in (self, self._call):
                     for match in matcher.matches(state, start):

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import atoms_of
@@ -18,7 +19,7 @@ from bloomish.runtime.evaluator import Row
 from bloomish.runtime.trace.layout import UP
 from bloomish.runtime.trace.tables import ROWS
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, Rows, TickRecord
-from bloomish.runtime.why.matching import ARRIVING, Matcher, Rules
+from bloomish.runtime.why.matching import Matcher, Rules
 from bloomish.runtime.why.patterns import Budget, Indexed, Pattern, fits, key_of, only
 from bloomish.runtime.why.state import Loss, State, Writer
 from bloomish.runtime.why.values import recorded_row
@@ -99,7 +100,7 @@ class Timeline:
     def recorded(self) -> frozenset[str]:
         """The collections whose rows are in the trace."""
         changed = {name for tick in self.ticks for name in tick.record.added}
-        kinds = ("table", "output", "invariant", *ARRIVING)
+        kinds = ("table", "output", "invariant", *SOURCES)
         names = self.rules.schemas
         return frozenset(one for one in names if one in changed or self.rules.kind(one) in kinds)
 
@@ -278,7 +279,7 @@ class Tick(State):
 
     def origin(self, name: str, row: Row) -> str:
         kind = self.rules.kind(name)
-        if kind in ARRIVING:
+        if kind in SOURCES:
             if kind == "channel" and name not in self.record.inserts:
                 return "received; the trace does not show the rule that sent it"
             return "the timer fired" if kind == "periodic" else "inserted by a client"
@@ -328,7 +329,7 @@ class Tick(State):
                         self.rules.writers(name, "<-", "<+-"),
                     )
                     yield Loss(row, f"gone since {went.label}", [(last, one) for one in rules])
-        elif kind in ARRIVING:
+        elif kind in SOURCES:
             for tick in reversed(timeline.ticks[: self.index]):
                 for row in tick.source.rows(name, pattern):
                     yield Loss(row, f"arrived only for {tick.label}")

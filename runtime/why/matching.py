@@ -12,7 +12,9 @@ from functools import cached_property
 from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
 from bloomish.checks.strata import strata
+from bloomish.checks.type_relations import TEXTS
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, bindings, is_positive, ranged, ranges
 from bloomish.ir.externals import Externals
@@ -37,10 +39,8 @@ from bloomish.runtime.reference.matches import elements
 from bloomish.runtime.reference.relation import CollectionSchema
 from bloomish.runtime.why.patterns import OPEN, Pattern, cell_text, key_of, only, same
 
-ARRIVING = ("input", "channel", "periodic")
 PICKING = ("min", "max", "argmin", "argmax", "choose")
 """The aggregates whose value is that of one match."""
-_TEXTS = (ir.Plain("str"), ir.Plain("Address"))
 
 Match = list[Any]
 """The first failure or None, the value of each variable, and the values of the body's rows."""
@@ -219,7 +219,7 @@ class Matcher:
     def _passes(self, arg: ir.Expr, column: ir.Type) -> bool:
         """Return whether an argument is a variable whose value goes into a column as it is."""
         type_ = self.types.get(arg.name) if isinstance(arg, ir.Var) else None
-        return type_ == column or (type_ in _TEXTS and column in _TEXTS)
+        return type_ == column or (type_ in TEXTS and column in TEXTS)
 
     def crosses(self, atom: ir.Atom) -> str:
         """Return the path of a protocol, if the rule is outside it and the atom reads it."""
@@ -367,7 +367,7 @@ class Matcher:
         if is_positive(literal):
             args = [arg for arg in literal.args if not isinstance(arg, ir.Const)]
             narrow = any(not isinstance(a, ir.Wild) and variables_of(a) <= known for a in args)
-            event = self.rules.kind(literal.collection) in ARRIVING
+            event = self.rules.kind(literal.collection) in SOURCES
             return 0 if narrow or event or not args else 1
         name, value = assigned(literal, known) or ("", ir.Wild())
         if name in later:  # `==` takes 1 for 1.0, but a column does not

@@ -10,8 +10,9 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.why.matching import ARRIVING, Matcher, Rules
+from bloomish.runtime.why.matching import Matcher, Rules
 from bloomish.runtime.why.patterns import (
     Budget,
     Found,
@@ -140,7 +141,7 @@ class State:
         kind = self.rules.kind(name)
         if kind == "roster":
             return "a node of the cluster"
-        if kind in ARRIVING:
+        if kind in SOURCES:
             return "the call" if self.rules.operations else "arrived for the last tick"
         return "stored" if kind == "table" else "left by the tick before"
 
