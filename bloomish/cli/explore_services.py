@@ -37,7 +37,8 @@ def _explored(
 ) -> tuple[dict[str, Any], Coverage]:
     assert service.program.service is not None
     machine, free = Machine(service.program, service.externals), service.program.service.free
-    found = every_order(machine, free, invented_calls(machine, rows, seed), states)
+    calls = invented_calls(machine, rows, seed)
+    found = every_order(machine, free, calls, states, service.program.service.escrow)
     writers = [name for name, one in machine.operations.items() if one.kind != "query"]
     tried = with_operations(Coverage((), (), ()), writers, found.succeeded)
     return {

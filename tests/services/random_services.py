@@ -1,6 +1,7 @@
 """Writes random small services, and finds by brute force which of their operations are free.
 
-python -m tests.services.random_services 17     prints the service of a seed
+python -m tests.services.random_services 17            prints the service of a seed
+python -m tests.services.random_services 17 escrow     the same with a counter that has escrow
 """
 
 import itertools
@@ -124,12 +125,22 @@ ROWS = {
     "r": [[None, (k, v)] for k in KEYS for v in KEYS],
     "d": [[None, (k, 0), (k, 1), (k, 2)] for k in KEYS],
     "q": [[None, (k, v)] for k in KEYS for v in KEYS],
+    "w": [[None, *((k, n) for n in (0, 1, 2))] for k in KEYS],
 }
 """For each key of a table, the rows that brute force tries."""
 
 
-def source(seed):
-    """Return the text of a random service."""
+LOWERING = [
+    "w.add(k, -v) <+ @",
+    "w.add(k, -1) <+ @",
+    "w.add(j, -1) <+ @ & each(j, (k, v))",
+    "w.add(k, -2) <+ @; w.add(v, 1) <+ @",
+    "w.add(k, -3) <+ @; w.add(k, 1) <+ @",
+]
+
+
+def source(seed, kind=""):
+    """Return the text of a random service.  `kind` may be "escrow"."""
     chance = random.Random(f"service/{seed}")
     names = sorted(chance.sample(sorted(TABLES), chance.choice((1, 2, 2, 3))))
     lines = ["remember(hours=1 / 3600)"] * (seed % 2)
@@ -146,6 +157,7 @@ def source(seed):
     lines += [f'everything.answer("{name}", j, n) <= rows_{name}(j, n)' for name in names]
     lines += ['top = query(k=int).returns(j=int, n=int).first(1, by="-n")']
     lines += [f"top.answer(j, n) <= top(k) & rows_{names[0]}(j, n) & (j >= k)"]
+    lines += ["", *_escrow(chance, names)] if kind == "escrow" else []
     lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
     lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
     return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)
@@ -194,6 +206,22 @@ def _operation(chance, name, names):
     return lines
 
 
+def _escrow(chance, names):
+    lines = ["w = counter(k=int, escrow=True)", "below = invariant(k=int)"]
+    lines += ["below(k) <= w(k, n) & (n < 0)", 'everything.answer("w", j, n) <= w(j, n)']
+    lines += ["fill = operation(k=int)", "w.add(k, 40) <+ fill(k)"]
+    for name in ("sell", "lose")[: chance.choice((1, 2))]:
+        option = chance.choice(("", "", "", ", late=True", ", ordered=True"))
+        _, tests, writes, _ = TABLES[chance.choice(names)]
+        rules = chance.choice(LOWERING).split("; ")
+        rules += [chance.choice(writes)] * (chance.random() < 0.4)
+        rules += [f'$.refuse("no") <= @ & {chance.choice(tests)}'] * (chance.random() < 0.2)
+        lines.append(f"{name} = operation(k=int, v=int{option})")
+        lines += [rule.replace("@", f"{name}(k, v)").replace("$", name) for rule in rules]
+    lines += [chance.choice(LOWERING[:3]).replace("@", "f(k, v)")] * (chance.random() < 0.3)
+    return lines
+
+
 def _timer(chance, names):
     name = chance.choice(names)
     if name == "p":
@@ -207,10 +235,10 @@ def _timer(chance, names):
     return ["tidy = timer(k=int)", f"tidy.due(k) <= {due}", drop]
 
 
-def service(seed):
+def service(seed, kind=""):
     """Return the class of a random service."""
     names = {"__name__": f"random_service_{seed}"}
-    exec(source(seed), names)
+    exec(source(seed, kind), names)
     return names["Random"]
 
 
@@ -254,4 +282,4 @@ def _calls(machine, name, id, time):
 
 
 if __name__ == "__main__":
-    print(source(int(sys.argv[1])))
+    print(source(int(sys.argv[1]), *sys.argv[2:]))

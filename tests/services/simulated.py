@@ -1,10 +1,8 @@
-"""Runs services in the simulator, with any plan and any change to their compiled rules."""
-
-from dataclasses import replace
+"""Runs services in the simulator, with any plan."""
 
 from bloomish import compile
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.plan import plan_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
@@ -12,11 +10,13 @@ from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, S
 NODES = ("a", "b", "c")
 
 
-def cluster_of(service, free=None, changed=lambda program: program):
+def cluster_of(service, free=None, escrow=frozenset()):
     """Return three replicas.  By default the prover says what is free."""
     source = compile(service)
-    compiled = compile_service(source, free_operations(source) if free is None else free, "replica")
-    compiled = replace(compiled, program=changed(compiled.program))
+    if free is None:
+        plan = plan_of(source)
+        free, escrow = plan.free, plan.escrow
+    compiled = compile_service(source, free, "replica", escrow)
     members = tuple(ClusterMember(node, compiled.program, compiled.externals) for node in NODES)
     return SimulatedCluster(service.__name__, members, {"replica": NODES})
 

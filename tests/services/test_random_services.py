@@ -1,12 +1,12 @@
 """Random small services keep their promises under all faults, and their plans are never refuted.
 
-pytest -m campaign tests/services/test_random_services.py     20,000 runs
+pytest -m campaign tests/services/test_random_services.py     25,000 runs
 """
 
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.plan import plan_of
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
 from tests.services.programs.traps import Traps
@@ -14,27 +14,34 @@ from tests.services.random_services import machine_of, refutations, service, sou
 from tests.services.simulated import cluster_of, under_all_faults
 
 
-def judged_runs(number, runs):
-    settings = under_all_faults(cluster_of(service(number)))
+def judged_runs(number, runs, kind=""):
+    settings = under_all_faults(cluster_of(service(number, kind)))
     for seed in range(100 * number, 100 * number + runs):
         result = run_seed(settings, seed)
         assert not result.violations, (
             f"{result.violations[0]}\nseed {seed}: {format_schedule(result.schedule)}\n"
-            + source(number)
+            + source(number, kind)
         )
         assert result.services[0].decided
         yield result
 
 
-def frees_by_brute_force(number, states):
-    free = free_operations(compile(cls := service(number)))
-    assert not refutations(machine_of(cls), sorted(free), states), source(number)
-    return len(free)
+def frees_by_brute_force(number, states, kind=""):
+    plan, machine = plan_of(compile(cls := service(number, kind))), machine_of(cls)
+    assert not refutations(machine, sorted(plan.free), states), source(number, kind)
+    assert not refutations(machine.unbounded(), sorted(plan.escrow), states), source(number, kind)
+    return len(plan.escrow if kind == "escrow" else plan.free)
 
 
 @pytest.mark.parametrize("number", range(12))
 def test_runs_under_all_faults(number):
     assert len(list(judged_runs(number, 3))) == 3
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_runs_with_escrow(number):
+    assert frees_by_brute_force(number, 12, "escrow")
+    assert len(list(judged_runs(number, 3, "escrow"))) == 3
 
 
 def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
@@ -52,7 +59,10 @@ def test_brute_force_never_refutes_free(first):
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize("number", range(2_000))
-def test_campaign(number):
-    frees_by_brute_force(number, 10_000)
-    assert len(list(judged_runs(number, 10))) == 10
+@pytest.mark.parametrize(
+    ("number", "kind"),
+    [(number, "") for number in range(2_000)] + [(number, "escrow") for number in range(500)],
+)
+def test_campaign(number, kind):
+    frees_by_brute_force(number, 10_000 if not kind else 500, kind)
+    assert len(list(judged_runs(number, 10, kind))) == 10

@@ -1,33 +1,26 @@
 """Each known mistake of the protocol or of a plan is put back in, and one machine catches it."""
 
-from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 
 import pytest
 
-from bloomish import RequestFailed, compile, ir
+from bloomish import compile, ir
 from bloomish.analysis.services.plan import free_operations
-from bloomish.ir.walk import variables_of
-from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.services.world import ServiceWorld
-from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from tests.services.mistakes import (
+    broken_promises,
+    changed,
+    comparison_of,
+    negation_of,
+    without,
+    without_rule,
+)
 from tests.services.programs.traps import Traps
-from tests.services.simulated import NODES, cluster_of
+from tests.services.simulated import cluster_of
 
 FREE = frozenset({"open", "add", "light"})
 CUT = "partition c|a,b 1.0-4.0"
-
-
-def broken_promises(cluster, faults, story):
-    world = ServiceWorld(cluster, planned=parse_schedule(faults, NODES))
-    run = SimulatedRun(world, 0)
-    run.go(1.0)
-    with suppress(RequestFailed):
-        story(run)
-    run.quiet()
-    world.verdicts()
-    return {one.kind.removesuffix(":") for one in world.violations}
 
 
 @cache
@@ -40,39 +33,6 @@ def test_the_prover_avoids_the_traps():
 
 
 # ------------------------------------------------------------------ changes of the compiled rules
-
-
-def changed(head, change, reading=""):
-    """Return the service with a change to the rules for a collection that read another one."""
-
-    def is_meant(rule):
-        read = [one.collection for one in rule.body if isinstance(one, ir.Atom)]
-        return rule.head == f"serving.{head}" and any(name.endswith(reading) for name in read)
-
-    def apply(program):
-        rules = (change(rule) if is_meant(rule) else rule for rule in program.rules)
-        rules = tuple(filter(None, rules))
-        has_changed = rules != program.rules
-        assert has_changed, "the protocol has changed: state the mistake anew"
-        return replace(program, rules=rules)
-
-    return lambda: cluster_of(Traps, FREE, apply)
-
-
-def without_rule(head, reading=""):
-    return changed(head, lambda rule: None, reading)
-
-
-def without(head, unwanted):
-    return changed(head, lambda r: replace(r, body=tuple(x for x in r.body if not unwanted(x))))
-
-
-def negation_of(name):
-    return lambda x: isinstance(x, ir.Atom) and x.negated and x.collection == f"serving.{name}"
-
-
-def comparison_of(*names):
-    return lambda x: isinstance(x, ir.Condition) and variables_of(x) == set(names)
 
 
 def by_name_alone(rule):
@@ -156,13 +116,13 @@ def claim_at_once(run):
 
 TRAPS = {
     "stable is not enough": (
-        lambda: cluster_of(Traps, FREE | {"block"}),
+        lambda _: cluster_of(Traps, FREE | {"block"}),
         CUT,
         block_then_message,
         "not linearizable",
     ),
     "a late call enables a free one": (
-        lambda: cluster_of(Traps, FREE | {"enter"}),
+        lambda _: cluster_of(Traps, FREE | {"enter"}),
         CUT,
         enter_while_it_closes,
         "an early answer was wrong",
@@ -253,4 +213,4 @@ def test_a_trap_is_caught(name, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)
     trapped, faults, story, promise = TRAPS[name]
     assert broken_promises(sound(), faults, story) == set()
-    assert promise in broken_promises(trapped(), faults, story)
+    assert promise in broken_promises(trapped(sound()), faults, story)

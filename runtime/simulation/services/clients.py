@@ -34,6 +34,8 @@ PATIENCE = (SECOND // 4, SECOND // 2, SECOND, 6 * SECOND)
 """How long it may wait for a reply.  Only the longest wait can show that a session is lost."""
 PAUSE = SECOND // 10
 SESSIONS = 4
+RUSHES, RUSH = 2, 10
+"""How many escrow calls of a run are repeated by a crowd; how often by each client."""
 
 
 @dataclass
@@ -103,11 +105,17 @@ class Clients:
         self._signatures: dict[str, Signature] = {}
         self._tokens: dict[str, Token] = {}
         self._has_lost: set[str] = set()
+        self._busy: set[str] = set()
+        self._patience: Sequence[int] = PATIENCE
+        self.timed_out: list[Exchange] = []
+        """The calls of clients whose time was over before they had an answer."""
         self._numbers = count(1)
         self._waiting: dict[str, SimulatedCall] = {}
         self._owed: dict[str, tuple[str, int, Call]] = {}
         """The requests without a reply, each with its node and the incarnation of that node."""
         self._read: dict[tuple[str, str], int] = {}
+        self._rushes = RUSHES
+        self._escrow = program.service.escrow if program.service else ()
         self._repeatable: list[tuple[Call, str]] = []
         self.last_call = 0
         """When a client began the last call."""
@@ -140,9 +148,7 @@ class Clients:
         made_up = f"made up {next(self._numbers)}"
         id = made_up if signature.is_query else signature.id_of(key or made_up, arguments)
         session = session or f"caller {next(self._numbers)}"
-        if any(
-            one.session == session and one.end is None for one in self.replicas.history.exchanges
-        ):
+        if session in self._busy:
             raise RequestFailed(
                 f"the session {session!r} has a call under way\n  help: use another"
             )
@@ -152,8 +158,11 @@ class Clients:
         call = Call(name, self._machine.schemas[name].row(arguments), id)
         self.under_way, self.last_call = self.under_way + 1, self._world.now
 
+        self._busy.add(session)
+
         def end() -> None:
             self.under_way -= 1
+            self._busy.remove(session)
             ended()
 
         return self._begin(Exchange(session, call, 0, node, latest), attempts, end)
@@ -171,6 +180,7 @@ class Clients:
         world, exchange = self._world, call.exchange
         if world.now >= call.deadline:
             error = OutcomeUnknown if call.attempts.unanswered else NodeUnavailable
+            self.timed_out += [exchange] * (exchange.call.operation in self.names)
             self._end(call, error(f"{exchange.call} has no answer"))
         elif not world.nodes[node].up:
             world.at(
@@ -182,7 +192,7 @@ class Clients:
             self._owed[call.request] = node, world.nodes[node].incarnation, exchange.call
             row = tuple(call.attempts.row(call.request))
             world.insert(node, call.attempts.signature.name, [row])
-            world.at(world.now + self._chance.choice(PATIENCE), self._no_reply, call.request)
+            world.at(world.now + self._chance.choice(self._patience), self._no_reply, call.request)
 
     def _no_reply(self, request: str) -> None:
         if (call := self._waiting.pop(request, None)) is not None:
@@ -263,6 +273,12 @@ class Clients:
             Exchange(f"task {next(self._numbers)}", Call(task, args, key), 0, node), attempts, end
         )
 
+    def try_again(self) -> None:
+        """Make each call that has timed out anew, and wait patiently for its answer."""
+        timed_out, self.timed_out, self._patience = self.timed_out, [], PATIENCE[-1:]
+        for one in timed_out:
+            self.call(None, one.node, one.call.operation, one.call.args, {"latest": one.latest})
+
     # ---------------------------------------------------------------- invented calls
 
     def invent(self, calls: int, seconds: float) -> None:
@@ -308,5 +324,32 @@ class Clients:
 
         def ended() -> None:
             self._think(session, node, left - 1, pause)
+            if self._rushes and call.operation in self._escrow and self._is_small(call, node):
+                self._rushes -= 1
+                for place in (node, node, chance.choice(replicas.nodes)):
+                    self.under_way += 1
+                    self._rush(call, place, RUSH)
 
         self.call(session, node, call.operation, call.args, named, ended)
+
+    def _is_small(self, call: Call, node: str) -> bool:
+        """Return whether a call lowers a counter by no more than the share of one replica."""
+        first = state = self.replicas.view(node)
+        for number in range(2 * len(self.replicas.nodes) + 1):
+            outcome = self._machine.run(state, replace(call, id=f"copy {number}"))
+            if outcome.kind != "ok":
+                return False
+            state = outcome.state
+        return self._machine.lowers(first, state)
+
+    def _rush(self, call: Call, node: str, left: int) -> None:
+        """Repeat a call while it succeeds, so that rights are granted, used up and recalled."""
+
+        def ended() -> None:
+            if isinstance(made.outcome, Ok) and left > 1:
+                time = (self._world.now // PAUSE + self._chance.choice((1, 1, 2, 4))) * PAUSE
+                self._world.at(time, self._rush, call, node, left - 1)
+            else:
+                self.under_way -= 1
+
+        made = self.call(None, node, call.operation, call.args, {}, ended)

@@ -58,10 +58,18 @@ def invented_calls(machine: Machine, each: int, seed: int) -> list[Call]:
 
 
 def every_order(
-    machine: Machine, free: Collection[str], calls: Sequence[Call], most_states: int
+    machine: Machine,
+    free: Collection[str],
+    calls: Sequence[Call],
+    most_states: int,
+    escrow: Collection[str] = (),
 ) -> Orders:
-    """Try all orders of the calls, with timers and tasks between them."""
-    found, pairs = Orders(calls), Pairs(machine)
+    """Try all orders of the calls, with timers and tasks between them.
+
+    Those of `free` that are in `escrow` need only be free while there is enough of each counter.
+    """
+    found, pairs, plenty = Orders(calls), Pairs(machine), Pairs(machine.unbounded())
+    early = [(plenty if c.operation in escrow else pairs, c) for c in calls if c.operation in free]
     inventor = Inventor(machine, random.Random(0))
     tasks = (one.name for one in machine.operations.values() if one.kind == "task")
     results = {name: inventor.value(machine.schemas[name].types[-1]) for name in tasks}
@@ -74,7 +82,7 @@ def every_order(
         if state not in tested:
             tested.add(state)
             found.states += 1
-            if _refutes(found, pairs, state, [c for c in calls if c.operation in free], due):
+            if _refutes(found, state, early, due):
                 found.path = path
                 break
         own = sum(one not in calls for one in path)
@@ -103,10 +111,10 @@ def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator
 
 
 def _refutes(
-    found: Orders, pairs: Pairs, state: State, free: Sequence[Call], due: Sequence[Call]
+    found: Orders, state: State, free: Sequence[tuple[Pairs, Call]], due: Sequence[Call]
 ) -> bool:
     """Try each free call beside each other call, and beside a second one like itself."""
-    for first in free:
+    for pairs, first in free:
         for second in (*found.calls, *due):
             found.pairs += 1
             other = second if second in due else replace(second, id="the other call")

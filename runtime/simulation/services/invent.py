@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
 
 from bloomish import ir
 from bloomish.ir.order import order_key
@@ -17,7 +18,7 @@ from bloomish.ir.scalars import BY_CLASS, beside
 from bloomish.ir.walk import walk
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 from bloomish.runtime.simulation.world.made_up import constants_of_type, drawn_values, made_up
 
 TRIES = 12
@@ -25,6 +26,8 @@ TRIES = 12
 SHARE_OF_ANY = 0.15
 """How often a call is taken without a try, so that refusals are tested, too."""
 SHARE_OF_QUERIES = 0.25
+PLENTY, SHARE_OF_PLENTY = (12, 100, 100), 0.4
+"""With escrow, some numbers are so large that each replica gets a share of them."""
 
 Link = tuple[str, tuple[tuple[int, int], ...]]
 """A collection, and pairs of a parameter and the column that a rule compares it with."""
@@ -57,10 +60,12 @@ class Inventor:
         known = set(_plain_values(tuple(map(tuple, state.tables.values()))))
         known.add(max((one for one in known if type(one) is int), default=0) + 1)  # a new one
         call = None
+        run = cache(partial(self._machine.run, state))  # there are few values, so tries repeat
+        view = cache(partial(self._machine.view, state, time=time))
         for name in names:
             for left in reversed(range(TRIES)):
-                call = self._candidate(name, state, known, time) or call
-                if call is not None and (blindly or self._succeeds(state, call, left > TRIES // 2)):
+                call = self._candidate(name, view, known, time) or call
+                if call is not None and (blindly or _succeeds(state, run(call), left > TRIES // 2)):
                     self._invented[call.operation] += not blindly
                     self.remember([call.args])
                     return call
@@ -68,16 +73,15 @@ class Inventor:
 
     def value(self, type_: ir.Type, known: Iterable[object] = ()) -> object:
         """Return a value of any type, from `known` values or small ones.  Raise Misfit."""
-        pool = sorted(known, key=order_key)
+        fitting = cache(lambda name: sorted(constants_of_type(name, known), key=order_key))
         small = drawn_values(("somebody",), (), self._chance, 3)
 
         def plain(name: ir.PlainName) -> object:
-            fitting = constants_of_type(name, pool)
-            return (
-                self._chance.choice(fitting)
-                if fitting and self._chance.random() < 0.6
-                else small(name)
-            )
+            if name == "int" and self._machine.escrow and self._chance.random() < SHARE_OF_PLENTY:
+                return self._chance.choice(PLENTY)
+            if fitting(name) and self._chance.random() < 0.6:
+                return self._chance.choice(fitting(name))
+            return small(name)
 
         values = self._machine.values
         one, other = (values.lift(made_up(type_, plain, self._carriers), type_) for _ in range(2))
@@ -88,16 +92,13 @@ class Inventor:
     def _named(self, kinds: list[str]) -> list[str]:
         return [name for name, one in self._machine.operations.items() if one.kind in kinds]
 
-    def _succeeds(self, state: State, call: Call, must_change: bool) -> bool:
-        outcome = self._machine.run(state, call)
-        wrote = outcome.writes and not (must_change and outcome.state == state)
-        return outcome.kind == "ok" and bool(outcome.rows or wrote)
-
-    def _candidate(self, name: str, state: State, known: set[object], time: float) -> Call | None:
+    def _candidate(
+        self, name: str, view: Callable[[str], list[Row]], known: set[object], time: float
+    ) -> Call | None:
         chance, schema = self._chance, self._machine.schemas[name]
         args: dict[int, object] = {}
         for collection, pairs in chance.sample(self._links[name], len(self._links[name])):
-            rows = self._machine.view(state, collection, time)
+            rows = view(collection)
             rows = [row for row in rows if all(args.get(p, row[c]) == row[c] for p, c in pairs)]
             if rows and chance.random() < 0.7:
                 row = chance.choice(rows)
@@ -111,6 +112,11 @@ class Inventor:
             return Call(name, schema.row(values), "", time)
         except Misfit:
             return None
+
+
+def _succeeds(state: State, outcome: Outcome, must_change: bool) -> bool:
+    wrote = outcome.writes and not (must_change and outcome.state == state)
+    return outcome.kind == "ok" and bool(outcome.rows or wrote)
 
 
 def _links(machine: Machine, name: str) -> Iterator[Link]:

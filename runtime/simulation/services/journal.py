@@ -24,7 +24,7 @@ from bloomish.targets.roles import Role, roles
 from bloomish.targets.spec import TargetSpec
 
 JOURNAL, _KEPT = "torture.journal", "torture.kept"
-TURN, RAN, SKIPPED, BUNDLED = "turn", "ran", "skipped", "bundled"
+TURN, RAN, SKIPPED, BUNDLED, RESULT = "turn", "ran", "skipped", "bundled", "result"
 """What the log has done at a position."""
 VIEWED, PENDING = "viewed", "pending"
 """A query or an early call has read the view, in which these calls were pending."""
@@ -76,6 +76,7 @@ def _with_journal(program: ir.Program) -> ir.Program:
         RAN: (_ROW, (*turn, read("running", _ROW))),
         SKIPPED: (_ROW, (*turn, read("delivered", _ANY, _ANY, _ROW, _ANY, _ANY, ir.Const(False)))),
         BUNDLED: (_ROW, (*turn, read("admitted", _ROW))),
+        RESULT: (ir.TupleExpr((_ID, _ROW)), (*turn, read("logged.result", _ID, _ROW))),
         VIEWED: (_ID, view),
         PENDING: (ir.TupleExpr((_ID, _ROW)), (*view, read("live", *[_ANY] * 4, _ROW))),
     }

@@ -6,11 +6,12 @@ is computed in full, and so is each invariant, on a copy of the next state.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.checks.safety import order_body
@@ -101,6 +102,14 @@ Writes = dict[tuple[str, Any], tuple[Row, _Writes]]
 """For each table and key: a row that names the key, and what happens to it."""
 
 
+class _Stratum(NamedTuple):
+    """Collections that are computed together."""
+
+    names: Collection[str]
+    rules: list[RuleEvaluator]
+    is_recursive: bool
+
+
 class Machine:
     """Runs the calls of a service, as it was written."""
 
@@ -116,6 +125,7 @@ class Machine:
             schema = self.schemas[name]
             last = len(schema.types) - 1
             schema.key_places, schema.plain_places = tuple(range(last)), (last,)
+        self.escrow = {one.name for one in program.service.counters if one.escrow}
         self.moment = Moment("", 0, {})
         expressions = Expressions(program, externals, self.values, self.moment)
         types = RuleChecker(program, self.values)
@@ -135,12 +145,43 @@ class Machine:
             self.rules[name] = RuleEvaluator(
                 rule, keys, self.schemas, types.rule(rule), expressions
             )
-        self.groups = {name: group for group in strata(program) for name in group}
+        self.strata: dict[str, _Stratum] = {}
+        for names in strata(program):
+            rules = [rule for rule in self.rules.values() if rule.rule.head in names]
+            read = {x.collection for one in rules for x in one.rule.body if isinstance(x, ir.Atom)}
+            self.strata |= dict.fromkeys(names, _Stratum(names, rules, not read.isdisjoint(names)))
         self.facts: dict[str, list[Row]] = {name: [] for name in self.schemas}
         for facts in program.facts:
             self.facts[facts.collection] += facts.rows
         self.first = self.state({name: self.facts[name] for name in self.of_kind("table")})
         self._minted = list(self._minted_columns())
+
+    def unbounded(self) -> Machine:
+        """Return a machine on which counters with escrow may go below zero."""
+        other = copy(self)
+        other.strata = {
+            name: one._replace(rules=[r for r in one.rules if not self._is_bound(r.rule)])
+            for name, one in self.strata.items()
+        }
+        return other
+
+    def lowers(self, before: State, after: State) -> bool:
+        """Return whether a counter with escrow is lower in the second state, for some key."""
+        return any(
+            _last(after.tables[name].rows.get(key, (0,))) < _last(row)
+            for name in self.escrow
+            for key, row in before.tables[name].rows.items()
+        )
+
+    def _is_bound(self, rule: ir.Rule) -> bool:
+        """Return whether a rule says only that a counter with escrow must not be negative."""
+        atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
+        tests = [one.test for one in rule.body if isinstance(one, ir.Condition)]
+        if len(rule.body) != 2 or len(atoms) != 1 or atoms[0].collection not in self.escrow:
+            return False
+        value, zero = atoms[0].args[-1], ir.Const(0)
+        is_negative = tests in ([ir.Binary("<", value, zero)], [ir.Binary(">", zero, value)])
+        return is_negative and rule.head in self.of_kind("invariant")
 
     def of_kind(self, kind: ir.Kind) -> list[str]:
         """Return the names of the collections of one kind."""
@@ -378,11 +419,11 @@ class _Reading:
 
     def relation(self, name: str) -> Relation:
         if name not in self._known:
-            machine, group = self._machine, self._machine.groups[name]
-            for one in group:
+            machine = self._machine
+            names, rules, is_recursive = machine.strata[name]
+            for one in names:
                 self._known[one] = Relation(machine.schemas[one], machine.facts[one])
-            rules = [rule for rule in machine.rules.values() if rule.rule.head in group]
-            while any([self._fire(rule) for rule in rules]):  # noqa: C419  # all rules must run
+            while sum(map(self._fire, rules)) and is_recursive:
                 pass
         return self._known[name]
 

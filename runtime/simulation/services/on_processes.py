@@ -241,7 +241,7 @@ class _Service:
         if positions and len(positions) != positions[-1] - FIRST + 1:
             return None
         for position, (agreed, rows) in self._turns.items():
-            kinds = (journal.BUNDLED, journal.RAN, journal.SKIPPED)
+            kinds = (journal.BUNDLED, journal.RAN, journal.SKIPPED, journal.RESULT)
             found = (sorted(rows.get(kind, ()), key=lambda row: row[0]) for kind in kinds)
             history.log[position] = entries_of(self.machine, self._asked, agreed, *found)
         for request, exchange in self._queries.items():

@@ -26,6 +26,11 @@ def pending_call(asked: Mapping[str, Call], row: Sequence[Any]) -> Call:
     return replace(asked[pending.id], time=pending.time)
 
 
+def postponed_ids(results: Sequence[Any]) -> set[str]:
+    """Return the calls that the log has not decided: their clients must try again."""
+    return {id for id, result in results if records.Result(*result).outcome == records.RETRY}
+
+
 def entries_of(
     machine: Machine,
     asked: Mapping[str, Call],
@@ -33,12 +38,14 @@ def entries_of(
     bundled: Sequence[Any],
     ran: Sequence[Any],
     skipped: Sequence[Any],
+    results: Sequence[Any] = (),
 ) -> tuple[Entry, ...]:
-    """Return the entries of a turn, from the records of its calls."""
+    """Return the entries of a turn, from the records of its calls and their ids with results."""
+    postponed = postponed_ids(results)
     entries = [Entry(pending_call(asked, row), agreed, bundled=True) for row in bundled]
     for row in (*ran, *skipped):
         id, name, arguments, *_ = records.Call(*row)
-        if name in machine.operations:
+        if name in machine.operations and id not in postponed:
             call = Call(name, machine.schemas[name].row(arguments), id, agreed)
             entries.append(Entry(call, agreed, failed=row in skipped))
     return tuple(entries)
@@ -119,13 +126,26 @@ class Replicas:
                 [row[0] for row in self.rows(node, "admitted")],
                 [row[0] for row in self.rows(node, "running")],
                 [row[2] for row in self.rows(node, "delivered") if not row[-1]],
+                self.rows(node, "logged.result") if self.machine.escrow else (),
             )
             if self.history.log.setdefault(position, entries) != entries:
                 both = (self.history.log[position], entries)
                 text = " and ".join(str([str(entry.call) for entry in one]) for one in both)
                 self.findings.append(Finding("logs differ", f"position {position} has {text}"))
             self.history.reached.setdefault(position, self.event())
-            self.history.bases.append((node, position - 1, self._tables(node)))
+            tables = self._tables(node)
+            self.history.bases.append((node, position - 1, tables))
+            if self.machine.escrow:
+                self._check_rights(node, tables)
+
+    def _check_rights(self, node: str, tables: Mapping[str, list[Any]]) -> None:
+        """Find too many rights, even if no client happens to use them all."""
+        spare = {(name, *row[:-1]): row[-1] for name in self.machine.escrow for row in tables[name]}
+        for key, (holder, _), _, amount in self.rows(node, "holding"):
+            spare[key] = spare.get(key, 0) - amount
+            if min(amount, spare[key]) < 0 and not self.findings:
+                text = f"at {node}, {holder} holds {amount} of {key}, and {spare[key]} are spare"
+                self.findings.append(Finding("rights exceed a counter", text))
 
     # ---------------------------------------------------------------- the operator, and the end
 

@@ -109,6 +109,10 @@ class ServiceWorld(World):
     def _verdict(self, clients: Clients) -> Verdict:
         replicas = clients.replicas
         left = self.settle(clients)
+        if not left and clients.timed_out and self._must_recover(replicas):
+            clients.try_again()
+            left = self.settle(clients)
+            replicas.findings += [Finding("a call hangs", str(one)) for one in clients.timed_out]
         history = replicas.finish(at_rest=not left)
         verdict = judge(replicas.machine, history)
         findings = [*replicas.findings, *verdict.findings]
