@@ -127,8 +127,6 @@ class Encoder:
         self.nodes = nodes
         self.lean = not integers
         """Whether to save variables and axioms.  Services do not: it could change their classes."""
-        self.counts_ranges = False
-        """Whether to state how many ints lie below a number.  That makes other proofs harder."""
         self._bests: dict[object, Function] = {}
 
     def sorts(self, collection: ir.Collection) -> list[Sort]:
@@ -476,7 +474,8 @@ class Encoder:
         element = [term for value in operands for term in values.terms(value)]
         if not operands or arg.name in ("sum", "avg"):
             element = [*matches.variables, *element]
-        element = element or [TRUE]
+        if all(term.sort == "Bool" for term in element):
+            element.append(number(0))  # each real must name a set of its own, so there must be many
         bag, ws = (
             theory.function((x.sort for x in xs), "Real"),
             theory.variables(term.sort for term in element),
@@ -484,10 +483,10 @@ class Encoder:
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
         theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
         sorts = [w.sort for w in ws]
-        counts_ints = arg.name == "count" and exact and [one.type for one in operands] == [INT]
-        if self.counts_ranges and counts_ints:
-            limits = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
-            self._count_within(values.total("size", bag(*xs), sorts), member, xs, ws[0], limits)
+        if arg.name == "count" and exact and operands and len(ws) == 1:
+            ints = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
+            counted = Clause(xs, member, [Value(ws[0], operands[0].type)])
+            self.bound_count(rule, place, counted, values.total("size", bag(*xs), sorts), ints)
         if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):
             name = "size" if arg.name == "count" else "sum"
             return Value(values.total(name, bag(*group), sorts), INT)
@@ -504,14 +503,7 @@ class Encoder:
             theory.assume(forall(xs, implies(matches.some(group, xs), chosen)))
         return Value(result(bag(*group), *group), type_)
 
-    def _count_within(
-        self, size: Term, member: Term, xs: Sequence[Term], w: Term, limits: Sequence[Term]
+    def bound_count(
+        self, rule: ir.Rule, place: int, counted: Clause, size: Term, ints: Sequence[Term]
     ) -> None:
-        """State that there are only n ints from 0 below n, or from 1 up to n."""
-        zero = number(0, w.sort)
-        for limit in limits:
-            for low, high in ((">=", "<"), (">", "<=")):
-                inside = and_(compare(low, w, zero), compare(high, w, limit))
-                outside = exists([w], and_(member, not_(inside)))
-                bounded = or_(outside, equal(size, zero), compare("<=", size, limit))
-                self.theory.assume(forall(xs, bounded, [size]))
+        """Let a client state bounds on the `size` of a group, whose int columns are `ints`."""

@@ -109,9 +109,12 @@ def scalar_near(name: str, point: Fraction) -> object:
 
 
 def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
-    """Return the arguments of a `SetUnion` or `MapUnion` with ordered elements or keys, or ()."""
+    """Return the arguments of a `SetUnion` or `MapUnion` with ordered elements or keys, or ().
+
+    Bools do not count: each real must name a value of its own, so there must be many.
+    """
     if isinstance(type_, ir.Lattice) and type_.name == name and is_ordered(type_.args[0]):
-        return type_.args
+        return type_.args if type_.args[0] != BOOL else ()
     return ()
 
 

@@ -1,6 +1,6 @@
-"""The proofs behind green verdicts.  With `analysis/logic`, this is all that a verdict trusts.
+"""The proofs behind green verdicts.  docs/explanation/proofs.md says why they are sound.
 
 `normal` reads the program, `core` has the proofs that need no solver, `ticks` and `obligations` the
-questions about one node, `rest` those about several nodes, and `prover` puts them together.
-docs/explanation/proofs.md says why they are sound.
+questions about one node, and `rest` those about several nodes.  `prover` puts them together to
+facts, and `words` to verdicts.  `search` says what to try, and is not trusted.
 """

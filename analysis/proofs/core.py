@@ -15,15 +15,17 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.analysis.logic.values import carrier
-from bloomish.analysis.proofs.normal import REMOVING, Place, Promise, Role, atoms, greatest
+from bloomish.analysis.proofs.normal import REMOVING, Place, Promise, Role, greatest
 from bloomish.checks.ephemeral import is_volatile
-from bloomish.checks.type_relations import BOOL, NUMBERS
+from bloomish.checks.type_relations import ANY, BOOL, NUMBERS
 from bloomish.ir.binding import assigned, is_positive, ranged
-from bloomish.ir.walk import group_of, mentions, variables_of, walk
+from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of, walk
 from bloomish.lattices.methods import NoSuchMethod, method_of
-from bloomish.lattices.structure import expand
+from bloomish.lattices.structure import expand, has_any
 
 TRUTH = ir.Lattice("Bool")
+MIXING = ("intersect", "difference", "group_count")
+"""Methods that take 1, 1.0 and True for one value, and keep any of them."""
 Fixed = Mapping[int, ir.Expr]
 """The values of some columns, as expressions of the rule that waits for a seal."""
 
@@ -88,7 +90,7 @@ class Core:
         promises: set[Promise] = set()
         changing: list[ir.Atom] = []
         waited = False  # whether the rule reads something that is not there from the start
-        for atom in atoms(rule):
+        for atom in atoms_of(rule):
             if places[atom.collection].constant:
                 continue
             sealed = self._sealed(rule, atom, group)
@@ -185,7 +187,7 @@ class Core:
             return False
         for rule in place.rules:
             known = {rule.args[i]: fixed[i] for i in group_of(rule.args) if i in fixed}
-            for atom, below in zip(atoms(rule), self.role.read(rule), strict=True):
+            for atom, below in zip(atoms_of(rule), self.role.read(rule), strict=True):
                 args = ((i, atom.args[i]) for i in plain_places(below.collection))
                 inner = {
                     i: known[arg] if isinstance(arg, ir.Var) else arg
@@ -241,7 +243,7 @@ class _Cells:
         return self.distributes and (once or not self.tested)
 
     def check(self) -> None:
-        rule, bound = self.rule, [arg for atom in atoms(self.rule) for arg in atom.args]
+        rule, bound = self.rule, [arg for atom in atoms_of(self.rule) for arg in atom.args]
         for atom in self.changing:
             collection = self.role.places[atom.collection].collection
             for place in cell_places(collection):
@@ -258,13 +260,13 @@ class _Cells:
             self._into(test, TRUTH)
         if not all(self._is_fixed(arg) for arg in bound if not isinstance(arg, ir.Var)):
             raise Falls
-        if any(not self._is_fixed(atom) for atom in atoms(rule) if atom.negated):
+        if any(not self._is_fixed(atom) for atom in atoms_of(rule) if atom.negated):
             raise Falls
         self._head()
 
     def _tests(self) -> Iterator[ir.Expr]:
         """Yield the conditions.  Note the variables that `each` and `==` bind to rising values."""
-        known = {name for atom in atoms(self.rule) for name in ranged(atom)}
+        known = {name for atom in atoms_of(self.rule) for name in ranged(atom)}
         ranging = {name for literal in self.rule.body for name in ranged(literal)}
         waiting = [literal for literal in self.rule.body if not isinstance(literal, ir.Atom)]
         while waiting:
@@ -359,6 +361,8 @@ class _Cells:
                 ):
                     self._into(arg, type_ if sign == "+" else BOOL)
                 self.distributes &= method.kind == "morphism" and all(map(self._is_fixed, args))
+                if name in MIXING and has_any(own):
+                    self.promises.add(self.role.places[self.rule.head].collection)
                 result = method.result(own, ())
                 if method.kind != "plain" and isinstance(result, ir.Lattice):
                     return result
@@ -394,7 +398,8 @@ class _Cells:
         )
         if number and ((op == "-" and fixed) or (op in ("*", "/", "//") and above)):
             return own
-        if (own.name, op[0]) in (("Max", ">"), ("Min", "<")):
+        # Among values of `Any`, a Decimal is greater than every int, and yet compares by its value.
+        if (own.name, op[0]) in (("Max", ">"), ("Min", "<")) and own.args != (ANY,):
             self._into(right, ir.Lattice("Min" if own.name == "Max" else "Max", own.args))
             return TRUTH
         raise Falls

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import cell_places
+from bloomish.analysis.logic.clauses import PICKING, cell_places
 from bloomish.analysis.logic.values import is_ordered
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions, walk
@@ -81,36 +81,72 @@ def with_tables(program: ir.Program) -> ir.Program:
 
 
 def without_repeats(program: ir.Program) -> ir.Program:
-    """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing."""
+    """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing.
+
+    If `t` copies a view that has this test, it gets the rules of the view.
+    """
     losing = {rule.head for rule in program.rules if rule.op in ("<-", "<+-")}
     tables = {c.name for c in program.collections if c.kind == "table" and not cell_places(c)}
 
-    def plain(rule: ir.Rule) -> ir.Rule:
+    def plain(rule: ir.Rule) -> list[ir.Rule]:
         if rule.op != "<+" or rule.head not in tables - losing or not are_names(rule.args):
-            return rule
+            return [rule]
         own = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
-        return replace(rule, body=tuple(literal for literal in rule.body if literal != own))
+        copied = [replace(one, head=rule.head, op="<+") for one in _copied(program, rule)]
+        if any(replace(own, args=one.args) in one.body for one in copied):  # type: ignore[arg-type]
+            return [*map(_without_own, copied)]
+        return [_without_own(rule)]
 
-    return replace(program, rules=tuple(map(plain, program.rules)))
+    return replace(program, rules=tuple(one for rule in program.rules for one in plain(rule)))
+
+
+def _without_own(rule: ir.Rule) -> ir.Rule:
+    own = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
+    return replace(rule, body=tuple(literal for literal in rule.body if literal != own))
+
+
+def _copied(program: ir.Program, rule: ir.Rule) -> list[ir.Rule]:
+    """Return the rules of a view, if a rule copies just the rows that these derive."""
+    match rule.body:
+        case [ir.Atom(name, args, negated=False, at=None)] if args == rule.args:
+            collections = {c.name: c for c in program.collections}
+            makers = [one for one in program.rules if one.head == name]
+            types = [[c.type for c in collections[one].columns] for one in (name, rule.head)]
+            exact = (
+                collections[name].kind == "scratch"
+                and types[0] == types[1]
+                and not any(facts.collection == name for facts in program.facts)
+                and all(m.op == "<=" and not mentions(m, ir.Aggregate, ir.Random) for m in makers)
+            )
+            return makers if exact else []
+    return []
 
 
 def with_maxima(program: ir.Program) -> ir.Program:
     """Let `t(k, n) <- t(k, n) & t(k, m) & (m > n)` read the greatest `m` of each `k`.
 
     Some `m` is greater just if the greatest is.  So the solver learns that there is a greatest.
+    The same goes for the rule of a view that says what to delete.
     """
     collections, rules = {c.name: c for c in program.collections}, [*program.rules]
+    pruned = {
+        atom.collection: rule.head
+        for rule in program.rules
+        for atom in filter(is_positive, rule.body if rule.op == "<-" else ())
+        if collections[atom.collection].kind == "scratch"
+    }
     for number, rule in enumerate(program.rules):
-        table, uses = collections[rule.head], [*walk(rule)]
-        if rule.op != "<-" or cell_places(table) or mentions(rule, ir.Aggregate):
+        name = rule.head if rule.op == "<-" else pruned.get(rule.head, "")
+        if not name or cell_places(table := collections[name]) or mentions(rule, ir.Aggregate):
             continue
+        uses = [*walk(rule)]
         tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
         sides: dict[ir.Expr, ir.AggregateName] = {}
         for test in tests:
             if isinstance(test, ir.Binary) and test.op in ("<", ">"):
                 high, low = (test.left, test.right) if test.op == ">" else (test.right, test.left)
                 sides |= {high: "max", low: "min"}
-        for atom in (a for a in rule.body if is_positive(a) and a.collection == rule.head):
+        for atom in (a for a in rule.body if is_positive(a) and a.collection == table.name):
             used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
             args = tuple(atom.args[i] for i in used)
             best = [x for x in args if x in sides and uses.count(x) == 2]
@@ -181,6 +217,8 @@ def _through_view(program: ir.Program, rule: ir.Rule) -> ir.Rule:
         joined = [one for one in view.body if is_positive(one) and one.at is None]
         if len(joined) != 2 or len(view.body) != 2 or not are_names(view.args):
             continue
+        if any(isinstance(x, ir.Aggregate) and x.name not in PICKING for x in rule.args):
+            continue  # one row of the view may stand for several matches
         collections = {c.name: c for c in program.collections}
         named: dict[ir.HeadArg, ir.Expr] = dict(zip(view.args, atom.args, strict=True))
         args = [
@@ -196,7 +234,12 @@ def _through_view(program: ir.Program, rule: ir.Rule) -> ir.Rule:
             and any(one.collection in counters for one in joined)
             and not any(facts.collection == view.head for facts in program.facts)
             and not any(cell_places(collections[one.collection]) for one in (atom, *joined))
-            and all(c.type != ir.Plain("float") for c in collections[view.head].columns)
+            and all(
+                collections[view.head].columns[view.args.index(x)].type == column.type
+                for one in joined
+                for x, column in zip(one.args, collections[one.collection].columns, strict=True)
+                if x in view.args
+            )
             and all(
                 isinstance(named.get(x), ir.Var) or (named.get(x), args.count(x)) == (ir.Wild(), 1)
                 for x in args

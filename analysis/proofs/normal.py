@@ -24,10 +24,12 @@ from bloomish.analysis.proofs.forms import (
     without_repeats,
 )
 from bloomish.analysis.proofs.queues import with_queues
+from bloomish.analysis.properties.contracts import within
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.structure import has_any
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.Collection
 """What a program states, and a proof may rest on.  For a collection, see `Place.mixes`."""
@@ -82,7 +84,7 @@ class Place:
 
     @cached_property
     def mixes(self) -> bool:
-        """Whether it has a set of `Any`, which is a lattice unless it gets both 1 and 1.0."""
+        """Whether it has a map with keys of `Any`: a lattice, unless it gets both 1 and 1.0."""
         return any(_mixes(column.type) for column in self.collection.columns)
 
     @property
@@ -132,7 +134,7 @@ class Role:
         }
         for rule in program.rules:
             self.places[rule.head].makers.append(rule)
-            if any(atom.at is not None for atom in atoms(rule)):
+            if any(atom.at is not None for atom in atoms_of(rule)):
                 self.places[rule.head].opaque = f"{rule.name} reads a collection at a tick"
         for facts in program.facts:
             place = self.places[facts.collection]
@@ -152,19 +154,21 @@ class Role:
         for place in self.places.values():
             if place.name in given:
                 place.given, place.makers = True, []
+                place.table |= place.collection.kind != "channel"
             place.arrives |= place.given
             place.rules = [] if place.given else place.makers
         self._classify()
 
     def read(self, rule: ir.Rule) -> list[Place]:
-        return [self.places[atom.collection] for atom in atoms(rule)]
+        return [self.places[atom.collection] for atom in atoms_of(rule)]
 
     def positives(self, rule: ir.Rule) -> list[Place]:
         return [self.places[atom.collection] for atom in rule.body if is_positive(atom)]
 
     def is_prompted(self, rule: ir.Rule) -> bool:
         """Return whether a rule derives rows only in ticks in which something arrives."""
-        return any(place.sudden for place in self.positives(rule))
+        now = (atom for atom in rule.body if is_positive(atom) and atom.at is None)
+        return any(self.places[atom.collection].sudden for atom in now)
 
     def _declare(self, guard: ir.Guard) -> None:
         for rows, complete in guard.sealed:
@@ -197,8 +201,13 @@ class Role:
     def _classify(self) -> None:
         places = [*self.places.values()]
         for place in places:
+            # An output hands over events even if a frame rule keeps the rows that it reads.
+            shown = place.collection.kind == "output" and place.name in self.events
             place.passing = not place.table and (
-                place.arrives or place.name.endswith("~") or any(map(is_volatile, place.rules))
+                place.arrives
+                or place.name.endswith("~")
+                or any(map(is_volatile, place.rules))
+                or (shown and self.written.notation != "dedalus")
             )
         readers: dict[Place, list[Place]] = {place: [] for place in places}
         for place in places:
@@ -223,14 +232,13 @@ class Role:
             waiting = [place for place in waiting if not place.sudden]
 
 
-def _mixes(type_: ir.Type, member: bool = False) -> bool:
+def _mixes(type_: ir.Type, is_key: bool = False) -> bool:
     if isinstance(type_, ir.Plain):
-        return member and type_.name == "Any"
+        return is_key and has_any(type_)
     if isinstance(type_, ir.TupleOf):
-        return any(_mixes(item, member) for item in type_.items)
-    members = {"SetUnion": 1, "MapUnion": 1, "ORSet": 1, "MVRegister": 1, "Antichain": 2}
-    count = members.get(type_.name, 0)
-    return any(_mixes(arg, member or i < count) for i, arg in enumerate(type_.args))
+        return any(_mixes(item, is_key) for item in type_.items)
+    keyed = type_.name in ("MapUnion", "Antichain")
+    return any(_mixes(arg, is_key or (keyed and i == 0)) for i, arg in enumerate(type_.args))
 
 
 def _with_sends(program: ir.Program) -> ir.Program:
@@ -275,16 +283,6 @@ class Normal:
             self.nodes = {name: [f"{name}-{i}" for i in range(sizes[name])] for name in programs}
         self.roles = {name: Role(name, one, given.get(name, ())) for name, one in programs.items()}
         places = [place for role in self.roles.values() for place in role.places.values()]
-        self.has_ranges = any(
-            isinstance(part, ir.Binary)
-            and part.op in ("<", "<=", ">", ">=")
-            and isinstance(part.left, ir.Var)
-            and isinstance(part.right, ir.Var)
-            for place in places
-            for rule in place.makers
-            for part in walk(rule)
-        )
-        """Whether a rule orders two variables."""
         self.sent: dict[str, list[Place]] = {}
         """What the roles send, by the name of the channel on the wire."""
         for place in places:
@@ -318,18 +316,10 @@ def _behind(place: Place) -> list[Place]:
     return [*read, sent] if sent else read
 
 
-def atoms(rule: ir.Rule) -> list[ir.Atom]:
-    return [literal for literal in rule.body if isinstance(literal, ir.Atom)]
-
-
-def within(name: str, scope: str) -> bool:
-    return not scope or name.startswith(f"{scope}.")
-
-
 def is_inner(rule: ir.Rule, guard: ir.Guard) -> bool:
     """Return whether a rule belongs to the module that makes a promise."""
     return all(
-        within(name, guard.scope) for name in (rule.head, *(a.collection for a in atoms(rule)))
+        within(name, guard.scope) for name in (rule.head, *(a.collection for a in atoms_of(rule)))
     )
 
 

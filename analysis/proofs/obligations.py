@@ -22,6 +22,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
 )
 from bloomish.analysis.proofs.normal import Place, Role, reach, slice_of, upstream
+from bloomish.analysis.proofs.search import SETTLING, delay
 from bloomish.analysis.proofs.ticks import (
     Batch,
     Node,
@@ -34,8 +35,6 @@ from bloomish.analysis.proofs.ticks import (
 )
 
 Failures = Iterator[Term]
-SETTLING = 3
-"""The most empty ticks that a node gets to settle.  Too few only lose proofs."""
 
 
 def merge(question: Question, place: Place, more: int = 0) -> Failures:
@@ -48,7 +47,7 @@ def merge(question: Question, place: Place, more: int = 0) -> Failures:
     """
     node, places = Node(question, place.role), slice_of(place)
     timers = [one for one in places if one.collection.kind == "periodic"]
-    pause = [nothing] * min(_delay(place, ()) + more, SETTLING)
+    pause = [nothing] * min(delay(place) + more, SETTLING)
     settle: list[Batch] = [*pause]
     for timer in timers:
         settle += [_one_row(question, [timer], TRUE), *pause]
@@ -101,15 +100,6 @@ def merge_totals(question: Question, place: Place) -> Failures:
     for failure in merge_states(question, place):
         question.values.add_totals()
         yield failure
-
-
-def _delay(place: Place, path: tuple[Place, ...]) -> int:
-    """Return the longest chain of staged rules that leads to a place, without cycles."""
-    longest = 0
-    for rule in place.rules if place not in path and len(path) < 2 * SETTLING else ():
-        below = (_delay(one, (*path, place)) for one in place.role.read(rule))
-        longest = max(longest, (rule.op != "<=") + max(below, default=0))
-    return min(longest, SETTLING)
 
 
 def _one_row(question: Question, places: Sequence[Place], there: Term | None = None) -> Batch:

@@ -6,103 +6,37 @@ Each method returns a proof, or the gap that it could not close.  No step undoes
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import cached_property, wraps
 from itertools import chain
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import cell_places, plain_places
-from bloomish.analysis.logic.solver import Search, solve
+from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
-from bloomish.analysis.proofs import obligations, rest
+from bloomish.analysis.proofs import obligations, rest, search
 from bloomish.analysis.proofs.core import Core, is_ignored, to_all
 from bloomish.analysis.proofs.forms import EVER, are_names
 from bloomish.analysis.proofs.normal import (
     REMOVING,
     Normal,
     Place,
-    Promise,
     Role,
-    atoms,
     in_one_tick,
     reach,
     slice_of,
     upstream,
 )
+from bloomish.analysis.proofs.proof import Proof, by, every, first, missing
 from bloomish.analysis.proofs.ticks import Question
 from bloomish.checks.ephemeral import is_ephemeral, is_volatile
 from bloomish.checks.waking import waiting_rules
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import atoms_of, mentions
 
-RULES, NESTING = 40, 50
-"""The most rules in one question, and the most proofs that wait for each other."""
-MOST = 1_500_000
-"""The solver's steps for a question that is likely to have a proof, and a long one."""
-SEARCHES: tuple[Search, ...] = ("narrow", "wide")
-"""Each finds proofs that the other one misses."""
+NESTING = 50
+"""The most proofs that wait for each other."""
 REASONS = {"sat": "no proof", "unknown": "limit reached", "no solver": "no solver"}
-
-
-@dataclass(slots=True)
-class Effort:
-    """The solver's steps for the next question, and for all further questions about a program."""
-
-    rlimit: int = 600_000
-    left: int = 40_000_000
-
-
-class Gap(NamedTuple):
-    """The fact that is not proved, the collection about which, and why not."""
-
-    fact: str
-    place: Place
-    why: str = "no proof"
-
-
-@dataclass(frozen=True, slots=True)
-class Proof:
-    """The methods and promises that a proof uses.  With a `gap`, it is no proof, and false."""
-
-    methods: frozenset[str] = frozenset()
-    promises: frozenset[Promise] = frozenset()
-    gap: Gap | None = None
-
-    def __bool__(self) -> bool:
-        return self.gap is None
-
-
-def by(method: str, *promises: Promise | None) -> Proof:
-    return Proof(frozenset([method]), frozenset(filter(None, promises)))
-
-
-def missing(fact: str, place: Place, why: str = "no proof") -> Proof:
-    return Proof(gap=Gap(fact, place, why))
-
-
-def every(proofs: Iterable[Proof]) -> Proof:
-    """Return all proofs as one, or the first gap."""
-    methods: set[str] = set()
-    promises: set[Promise] = set()
-    for proof in proofs:
-        if not proof:
-            return proof
-        methods |= proof.methods
-        promises |= proof.promises
-    return Proof(frozenset(methods), frozenset(promises))
-
-
-def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
-    """Return the first proof.  Else return the gap that lies deepest, or that has a reason."""
-    gaps = [Gap(fact, place)]
-    for proof in attempts:
-        if proof.gap is None:
-            return proof
-        gaps.append(proof.gap)
-    same = (gap for gap in gaps if gap.fact == fact)
-    return Proof(gap=max(same, key=lambda gap: (gap.place is not place, gap.why != "no proof")))
 
 
 Method = TypeVar("Method", bound=Callable[..., Proof])
@@ -138,34 +72,27 @@ class Prover:
         sizes: Mapping[str, int],
         given: Mapping[str, frozenset[str]] = {},
     ) -> None:
-        self.target, self.sizes = target, sizes
+        self.target, self.sizes, self.given = target, sizes, given
         self.normal = Normal(target, sizes, given)
         self.cores = {role: Core(role) for role in self.normal.roles.values()}
         self.known: dict[tuple[object, ...], Proof] = {}
         self.nesting = 0
-        self.effort = Effort()
+        self.effort = search.Effort()
         self._cuts: dict[frozenset[Place], Prover] = {}
 
     def place(self, role: str, collection: str) -> Place:
         return self.normal.roles[role].places[collection]
 
-    @contextmanager
-    def _steps(self, rlimit: int) -> Iterator[None]:
-        """Give the questions of a block this many steps each."""
-        before, self.effort.rlimit = self.effort.rlimit, rlimit
-        yield
-        self.effort.rlimit = before
-
-    def _solve(self, fact: str, place: Place, obligation: Any, *args: object) -> Proof:
+    def _solve(
+        self, fact: str, place: Place, obligation: Any, *args: object, long: bool = False
+    ) -> Proof:
         """Return a proof if no way in which an obligation could fail can be satisfied."""
         question = Question(self.normal)
         try:
             for failure in obligation(question, *(args or [place])):
-                if self.effort.left <= 0:
-                    return missing(fact, place, "limit reached")
-                for search in SEARCHES:
-                    answer = solve(question.theory, failure, self.effort.rlimit, search)
-                    self.effort.left -= answer.steps
+                for way, steps in self.effort.searches(long):
+                    answer = solve(question.theory, failure, steps, way)
+                    self.effort.spend(answer)
                     if answer.result != "unknown":
                         break
                 if answer.result != "unsat":
@@ -176,11 +103,13 @@ class Prover:
             return missing(fact, place, "limit reached")
         return by(obligation.__name__.replace("_", " "), *question.promises)
 
-    def _ticks(self, fact: str, place: Place, obligation: Any, *args: object) -> Proof:
+    def _ticks(
+        self, fact: str, place: Place, obligation: Any, *args: object, long: bool = False
+    ) -> Proof:
         """Return the proof of an obligation about whole ticks of the slice."""
-        if sum(len(one.rules) for one in slice_of(place)) > RULES:
+        if search.is_large(place):
             return missing(fact, place, "limit reached")
-        return self._solve(fact, place, obligation, *args)
+        return self._solve(fact, place, obligation, *args, long=long)
 
     # -------------------------------------------------------------------- ENDS
 
@@ -243,7 +172,7 @@ class Prover:
             if self._is_cursor(place):
                 yield by("cursor")
             if place.guard is None or not place.guard.scope:
-                yield self._merge(place)
+                yield (self._merge_rest if search.is_unwieldy(place) else self._merge)(place)
                 yield self._drains(place)
 
         if place.opaque:
@@ -292,8 +221,9 @@ class Prover:
         kept = every(self.keeps(read) for read in reads if not read.passing)
         if not kept:
             return kept
-        with self._steps(2 * MOST if self.effort.rlimit == Effort().rlimit else self.effort.rlimit):
-            return every([kept, self._solve("ENDS", place, obligations.rises, place.role, rule)])
+        long = search.has_manifest(place)
+        rising = self._solve("ENDS", place, obligations.rises, place.role, rule, long=long)
+        return every([kept, rising])
 
     def _merge(self, place: Place) -> Proof:
         """Prove it by Merge, which assumes that a node rests only if an empty tick does nothing."""
@@ -301,27 +231,32 @@ class Prover:
         rules = {rule.name for one in places for rule in one.rules}
         if not rules.isdisjoint(self._sleepless[place.role]):
             return missing("ENDS", place, "opaque: a protocol waits for a tick without a message")
-        timed = any(
-            p.collection.kind == "periodic" or any(map(is_volatile, p.rules)) for p in places
-        )
-        picks = any(
-            mentions(r, ir.Aggregate) and p in reach(p.role.read(r), Place.reads)
-            for p in places
-            for r in p.rules
-            if r.op == "<+-"
-        )
-        totals = _adds_up(places)
-        if (picks or totals) and not timed and not place.passing:  # worth all steps
+        if any(map(_is_raised_until_idle, places)):
+            return missing("ENDS", place, "opaque: an overwrite waits for a tick without a message")
+        totals = search.adds_up(place)
+        if (totals or search.keeps_the_best(place)) and not (_is_timed(places) or place.passing):
             states = obligations.merge_totals if totals else obligations.merge_states
-            with self._steps(MOST):
-                if found := self._ticks("ENDS", place, states):
-                    return found
-        found = self._ticks("ENDS", place, obligations.merge)
-        # A table may go through stages, each of which is a rule that reads the one before.
-        stages = sum(r.op in ("<+", "<+-") and place in place.role.read(r) for r in place.rules)
-        if stages > 1 and found.gap and found.gap.why == REASONS["sat"]:
-            return self._ticks("ENDS", place, obligations.merge, place, stages - 1)
+            if found := self._ticks("ENDS", place, states, long=True):
+                return found
+        found, more = self._ticks("ENDS", place, obligations.merge), search.stages(place) - 1
+        if more > 0 and found.gap and found.gap.why == REASONS["sat"]:
+            return self._ticks("ENDS", place, obligations.merge, place, more)
         return found
+
+    def _merge_rest(self, place: Place) -> Proof:
+        """Prove it by Merge, for any rows in the places below that have ENDS and KEEPS."""
+
+        def is_source(one: Place) -> bool:
+            lasts = one is not place and one in self.cores[place.role].lasting
+            return lasts and not one.constant and not one.arrives and bool(self.function(one))
+
+        near = reach([place], lambda one: () if is_source(one) else one.reads())
+        sources = [*filter(is_source, near)]
+        cut = self._cut(frozenset(sources))
+        merged = cut._merge(cut.place(place.role.name, place.name))
+        if merged.gap is not None:
+            return missing("ENDS", place, merged.gap.why)
+        return every([merged, *map(self.function, sources)])
 
     @cached_property
     def _sleepless(self) -> dict[Role, set[str]]:
@@ -374,12 +309,11 @@ class Prover:
                 kept = (self.keeps(one) for one in views if shapes[one] is None)
                 yield every([by("core", *promises), *kept])
             below = (one for rule in place.rules for one in obligations.bases(place.role, rule))
-            if (
-                place.is_view
-                and place.role.seals
-                and not any(p.passing or p is place for p in below)
-            ):
-                yield every(self._rises(place, rule) for rule in place.rules)
+            if search.shows_a_total(place):
+                return
+            if place.is_view and not any(p.passing or p is place for p in below):
+                if place.role.seals or search.is_unwieldy(place):
+                    yield every(self._rises(place, rule) for rule in place.rules)
             yield self._ticks("KEEPS", place, obligations.keeps)
 
         return first(attempts(), "KEEPS", place)
@@ -423,12 +357,13 @@ class Prover:
         found: dict[Place, list[Place]] = {}
         for role, keyed in self._keyed.items():
             for place in keyed:
-                # A message that only deletes rows causes no conflict.
-                asked = (one for one in place.reads("<-") if not one.arrives or one.rules)
-                negated = (
-                    role.places[a.collection] for r in place.rules for a in atoms(r) if a.negated
+                read = (
+                    one
+                    for rule in place.rules
+                    for atom, one in zip(atoms_of(rule), role.read(rule), strict=True)
+                    if not _only_deletes(rule, atom, one)
                 )
-                causes = in_one_tick([place, *place.reads("<+", "<+-"), *asked, *negated])
+                causes = in_one_tick([place, *read])
                 for cause in (one for one in causes if one.arrives or one is place):
                     found.setdefault(cause, []).append(place)
         return found
@@ -557,10 +492,8 @@ class Prover:
             )
 
         rules = rules_of(slice_of(place))
-        absent = (
-            a for _, rule in rules if not role.is_prompted(rule) for a in atoms(rule) if a.negated
-        )
-        if any(role.places[atom.collection].passing for atom in absent):
+        idle = (atom for _, rule in rules if not role.is_prompted(rule) for atom in atoms_of(rule))
+        if any(atom.negated and role.places[atom.collection].passing for atom in idle):
             return missing("ENDS", place, "opaque: a rule waits for a tick without a command")
         if all(is_idle(one, rule) for one, rule in rules):
             return by("core")
@@ -579,7 +512,12 @@ class Prover:
     def _cut(self, sources: frozenset[Place]) -> Prover:
         """Return the prover for which these places are sources: nobody asks what fills them."""
         if sources and sources not in self._cuts:
-            given = {r.name: frozenset(p.name for p in sources if p.role is r) for r in self.cores}
+            given = {
+                role.name: frozenset(one.name for one in sources if one.role is role).union(
+                    self.given.get(role.name, ())
+                )
+                for role in self.cores
+            }
             self._cuts[sources] = Prover(self.target, self.sizes, given)
             self._cuts[sources].effort = self.effort
         return self._cuts.get(sources, self)
@@ -698,18 +636,27 @@ class Prover:
         return every(proofs) and every([*proofs, self.accepts(p for p in places if p.passing)])
 
 
-def _adds_up(places: list[Place]) -> bool:
-    """Return whether places may add the total of new rows to a number, whatever that number is."""
-    rules = [rule for place in places for rule in place.rules]
-    adding = (
-        all(map(is_positive, rule.body))
-        and any(isinstance(arg, ir.Binary) and arg.op in ("+", "-") for arg in rule.args)
-        for rule in rules
-        if rule.op == "<+-"
+def _is_timed(places: Iterable[Place]) -> bool:
+    return any(p.collection.kind == "periodic" or any(map(is_volatile, p.rules)) for p in places)
+
+
+def _only_deletes(rule: ir.Rule, atom: ir.Atom, read: Place) -> bool:
+    """Return whether one more arrival can only make a rule delete more, which is no conflict."""
+    alone = not (atom.negated or read.rules or cell_places(read.collection))
+    return rule.op == "<-" and read.arrives and alone and not mentions(rule, ir.Aggregate)
+
+
+def _is_raised_until_idle(table: Place) -> bool:
+    """Return whether events raise a cell that a rule resets in the next tick without an event.
+
+    If an event leaves the cell as it was, the node sleeps before that tick.
+    """
+    role, staged = table.role, [rule for rule in table.rules if rule.op in ("<+", "<+-")]
+    return (
+        bool(cell_places(table.collection))
+        and any(rule.op == "<+-" and not role.is_prompted(rule) for rule in staged)
+        and any(read.passing for rule in staged for read in role.positives(rule))
     )
-    totals = (arg.name for r in rules for arg in r.args if isinstance(arg, ir.Aggregate))
-    new = any(atom.negated for rule in rules for atom in atoms(rule))
-    return new and any(adding) and not {"count", "sum"}.isdisjoint(totals)
 
 
 def _stores_arrivals(table: Place) -> bool:
@@ -761,7 +708,7 @@ def _is_grouped(place: Place) -> bool:
 
 def _reads_address(role: Role, rule: ir.Rule) -> bool:
     """Return whether a rule looks at the address of a message, which is that of its node."""
-    heard = (a for a in atoms(rule) if role.places[a.collection].collection.kind == "channel")
+    heard = (a for a in atoms_of(rule) if role.places[a.collection].collection.kind == "channel")
     return not all(is_ignored(rule, atom.args[0]) for atom in heard)
 
 

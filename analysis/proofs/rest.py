@@ -15,12 +15,12 @@ from bloomish.analysis.logic.clauses import Clause, Relation, cell_places, plain
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs.core import is_ignored
-from bloomish.analysis.proofs.normal import Place, Role, atoms, reach, slice_of, upstream
+from bloomish.analysis.proofs.normal import Place, Role, reach, slice_of, upstream
 from bloomish.analysis.proofs.obligations import Failures
 from bloomish.analysis.proofs.ticks import Node, Question, State, Tick
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import atoms_of, walk
 
 HOPS = 5
 """The most passing collections through which a row is followed."""
@@ -54,7 +54,7 @@ class Flow:
         if head.table and rule.op != "<-" and not cell_places(head.collection):
             known = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
             rule = replace(rule, body=tuple(literal for literal in rule.body if literal != known))
-        passing = [atom for atom in atoms(rule) if places[atom.collection].passing]
+        passing = [atom for atom in atoms_of(rule) if places[atom.collection].passing]
         state = [
             place for place in node.role.read(rule) if not place.passing and not place.constant
         ]
@@ -90,7 +90,7 @@ def _acknowledged(question: Question, sent: Place, node: Node, state: State) -> 
     if cell_places(sent.collection):
         return []
     negated = {
-        a.collection for one in slice_of(sent) for r in one.rules for a in atoms(r) if a.negated
+        a.collection for one in slice_of(sent) for r in one.rules for a in atoms_of(r) if a.negated
     }
     tables = (
         one for one in slice_of(sent) if one.name in negated and one.table and sent in upstream(one)
@@ -130,6 +130,8 @@ def _lucky(rule: ir.Rule) -> ir.Rule:
             return arg.value or arg
         return arg
 
+    if any(isinstance(literal, ir.Each) for literal in rule.body):
+        return rule  # all elements of one row get the same number
     body = tuple(literal for literal in rule.body if not is_chance(literal))
     alone = sum(isinstance(arg, ir.Aggregate) for arg in rule.args) == 1
     return replace(rule, body=body, args=tuple(map(picked, rule.args)) if alone else rule.args)

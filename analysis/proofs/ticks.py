@@ -27,21 +27,24 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
+    compare,
     equal,
     exists,
     forall,
     implies,
     not_,
+    number,
     or_,
 )
 from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain, is_ordered, parts
+from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.core import to_all
 from bloomish.analysis.proofs.forms import are_names
-from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, atoms, reach
+from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, reach
 from bloomish.checks.ephemeral import is_volatile
-from bloomish.checks.type_relations import ADDRESS, STR
+from bloomish.checks.type_relations import ADDRESS, INT, STR
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, walk
 
 State = Callable[[Place], Relation]
 Batch = Callable[[Place], Sequence[Relation]]
@@ -61,9 +64,8 @@ class Question(Encoder):
         super().__init__(nodes=normal.nodes)
         self.promises: set[Promise] = set()
         """The assumptions of the program that the formulas contain."""
-        self.counts_ranges = normal.has_ranges
         self.ticks = count()
-        self._sent = normal.sent
+        self._normal = normal
         self._left = 0
         self._origins: dict[tuple[Place, str], Function] = {}
         self._total = cache(self._total_of_constants)
@@ -89,6 +91,25 @@ class Question(Encoder):
         self.theory.assume(forall(rows.variables, implies(rows.condition, has)))
         self.theory.assume(forall(group, implies(has, some), [has]))
         return Clause(group, has, rows.row)
+
+    def bound_count(
+        self, rule: ir.Rule, place: int, counted: Clause, size: Term, ints: Sequence[Term]
+    ) -> None:
+        """State that a set within n constants, or within a range of n ints, has at most n."""
+        ranges, goals, lists = search.bounds(self._normal, rule, place)
+        (w, type_, *_), zero = counted.row[0], number(0)
+        within = [
+            (or_(*(equal(w, self.values.constant(x, own).term) for x in xs)), number(len(xs)))
+            for own, xs in lists
+            if carrier(own) == type_
+        ]
+        for n in [*(ints if ranges else ()), *map(number, goals)] if type_ == INT else ():
+            for low, high in ((">=", "<"), (">", "<=")):
+                within.append((and_(compare(low, w, zero), compare(high, w, n)), n))
+        for inside, n in within:
+            outside = exists([w], and_(counted.condition, not_(inside)))
+            bounded = or_(outside, equal(size, zero), compare("<=", size, n))
+            self.theory.assume(forall(counted.variables, bounded, [size]))
 
     def row(self, place: Place) -> list[Term]:
         """Return unknown constants for the plain columns of a place."""
@@ -248,7 +269,7 @@ class Question(Encoder):
         message = self.rows(sent.collection, Relation(lambda *row: TRUE))
         row = self.theory.variables(self.sorts(reply.collection))
         needed = not_(self.origin(reply, sent)(node.here, *row, *message.variables))
-        if role := _receivers(self._sent[sent.collection.wire]):
+        if role := _receivers(self._normal.sent[sent.collection.wire]):
             message = message.where(self.is_node(role, message.variables[0]))
         return message.where(exists(row, and_(replies.has(*row), needed)))
 
@@ -414,7 +435,7 @@ def _copies_sealed_rows(table: Place) -> bool:
     plain = all(
         rule.op == "<=" and not mentions(rule, ir.Aggregate) and not is_volatile(rule)
         for rule in table.rules
-    ) and not any(atom.negated for rule in table.rules for atom in atoms(rule))
+    ) and not any(atom.negated for rule in table.rules for atom in atoms_of(rule))
     return bool(
         table.table and table.rules and not table.arrives and not table.opaque and plain
     ) and all(

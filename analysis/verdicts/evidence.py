@@ -6,30 +6,22 @@ questions to the solver.  It never makes a verdict green.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.graph import System
-from bloomish.analysis.logic.clauses import cell_places
-from bloomish.analysis.proofs.normal import Place, Promise, atoms, slice_of, upstream
-from bloomish.analysis.proofs.prover import Effort, Gap, Proof, Prover, by, every, missing
+from bloomish.analysis.proofs import words
+from bloomish.analysis.proofs.normal import Place, Promise, upstream
+from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
+from bloomish.analysis.proofs.prover import Prover
+from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
+from bloomish.ir.walk import atoms_of
 
 FLAGGED: Word = "needs coordination"
-HOPELESS = 150_000
-"""The solver's steps for a question about what the inference flags.  Few of these have a proof."""
-
-
-@dataclass(frozen=True, slots=True)
-class Judgement:
-    """A word, the facts behind it, and their proof.  A flagged word has a proof with a gap."""
-
-    word: Word
-    facts: tuple[str, ...]
-    proof: Proof
 
 
 class Evidence:
@@ -62,71 +54,32 @@ class Evidence:
 
     def judge(self, id: str, proposed: Word) -> Judgement:
         """Return the word for a collection."""
-        self.prover.effort.rlimit = HOPELESS if proposed == FLAGGED else Effort().rlimit
-        gaps = []
-        for place in self.places(id):
-            if proposed == FLAGGED and any(one.guard for one in upstream(place)):
+        prover, places, gaps = self.prover, self.places(id), []
+        for place in places if proposed == FLAGGED else ():
+            if any(one.guard for one in upstream(place)):
                 return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
-            in_order = self.prover.is_ordered(slice_of(place))
-            if place.mixes and not in_order and not self.prover.ends_empty(place):
-                why = "opaque: a set of `Any` keeps whichever of 1, 1.0 and True came first"
-                return Judgement(FLAGGED, (), missing("ENDS", place, why))
-        for found in self._attempts(id, proposed):
-            if found.proof and self._is_final(id):
-                kept = every(map(self.prover.keeps, self.places(id)))
-                facts = tuple(dict.fromkeys((*found.facts, "KEEPS")))
-                found = Judgement(found.word, facts, every([found.proof, kept]))
-            if found.proof:
+        for attempt in self._attempts(places, proposed):
+            found = words.completed(prover, places, attempt)
+            if found.proof.gap is None:
                 return found
-            gaps.append(found.proof)
-        gap = gaps[0].gap
-        assert gap is not None
-        place = self.prover.place(gap.place.role.name, gap.place.name)
-        return Judgement(FLAGGED, (), missing(gap.fact, place, gap.why))
+            gaps.append(found.proof.gap)
+        place = prover.place(gaps[0].place.role.name, gaps[0].place.name)
+        return Judgement(FLAGGED, (), missing(gaps[0].fact, place, gaps[0].why))
 
-    def _is_final(self, id: str) -> bool:
-        return self.system.nodes[id].collection.final
-
-    def _attempts(self, id: str, proposed: Word) -> Iterator[Judgement]:
-        weaker = {"snapshot": self._snapshot, "convergent": self._convergent, "local": self._local}
-        if proposed in weaker:
-            yield weaker.pop(proposed)(id)
-        yield self._one_outcome(id, proposed)
-        if proposed == FLAGGED:
-            weaker = {"convergent": self._convergent}  # the inference knows the others well
-        for attempt in weaker.values():
-            yield attempt(id)
-
-    def _one_outcome(self, id: str, proposed: Word) -> Judgement:
-        prover, places = self.prover, self.places(id)
-        ends = every(map(prover.ends, places))
-        if not ends:
-            return Judgement(FLAGGED, (), ends)
-        if any(
-            one.promise and one.name in one.promise.ordered for p in places for one in upstream(p)
-        ):
-            return Judgement("ordered", ("ACCEPTS", "LOGGED"), ends)
-        passing = [place for place in places if place.passing]
-        if passing or proposed != "eventual":
-            kept = every(map(prover.keeps, places))
-            if kept:
-                # Rows that share a tick are merged, so each event shows only a part of the end.
-                partial = any(cell_places(place.collection) for place in passing)
-                facts = ("ACCEPTS", "ENDS", "KEEPS")
-                return Judgement("snapshot" if partial else "monotone", facts, every([ends, kept]))
-            if not all(place.sudden for place in passing):  # all its rows are known, not the last
-                return Judgement(FLAGGED, (), kept)
-        return Judgement("eventual", ("ACCEPTS", "ENDS"), ends)
-
-    def _convergent(self, id: str) -> Judgement:
-        """Prove that a collection follows from what all nodes share, and from their own inputs."""
-        prover, places = self.prover, self.places(id)
-        found = every(prover.follows(place, self.shared) for place in places)
-        if found and not all(
-            prover.keeps(place) or place.sudden for place in places if place.passing
-        ):
-            found = missing("KEEPS", places[0])
-        return Judgement("convergent", ("ACCEPTS",), found)
+    def _attempts(self, places: list[Place], proposed: Word) -> Iterator[Judgement]:
+        prover = self.prover
+        attempts: dict[Word, Callable[[], Judgement]] = {
+            "monotone": lambda: words.one_outcome(prover, places),
+            "snapshot": lambda: words.snapshot(prover, places, self.shared),
+            "convergent": lambda: words.convergent(prover, places, self.shared),
+            "local": lambda: words.local(prover, places),
+        }
+        if proposed in ("convergent", "local"):
+            yield attempts.pop(proposed)()
+        if proposed == FLAGGED:  # the inference knows these two well
+            del attempts["snapshot"], attempts["local"]
+        for attempt in attempts.values():
+            yield attempt()
 
     def is_replicated(self, id: str) -> bool:
         """Return whether several nodes hold a collection."""
@@ -142,9 +95,8 @@ class Evidence:
     @cached_property
     def shared(self) -> frozenset[Place]:
         """The tables and channels whose rows are certain to reach all nodes of their role."""
-        prover, rlimit = self.prover, self.prover.effort.rlimit
-        prover.effort.rlimit = Effort().rlimit
-        found = frozenset(
+        prover = self.prover
+        return frozenset(
             place
             for role in prover.normal.roles.values()
             for place in role.places.values()
@@ -153,8 +105,6 @@ class Evidence:
             and self._arrives(place)
             and prover.shared(place)
         )
-        prover.effort.rlimit = rlimit
-        return found
 
     def _arrives(self, place: Place) -> bool:
         """Return whether nodes can come to rest with a source, and no crash loses a row of it."""
@@ -184,7 +134,7 @@ class Evidence:
             a.collection
             for one in upstream(table)
             for r in one.rules
-            for a in atoms(r)
+            for a in atoms_of(r)
             if a.negated
         }
         return not table.collection.durable and any(
@@ -200,7 +150,7 @@ class Evidence:
             for rule in () if place.table or place.constant else place.rules:
                 answers = [
                     a
-                    for a in atoms(rule)
+                    for a in atoms_of(rule)
                     if a.negated and sent in upstream(role.places[a.collection])
                 ]
                 rest = tuple(literal for literal in rule.body if literal not in answers)
@@ -215,22 +165,6 @@ class Evidence:
             unit.role == place.role.name for unit in self.system.readers[self.id(place)]
         )
 
-    def _snapshot(self, id: str) -> Judgement:
-        places = self.places(id)
-        below = every(
-            self.prover.below(p, self.shared) if p.passing else missing("BELOW", p) for p in places
-        )
-        return Judgement("snapshot", ("ACCEPTS", "BELOW"), below)
-
-    def _local(self, id: str) -> Judgement:
-        places = [one for place in self.places(id) for one in slice_of(place)]
-        if any(
-            one.arrives and one.collection.kind not in ("periodic", "table", "scratch")
-            for one in places
-        ) or any(one.given for one in places):
-            return Judgement(FLAGGED, (), missing("ENDS", places[0]))
-        return Judgement("local", ("ACCEPTS",), every([by("core"), self.prover.accepts(places)]))
-
 
 def assumptions(promises: frozenset[Promise]) -> tuple[Assumption, ...]:
     """Return the promises that a proof uses, in the order of the source."""
@@ -242,7 +176,7 @@ def _text(promise: Promise) -> str:
     if isinstance(promise, ir.Assume):
         return assumption_text(promise)
     if isinstance(promise, ir.Collection):
-        return f"no set in {promise.name.rstrip('~')} gets two of 1, 1.0 and True"
+        return f"{promise.name.rstrip('~')} never meets two of 1, 1.0 and True"
     if isinstance(promise, ir.FunctionDecl):
         return f"{promise.name} is monotone"
     return f"protocol(by={', '.join(map(repr, promise.by))})".replace("'", '"')

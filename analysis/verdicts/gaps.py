@@ -6,7 +6,7 @@ from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
-from bloomish.analysis.proofs.prover import Gap
+from bloomish.analysis.proofs.proof import Gap
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.evidence import Evidence, gap_text
 from bloomish.analysis.verdicts.rejections import RACES

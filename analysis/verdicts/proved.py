@@ -13,11 +13,12 @@ from functools import cached_property
 from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
-from bloomish.analysis.proofs.prover import by, every
+from bloomish.analysis.proofs.proof import by, every
+from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point, Report, Verdict, Word
 from bloomish.analysis.verdicts.blame import Blame
-from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, Judgement, assumptions, gap_text
+from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, assumptions, gap_text
 from bloomish.analysis.verdicts.gaps import Gaps
 from bloomish.analysis.verdicts.verdict import LOSSY, MAY_BE_OWN, Answer, Judge, conclude
 

@@ -60,6 +60,18 @@ UNSOUND = {
     "a multiple of a count is below a limit": """
         total = scratch(n=int); total(count(k)) <= stops(k)
         left = table(k=int); left(0) <= total(n) & (n * 2 < 3)""",
+    "an output hands over what a frame rule keeps": """
+        kept = scratch(k=int); kept(k) <= put(k, _); kept(k) <+ kept(k)
+        left = output(k=int); left(k) <= kept(k) & notin(stops(k))""",
+    "a crawler stops at some rows": """
+        left, new = table(k=int), scratch(k=int); left(k) <+ new(k)
+        new(k) <= put(k, _) & notin(left(k)) & notin(stops(k))""",
+    "a count has more than the listed values": """
+        some, total = const(k=int), scratch(n=int); some <= [(0,)]; total(count(k)) <= stops(k)
+        left = table(k=int); left(0) <= total(1)""",
+    "a message deletes what a recursion derives": """
+        reach, left = table(k=int), table(k=int); reach(k) <= put(k, _)
+        reach(v) <= reach(k) & puts(k, v); left(k) <= put(k, _); left(k) <- stop(k) & reach(k)""",
     "a late conflict stops the node": """
         step = scratch(k=int); step(k) <+ stop(k)
         left = table(k=Key(int), v=int); left <= [(1, 7)]; left(k, 0) <= step(k)""",
@@ -78,6 +90,39 @@ def test_what_only_looks_safe_is_flagged_with_a_point_and_a_fix(name):
     assert verdict.word == FLAGGED and verdict.points and verdict.points[0].fixes
     world = World(made.program, made.externals, 1)
     assert contradiction(world, {"left": ("eventual", True)}, 0, workloads=60)
+
+
+def test_a_node_may_sleep_before_it_resets_a_cell():
+    rules = """
+        most = table(k=Key(int), v=Max(int)); most(k, 0) <+- puts(k, _); most(k, v) <+- put(k, v)
+        left = output(k=int); left(k) <= most(k, v) & (v > 0)"""
+    assert prove(near(rules).program).verdict("left").word == FLAGGED
+
+
+def test_chance_gives_no_turn_to_each_element_of_one_row():
+    rules = """
+        everyone, one = scratch(s=SetUnion(Address)), scratch(to=Address)
+        everyone({to}) <= peers(to)
+        one(argmin(to, by=random())) <= beat(_) & everyone(s) & each(to, s)
+        tell = channel(to=Address, k=int); stops(k) <= tell(_, k)
+        tell(to, k) <~ one(to) & stops(k); left = output(k=int); left(k) <= stops(k)"""
+    assert "SAME" not in prove(near(rules).program).verdict("left").facts
+
+
+def test_a_set_keeps_one_and_one_point_zero_but_a_map_does_not():
+    rules = "tag = input(x=Any); left = table(one=Key(int), s={}); left(0, {}) <= tag(x)"
+    verdict = prove(near(rules.format("SetUnion(Any)", "{x}")).program).verdict("left")
+    assert (verdict.word, verdict.evidence) == ("monotone", "proved")
+    verdict = prove(near(rules.format("MapUnion(Any, Max(int))", "{x: 1}")).program).verdict("left")
+    assert verdict.word == FLAGGED and "a map keeps the one that came first" in verdict.proof
+
+
+def test_a_threshold_on_values_of_any_type_may_stop_holding():
+    """A Decimal is greater than every int in the lattice, and compares with it by value."""
+    rules = """
+        tag, most = input(x=Any), table(one=Key(int), x=Max(Any)); most(0, x) <= tag(x)
+        left = table(k=int); left(0) <= most(0, x) & (x > 5)"""
+    assert prove(near(rules).program).verdict("left").word == FLAGGED
 
 
 def test_a_queue_that_is_refilled_with_its_first_row_never_gets_to_the_others():

@@ -1,0 +1,60 @@
+"""A proof as data: its methods and promises, or the gap that could not be closed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from bloomish.analysis.proofs.normal import Place, Promise
+
+
+class Gap(NamedTuple):
+    """The fact that is not proved, the collection about which, and why not."""
+
+    fact: str
+    place: Place
+    why: str = "no proof"
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """The methods and promises that a proof uses.  With a `gap`, it is no proof, and false."""
+
+    methods: frozenset[str] = frozenset()
+    promises: frozenset[Promise] = frozenset()
+    gap: Gap | None = None
+
+    def __bool__(self) -> bool:
+        return self.gap is None
+
+
+def by(method: str, *promises: Promise | None) -> Proof:
+    return Proof(frozenset([method]), frozenset(filter(None, promises)))
+
+
+def missing(fact: str, place: Place, why: str = "no proof") -> Proof:
+    return Proof(gap=Gap(fact, place, why))
+
+
+def every(proofs: Iterable[Proof]) -> Proof:
+    """Return all proofs as one, or the first gap."""
+    methods: set[str] = set()
+    promises: set[Promise] = set()
+    for proof in proofs:
+        if not proof:
+            return proof
+        methods |= proof.methods
+        promises |= proof.promises
+    return Proof(frozenset(methods), frozenset(promises))
+
+
+def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
+    """Return the first proof.  Else return the gap that lies deepest, or that has a reason."""
+    gaps = [Gap(fact, place)]
+    for proof in attempts:
+        if proof.gap is None:
+            return proof
+        gaps.append(proof.gap)
+    same = (gap for gap in gaps if gap.fact == fact)
+    return Proof(gap=max(same, key=lambda gap: (gap.place is not place, gap.why != "no proof")))

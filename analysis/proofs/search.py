@@ -1,0 +1,151 @@
+"""Which proofs are worth trying, and how long.  Nothing here is trusted: a mistake loses proofs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.logic.clauses import plain_places
+from bloomish.analysis.logic.solver import Answer, Search
+from bloomish.analysis.proofs.normal import Normal, Place, reach, slice_of
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of, mentions, walk
+
+RULES, SETTLING = 40, 3
+"""The most rules in one question, and the most empty ticks that a node gets to settle."""
+FEW, USUAL, MOST = 30_000, 150_000, 1_500_000
+"""The solver's steps for one search.  A million take about a second."""
+
+
+@dataclass(slots=True)
+class Effort:
+    """How many steps the searches for one program may still take without finding a proof."""
+
+    left: int = 6_000_000
+
+    def searches(self, long: bool) -> list[tuple[Search, int]]:
+        """Return how to search, and for how many steps.  Each way finds proofs of its own."""
+        steps = USUAL if self.left > 0 else FEW
+        return [("narrow", MOST if long and self.left > 0 else steps), ("wide", steps)]
+
+    def spend(self, answer: Answer) -> None:
+        if answer.result != "unsat":
+            self.left -= answer.steps
+
+
+def is_large(place: Place) -> bool:
+    return sum(len(one.rules) for one in slice_of(place)) > RULES
+
+
+def is_unwieldy(place: Place) -> bool:
+    """Return whether the ticks of a slice are too large for the solver, or have recursion."""
+    return is_large(place) or any(
+        not one.constant and one in reach(one.reads("<="), lambda p: p.reads("<="))
+        for one in slice_of(place)
+    )
+
+
+def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
+    """Return the longest chain of staged rules that leads to a place, without cycles."""
+    longest = 0
+    for rule in place.rules if place not in path and len(path) < 2 * SETTLING else ():
+        below = (delay(one, (*path, place)) for one in place.role.read(rule))
+        longest = max(longest, (rule.op != "<=") + max(below, default=0))
+    return min(longest, SETTLING)
+
+
+def stages(place: Place) -> int:
+    """Count the rules by which the rows of a table may go from one stage to the next."""
+    return sum(rule.op in ("<+", "<+-") and place in place.role.read(rule) for rule in place.rules)
+
+
+def keeps_the_best(place: Place) -> bool:
+    """Return whether a slice overwrites a row with the best of it and of new ones."""
+    return any(
+        rule.op == "<+-"
+        and any(_aggregates(rule, "min", "max", "argmin", "argmax"))
+        and one in reach(one.role.read(rule), Place.reads)
+        for one in slice_of(place)
+        for rule in one.rules
+    )
+
+
+def adds_up(place: Place) -> bool:
+    """Return whether a slice may add the total of new rows to a number, whatever that number is."""
+    rules = [rule for one in slice_of(place) for rule in one.rules]
+    adding = (
+        all(map(is_positive, rule.body))
+        and any(isinstance(arg, ir.Binary) and arg.op in ("+", "-") for arg in rule.args)
+        for rule in rules
+        if rule.op == "<+-"
+    )
+    new = any(atom.negated for rule in rules for atom in atoms_of(rule))
+    return new and any(adding) and any(any(_aggregates(r, "count", "sum")) for r in rules)
+
+
+def has_manifest(place: Place) -> bool:
+    """Return whether a sender counts its rows, so that a receiver can tell when it has all."""
+    return place.guard is None and any(
+        sent.name.endswith("~") and any(_aggregates(rule, "count"))
+        for sent in reach([place], lambda one: one.reads() + one.senders)
+        for rule in sent.rules
+    )
+
+
+def shows_a_total(place: Place) -> bool:
+    """Return whether a plain column has a count or sum of rows that nothing completes."""
+    promised = place.role.seals or place.role.program.assumptions
+    return not promised and any(
+        {*_aggregates(rule, "count", "sum", "avg")} & {*map(rule.args.__getitem__, plain)}
+        for plain in [plain_places(place.collection)]
+        for rule in place.rules
+        if not all(read.constant for read in place.role.read(rule))
+    )
+
+
+def _aggregates(rule: ir.Rule, *names: str) -> Iterator[ir.Aggregate]:
+    return (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name in names)
+
+
+class Bounds(NamedTuple):
+    """The bounds on a count that are worth an axiom.  Each makes other proofs harder."""
+
+    ranges: bool
+    """Whether a column of the group may bound the counted ints."""
+    goals: list[int]
+    """Numbers that may bound them."""
+    lists: list[tuple[ir.Type, list[object]]]
+    """Constants among which the counted values may be, and their type."""
+
+
+def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
+    """Return what may bound the count in a column of a rule's head."""
+    places = [place for role in normal.roles.values() for place in role.places.values()]
+    rules = [one for place in places for one in place.makers]
+    readers = [(r, a.args[column]) for r in rules for a in atoms_of(r) if _reads(a, rule)]
+    compared = [arg for _, arg in readers]
+    for reader, arg in readers:
+        for test in _tests(reader, "==", "!="):
+            compared += [b for a, b in (test, test[::-1]) if a == arg]
+    goals = sorted({x.value for x in compared if isinstance(x, ir.Const) and type(x.value) is int})
+    lists = [
+        (place.collection.columns[i].type, values)
+        for place in places
+        if place.constant
+        for i in plain_places(place.collection)
+        if len(values := [*dict.fromkeys(row[i] for row in place.facts)]) in goals
+    ]
+    ordered = (test for one in rules for test in _tests(one, "<", "<=", ">", ">="))
+    ranges = any(isinstance(a, ir.Var) and isinstance(b, ir.Var) for a, b in ordered)
+    return Bounds(ranges, goals, lists)
+
+
+def _reads(atom: ir.Atom, rule: ir.Rule) -> bool:
+    return atom.collection == rule.head and len(atom.args) == len(rule.args)
+
+
+def _tests(rule: ir.Rule, *ops: str) -> Iterator[tuple[ir.Expr, ir.Expr]]:
+    found = walk(rule) if mentions(rule, ir.Binary) else ()
+    return ((x.left, x.right) for x in found if isinstance(x, ir.Binary) and x.op in ops)
