@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
@@ -13,33 +14,52 @@ from bloomish.targets.spec import TargetSpec
 
 
 def replicated(target: Target) -> Target:
-    """Return a target in which each service is compiled to the program that its replicas run."""
+    """Return a target in which each service is compiled to the program that its replicas run.
+
+    A partitioned service becomes a role for each of its groups.
+    """
     if not any(is_source(one.program) for one in target.programs):
         return target
-    from bloomish.analysis.services.compiler.service import compile_service
-    from bloomish.analysis.services.plan import plan_of
-
     if target.spec.coordinate and not all(one.program.service for one in target.programs):
         raise BloomishError(
             f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service\n"
             "  help: run the service in a cluster of its own; it needs no `--coordinate`"
         )
+    if target.cluster is not None:
+        deployment, externals = target.cluster.deployment, target.cluster.externals
+    else:
+        (only,) = target.programs
+        name = only.program.name.lower()
+        if only.program.service is not None and only.program.service.partition is None:
+            return replace(target, programs=tuple(_runnable(only, name).values()))
+        deployment = ir.Deployment("cluster", (ir.Role(name, only.program),))
+        externals = {name: only.externals}
+    roles, python = [], {}
+    for role in deployment.roles:
+        for name, one in _runnable(Compiled(role.program, externals[role.name]), role.name).items():
+            if name in python:
+                raise BloomishError(
+                    f"{target.spec.text}: `{name}` names both a role and a group of a service\n"
+                    "  help: rename one of the roles; the groups of `bank` are `bank0`, `bank1`, ..."
+                )
+            roles.append(ir.Role(name, one.program, role.size))
+            python[name] = one.externals
+    return target_of(target.spec, CompiledCluster(replace(deployment, roles=tuple(roles)), python))
 
-    def runnable(one: Compiled, role: str = "") -> Compiled:
-        if not is_source(one.program):
-            return one
-        plan = plan_of(one)
-        return compile_service(one, plan.free, role, plan.escrow)
 
-    if target.cluster is None:
-        return replace(target, programs=tuple(map(runnable, target.programs)))
-    deployment, externals = target.cluster.deployment, target.cluster.externals
-    made = {
-        r.name: runnable(Compiled(r.program, externals[r.name]), r.name) for r in deployment.roles
-    }
-    roles = tuple(replace(role, program=made[role.name].program) for role in deployment.roles)
-    python = {name: one.externals for name, one in made.items()}
-    return target_of(target.spec, CompiledCluster(replace(deployment, roles=roles), python))
+def _runnable(one: Compiled, role: str) -> dict[str, Compiled]:
+    """Return the roles that run a program, each with what it runs."""
+    if one.program.service is None or not is_source(one.program):
+        return {role: one}
+    if one.program.service.partition is not None:
+        from bloomish.analysis.services.compiler.groups import compile_groups
+
+        return compile_groups(one, role)
+    from bloomish.analysis.services.compiler.service import compile_service
+    from bloomish.analysis.services.plan import plan_of
+
+    plan = plan_of(one)
+    return {role: compile_service(one, plan.free, role, plan.escrow)}
 
 
 def target_of(spec: TargetSpec, cluster: CompiledCluster) -> Target:

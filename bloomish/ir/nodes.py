@@ -523,6 +523,19 @@ class Counter:
 
 
 @dataclass(frozen=True, slots=True)
+class Partition:
+    """The tables whose first column is `by` are split among `groups` logs.
+
+    In a compiled program, `roles` has the role of each group, and `group` is its own number.
+    """
+
+    by: str
+    groups: int
+    roles: tuple[str, ...] = ()
+    group: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Service:
     """What a service declares beside its collections.
 
@@ -540,6 +553,7 @@ class Service:
     source: Program | None = None
     free: tuple[str, ...] = ()
     escrow: tuple[str, ...] = ()
+    partition: Partition | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Self
 from bloomish import ir
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, RUN, part
+from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, RUN, Written, part
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
@@ -31,7 +31,8 @@ _PARTS = {
     DUE: "only a `timer` or a `task` has rows that are due",
     ADD: "only a `counter` has `add`",
 }
-_REMEMBER = "_bloomish_remember"
+_REMEMBER, _PARTITION = "_bloomish_remember", "_bloomish_partition"
+MOST_GROUPS = 256
 _INT, _STR = ir.Plain("int"), ir.Plain("str")
 
 
@@ -235,12 +236,20 @@ def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
 
 
 def partition(*, by: str, groups: int) -> None:
-    """Refuse to split a service: this release keeps all rows of a service in one log."""
-    fail(
-        "SRV07",
-        f"a service cannot be split by `{by}` into {groups} groups yet: all its rows share one log",
-        "leave out `partition`; the service then runs on one group of replicas",
-    )
+    """Split the tables whose first column is `by` among groups of replicas, each with its own log.
+
+    Neither the column nor the number of groups can change once the service has data.
+    """
+    inside = scope.required("`partition`")
+    if not isinstance(by, str) or type(groups) is not int or not 1 <= groups <= MOST_GROUPS:
+        fail(
+            "SRV07",
+            f"`partition` needs the name of a column, and from 1 to {MOST_GROUPS} groups",
+            'write `partition(by="account", groups=4)`',
+        )
+    if _PARTITION in inside:
+        fail("SRV07", "a service is partitioned only once", "remove one `partition`")
+    inside[_PARTITION] = (ir.Partition(by, groups), span_at(user_frame()))
 
 
 def with_service(cls: type[Any], result: Compiled) -> Compiled:
@@ -267,6 +276,11 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 "inherit from the service, or give it a role of its own in the cluster",
                 code="SRV08",
             )
+    split, span = getattr(cls, _PARTITION, (None, None))
+    if split is not None and not is_service:
+        what = f"`partition` belongs in a service, but {cls.__name__} is a Program"
+        fix = f"write `class {cls.__name__}(Service):`; a Program is split with `--shards`"
+        raise ProgramError(span, what, fix, code="SRV08")
     if not is_service:
         return result
     operations = [one for one in declared if isinstance(one, Operation)]
@@ -277,4 +291,9 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     )
     runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
-    return Compiled(checked_service(result.program, service), externals)
+    program = checked_service(result.program, replace(service, partition=split))
+    if split is not None:
+        from bloomish.checks.partition import Partitioning  # few programs need it
+
+        Partitioning(Written(program), span)
+    return Compiled(program, externals)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
+from bloomish.checks import origins
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
@@ -15,7 +16,7 @@ from bloomish.lattices.values import Values
 
 ANY, INT, STR = ir.Plain("Any"), ir.Plain("int"), ir.Plain("str")
 WILD = ir.Wild()
-CALL = ir.Var("call__")
+CALL = origins.CALL
 """Many calls run in one tick.  So each row that belongs to a call begins with its id."""
 NOW = ir.Var("now__")
 

@@ -28,10 +28,10 @@ from bloomish.analysis.services.compiler.invariants import Violations
 from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
 from bloomish.analysis.services.compiler.states import apply
 from bloomish.analysis.services.compiler.writes import Body, Writes
+from bloomish.checks.origins import ARGUMENTS
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
 from bloomish.ir.walk import atoms_of
 
-ARGUMENTS = ir.Var("arguments")
 REPEATED, NOT_DUE = "repeated", "not due"
 _RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
 
@@ -39,10 +39,13 @@ _RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
 class Calls:
     """Adds the rules of an operation to an `Evaluation`, which is embedded at `evaluation`.
 
-    An `early` call only reports its writes.  The others change the base.
+    An `early` call only reports its writes.  So does a `commit`, whose calls have that name.  The
+    others change the base.
     """
 
-    def __init__(self, reader: Reader, name: str, evaluation: str, early: bool) -> None:
+    def __init__(
+        self, reader: Reader, name: str, evaluation: str, early: bool, commit: str = ""
+    ) -> None:
         self._reader, self._out, self._service = reader, reader.out, reader.service
         self._operation, self._evaluation = self._service.operations[name], evaluation
         self._rules = self._service.rules_of(name)
@@ -57,11 +60,11 @@ class Calls:
         self.arrived = self._stage = self._out.per_call(f"{reader.path}.call", self._parameters)
         self._out.rule(
             self._stage(CALL, *unpacked(ARGUMENTS, self._parameters)),
-            self._its("call", CALL, ir.Const(name), ARGUMENTS),
+            self._its("call", CALL, ir.Const(commit or name), ARGUMENTS),
         )
         self._refuse()
         self._answer()
-        self.writes = self._write(early)
+        self.writes = self._write(early, early or bool(commit))
         for scratch in self._own:
             self._scratch(scratch)
 
@@ -172,7 +175,7 @@ class Calls:
 
     # --- writes and invariants
 
-    def _write(self, early: bool) -> list[Writes]:
+    def _write(self, early: bool, reports: bool) -> list[Writes]:
         out, service, reader = self._out, self._service, self._reader
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self._rules:
@@ -197,7 +200,7 @@ class Calls:
             message = ir.Const(f"the counter `{one.table}` would go beyond 2**62")
             for body in one.overflows(early):
                 out.rule(self._its("failure", CALL, message), *body)
-            if early:
+            if reports:
                 for write, body in one.packed():
                     out.rule(self._its("write", CALL, write), *body)
             else:

@@ -21,9 +21,9 @@ from bloomish.analysis.services.compiler.builder import (
     serving,
     unpacked,
 )
-from bloomish.analysis.services.compiler.calls import ARGUMENTS
 from bloomish.analysis.services.compiler.invariants import EXCUSE
 from bloomish.analysis.services.compiler.views import Views
+from bloomish.checks.origins import ARGUMENTS
 from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import Written

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from hashlib import blake2b
@@ -31,7 +32,9 @@ _REQUEST, _ATTEMPT, _TOKEN, _LATEST = map(ir.Var, ("request", "attempt", "token"
 _BOOL = ir.Plain("bool")
 
 
-def start(service: Written, protocol: ir.Program, free: AbstractSet[str], role: str) -> ir.Program:
+def start(
+    service: Written, protocol: ir.Program, free: AbstractSet[str], role: str, cls: type = Serving
+) -> ir.Program:
     """Return the protocol, with the tables and consts of a service."""
     source = service.program
     for one in source.functions:
@@ -39,7 +42,7 @@ def start(service: Written, protocol: ir.Program, free: AbstractSet[str], role: 
             what = f"the protocol of services has a function `{one.name}`, too"
             raise ProgramError(one.span, what, "rename your function", code="FUN12")
     roles = () if role == "replica" else (("replica", role),)
-    inner = embedded(protocol, ir.Module(SERVING, source_of(Serving), roles))
+    inner = embedded(protocol, ir.Module(SERVING, source_of(cls), roles))
     stored = (
         replace(one, durable=one.kind == "table")
         for one in source.collections
@@ -63,10 +66,11 @@ def _meaning(source: ir.Program) -> ir.Program:
     return replace(source, doc="", classes=(), modules=())
 
 
-def add_inputs(out: Builder, service: Written) -> None:
+def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
     """Add an input for each operation, query and task.
 
-    The names of its first columns are options of a call, so no parameter has them.
+    The names of its first columns are options of a call, so no parameter has them.  With `routed`,
+    that collection gets each request and its call, without the other options.
     """
     request, session = ir.Column("request", STR), ir.Column("session", column_type(Token))
     attempt = ir.Column("idempotency_key", column_type(Attempt))
@@ -83,6 +87,8 @@ def add_inputs(out: Builder, service: Written) -> None:
             id_ = ir.Field(_ATTEMPT, 0, STR)
             call = ir.TupleExpr((id_, ir.Const(name), ir.TupleExpr(row), *flags))
             head = atom(serving("asked"), _REQUEST, call, _TOKEN)
+        if routed:
+            head = atom(routed, _REQUEST, call)
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
             # Without a key, all rows with a lattice column would merge, or conflict.
@@ -100,24 +106,27 @@ def _row_type(collection: ir.Collection) -> ir.TupleOf:
     return ir.TupleOf(tuple(c.type for c in columns), "Row", tuple(c.name for c in columns))
 
 
-def add_facts(out: Builder, service: Written, free: AbstractSet[str]) -> None:
+def add_facts(
+    out: Builder, service: Written, free: AbstractSet[str], kinds: Mapping[str, str] | None = None
+) -> None:
     """Tell the protocol the operations, their classes, and how long it remembers ids."""
+    kinds = {name: one.kind for name, one in service.operations.items()} | dict(kinds or {})
     text = to_json(_meaning(service.program), spans=False) + repr(sorted(free))
     out.state("version", (blake2b(text.encode(), digest_size=4).hexdigest(),))
     out.state(
         "operations",
         (BARRIER, "barrier", False),
         (DECIDED, "query", False),
-        *((name, one.kind, name in free) for name, one in service.operations.items()),
+        *((name, kind, name in free) for name, kind in kinds.items()),
     )
     out.state("lifetimes", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
 
 
-def add_snapshots(out: Builder, service: Written) -> None:
+def add_snapshots(out: Builder, service: Written, more: Sequence[str] = ()) -> None:
     """Let the snapshots of the log carry the base."""
     parts, saved = ir.Var("parts"), ir.Var("saved")
-    for table in (*service.tables, *map(serving, (*base.TABLES, *escrow.TABLES))):
+    for table in (*service.tables, *map(serving, (*base.TABLES, *escrow.TABLES, *more))):
         columns = out.collections[table].columns
         stored, name = atom(table, *fresh("v", len(columns))), ir.Const(table)
         out.rule(

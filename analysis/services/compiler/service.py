@@ -106,21 +106,22 @@ class _Compiler:
             for one in atoms_of(rule)
         )
 
-    def all_rows(self, reader: Reader, call: str, name: str) -> tuple[ir.Expr, list[ir.Literal]]:
-        """Return a row of a view, and a body that binds it for a call of the protocol."""
-        row = fresh("v", len(self.service.collections[name].columns))
-        start = atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
-        return ir.TupleExpr(row), reader.body(ir.Rule("", "", (), "<=", (atom(name, *row),)), start)
-
     def scan(self, name: str) -> None:
         """Let the leader find the rows of a timer or a task that are due in the base."""
         due = part(name, DUE)
-        row, body = self.all_rows(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
+        row, body = all_rows(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
         self.out.rule(atom(serving("due"), ir.Const(name), row), *body)
         self.out.state("scheduled", (due, name))
 
     def audit(self, invariant: str) -> None:
         """Let the audit of a replica fail if an invariant has rows."""
         reader = replace(self.reader(self.base, "audit", LOCAL), keeps=False)
-        _, body = self.all_rows(reader, AUDIT, invariant)
+        _, body = all_rows(reader, AUDIT, invariant)
         self.out.rule(atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body)
+
+
+def all_rows(reader: Reader, call: str, name: str) -> tuple[ir.TupleExpr, list[ir.Literal]]:
+    """Return a row of a view, and a body that binds it for a call of the protocol."""
+    row = fresh("v", len(reader.service.collections[name].columns))
+    start = atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
+    return ir.TupleExpr(row), reader.body(ir.Rule("", "", (), "<=", (atom(name, *row),)), start)

@@ -1,0 +1,250 @@
+"""Compiles a partitioned service to a program for each of its groups.
+
+The programs differ only in the number of the group, the role of its log, and the facts of tables.
+An operation that may have several keys is compiled twice.  If all its keys are in one group, it
+runs as in any service.  As a commit, it reads copies of rows, and only reports its writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from itertools import product
+
+from bloomish import ir
+from bloomish.analysis.services.compiler import frame
+from bloomish.analysis.services.compiler.builder import (
+    ANY,
+    CALL,
+    STR,
+    WILD,
+    Builder,
+    atom,
+    fresh,
+    serving,
+    test,
+    unkeyed,
+    unpacked,
+)
+from bloomish.analysis.services.compiler.calls import Calls
+from bloomish.analysis.services.compiler.reading import Reader
+from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, all_rows
+from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
+from bloomish.analysis.services.compiler.views import Views
+from bloomish.checks.origins import ARGUMENTS, Origin
+from bloomish.checks.partition import Partitioning, Reach, Rows
+from bloomish.ir import transform
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import DUE, Write, Written, part
+from bloomish.lattices.values import Values
+from bloomish.notation.elaborate import Compiled, compiled
+from bloomish.programs.serving.groups.keys import group_of_key
+from bloomish.programs.serving.groups.records import COMMIT, READING
+from bloomish.programs.serving.groups.replica import TABLES, Partitioned
+from bloomish.programs.serving.records import BARRIER
+
+_TAG, _COMMAND, _ROW, _NODE = map(ir.Var, ("tag", "command", "row", "node"))
+_GROUP, _GROUPS = ir.Var("group"), ir.Var("groups")
+
+
+def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
+    """Return the Program of each group, by its role: `bank0`, `bank1`, ... for the role `bank`."""
+    service, protocol = Written(source.program), compiled(Partitioned)
+    partition = service.service.partition
+    assert partition is not None
+    stem = role or source.program.name.lower()
+    roles = tuple(f"{stem}{number}" for number in range(partition.groups))
+    externals = Externals(
+        {**protocol.externals.functions, **source.externals.functions}, source.externals.lattices
+    )
+    start = frame.start(service, protocol.program, frozenset(), "replica", Partitioned)
+    out = Builder(start, Values(start.lattices, externals.lattices))
+    keys = Partitioning(service)
+    _Compiler(out, service, keys).run()
+    _add_groups(out, roles)
+    frame.add_inputs(out, service, serving("requested"))
+    several = (name for name, one in keys.reach.items() if one.several)
+    kinds = {name: READING for name in several if service.operations[name].kind == "query"}
+    frame.add_facts(out, service, frozenset(), kinds)
+    frame.add_snapshots(out, service, TABLES)
+    whole, partition = out.program(), replace(partition, roles=roles)
+    return {
+        name: Compiled(_of_group(whole, replace(partition, group=number), keys), externals)
+        for number, name in enumerate(roles)
+    }
+
+
+def _add_groups(out: Builder, roles: tuple[str, ...]) -> None:
+    out.state("groups", *enumerate(roles))
+    out.state("group_count", (len(roles),))
+    out.state("debt_numbers", *((number, 0) for number in range(len(roles))))
+    for number, role in enumerate(roles):
+        name, columns = serving(f"nodes{number}"), (ir.Column("node", ir.Plain("Address")),)
+        out.declare(ir.Collection(name, "roster", columns, role=role))
+        out.rule(atom(serving("declared"), ir.Const(number), _NODE), atom(name, _NODE))
+
+
+def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) -> ir.Program:
+    assert program.service is not None and program.service.source is not None
+    role, tables = partition.roles[partition.group], Written(program.service.source).tables
+
+    def own(facts: ir.Facts) -> ir.Facts:
+        if facts.collection not in tables:
+            return facts
+        rows = (
+            row
+            for row in facts.rows
+            if partition.group
+            == group_of_key(row[0] if facts.collection in keys.split else (), partition.groups)
+        )
+        return replace(facts, rows=tuple(rows))
+
+    number = ir.Facts(serving("group"), ((partition.group,),))
+    return replace(
+        program,
+        collections=tuple(
+            replace(one, role=role) if one.role == "replica" else one for one in program.collections
+        ),
+        facts=tuple(one for one in (*map(own, program.facts), number) if one.rows),
+        service=replace(program.service, partition=partition),
+    )
+
+
+class _Copies(State):
+    """The state that a commit reads: copies of some tables, and the others of its group."""
+
+    def __init__(self, copies: Mapping[str, str]) -> None:
+        self._copies = copies
+
+    def name(self, collection: str) -> str:
+        return self._copies.get(collection, collection)
+
+
+class _Compiler:
+    def __init__(self, out: Builder, service: Written, keys: Partitioning) -> None:
+        self.out, self.service, self.keys, self.views = out, service, keys, Views(service)
+        self.base = State(out, service, self.views, {})
+        self.shipped: dict[str, set[Write]] = {}
+
+    def reader(self, path: str, evaluation: str) -> Reader:
+        clock = f"{evaluation}.now"
+        return Reader(self.out, self.service, self.views, self.base, serving(path), clock)
+
+    def run(self) -> None:
+        out, service = self.out, self.service
+        out.state("split", *((table,) for table in self.keys.split))
+        self.touch(BARRIER, Reach((), ()))
+        for name, operation in service.operations.items():
+            reach = self.keys.reach[name]
+            self.find_keys(name, reach, "route")
+            if operation.kind == "query" and not reach.several:
+                self.find_keys(name, reach, "read")
+                Calls(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
+                continue
+            self.find_keys(name, reach, "claimed")
+            self.touch(name, reach)
+            Calls(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
+            if reach.several or operation.kind == "timer":
+                self.commit(name, reach)
+            if operation.kind in ("timer", "task"):
+                self.scan(name)
+        for table, kinds in self.shipped.items():
+            path = serving(f"admitting.{table}")
+            changes = folded(out, service, table, kinds, serving("bundled"), path)
+            apply(out, service, table, changes, ALL)
+
+    def find_keys(self, name: str, reach: Reach, where: str) -> None:
+        """Add the rules of an operation to an embedded `Keys`."""
+        call = atom(serving(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS)
+        for key in reach.keys:
+            self.out.rule(atom(serving(f"{where}.key"), _TAG, key.value), call, *key.ranging)
+        if where == "claimed" and reach.several and reach.anchor is not None:
+            self.out.rule(atom(serving("claimed.anchor"), _TAG, reach.anchor.value), call)
+        if where == "route":
+            paths = filter(None, map(_steps, reach.keys))
+            self.out.state("routes", *((name, steps) for steps in paths))
+
+    def touch(self, name: str, reach: Reach) -> None:
+        """Let calls share a turn of the log if they have different keys."""
+        entering = atom(serving("entering"), _COMMAND, CALL, ir.Const(name), ARGUMENTS)
+        values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
+        for key in reach.keys:
+            values.setdefault(key.ranging, []).append(key.value)
+        for ranging, items in values.items():
+            head = atom(serving("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
+            self.out.rule(head, entering, *ranging)
+
+    def commit(self, name: str, reach: Reach) -> None:
+        """Add the rules that gather the rows of a commit, and those that run it."""
+        out, service = self.out, self.service
+        out.state("spread", (name,))
+        anchor, copies = reach.anchor if reach.several else None, {}
+        for table in dict.fromkeys(one.table for one in reach.rows if one.key != anchor):
+            columns = unkeyed(service.collections[table].columns)
+            copies[table] = out.scratch(serving(f"commit.{name}.copy.{table}"), columns).name
+            out.rule(
+                atom(copies[table], *unpacked(_ROW, columns, 1)),
+                atom(f"{LOGGED}.call", CALL, ir.Const(name + COMMIT), WILD),
+                atom(serving("cargo"), CALL, _ROW),
+                test("==", ir.Field(_ROW, 0, STR), ir.Const(table)),
+            )
+        for rows in reach.rows:
+            if rows.table in copies:
+                self.gather(name, rows)
+        reader = replace(self.reader(f"commit.{name}", LOGGED), state=_Copies(copies), keeps=False)
+        Calls(reader, name, LOGGED, False, name + COMMIT)
+        for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
+            self.shipped.setdefault(table, set()).add(kind)
+
+    def gather(self, name: str, rows: Rows) -> None:
+        """Put these rows into the cargo.  A group has only the rows of its own keys."""
+        call = atom(serving("gathering"), CALL, ir.Const(name), ARGUMENTS)
+        row = fresh("v", len(rows.columns))
+        head = atom(serving("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *row)))
+        known = {place: some for place, some in enumerate(rows.columns) if some is not None}
+        for origins in product(*known.values()):
+            tests = (one for place, o in zip(known, origins, strict=True) for one in _is(row[place], o))
+            self.out.rule(head, call, *tests, atom(rows.table, *row))
+
+    def scan(self, name: str) -> None:
+        """Let the leader find the rows of a timer or a task that are due under its group's keys."""
+        due, path = part(name, DUE), self.keys.due[name]
+        row, body = all_rows(self.reader(f"scan.{name}", LOCAL), due, due)
+        key: ir.Expr = row.items[path[0]] if path else ir.Const(())
+        for place in path[1:]:
+            key = ir.Field(key, place, ANY)
+        self.out.rule(
+            atom(serving("due"), ir.Const(name), row),
+            *body,
+            atom(serving("group_count"), _GROUPS),
+            atom(serving("group"), _GROUP),
+            test("==", ir.Call("group_of_key", (key, _GROUPS)), _GROUP),
+        )
+        self.out.state("scheduled", (due, name))
+
+
+def _is(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
+    """Yield literals that give a column each value of an origin, with elements of its own."""
+
+    def renamed(value: ir.Expr) -> ir.Expr | None:
+        is_element = isinstance(value, ir.Var) and value not in (CALL, ARGUMENTS)
+        return ir.Var(f"{column.name}_{value.name}") if is_element else None  # type: ignore[union-attr]
+
+    yield from (transform.literal(one, renamed) for one in origin.ranging)
+    yield test("==", column, transform.expr(origin.value, renamed))
+
+
+def _steps(origin: Origin) -> tuple[object, ...] | None:
+    """Return how a client gets from a call to the values of an origin; see `routes`."""
+    sources: dict[ir.Expr, ir.Each] = {one.items[0]: one for one in origin.ranging}
+    value, steps = origin.value, tuple[object, ...]()
+    while True:
+        if isinstance(value, ir.Field):
+            value, steps = value.of, (value.place, *steps)
+        elif value in sources:
+            each = sources[value]
+            value, steps = each.source, ("each", *(0,) * (len(each.items) - 1), *steps)
+        elif isinstance(value, ir.Const):
+            return ("const", value.value, *steps)
+        else:
+            return {CALL: ("id", (), *steps), ARGUMENTS: ("arguments", (), *steps)}.get(value)  # type: ignore[call-overload,no-any-return]

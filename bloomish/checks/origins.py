@@ -1,0 +1,220 @@
+"""Finds the rows of tables that a call of a service may touch, as far as the call alone says it.
+
+An *origin* is a value that follows from the call, and whose computation cannot fail: an argument,
+a field or an element of one, the id, or a constant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import product
+
+from bloomish import ir
+from bloomish.ir.binding import assignments, is_positive
+from bloomish.ir.scalars import scalar_of
+from bloomish.ir.service import ID, Written, part
+from bloomish.ir.walk import atoms_of, group_of
+from bloomish.lattices.structure import expand
+
+ARGUMENTS, CALL = ir.Var("arguments"), ir.Var("call__")
+"""The variables with the tuple of a call's arguments, and with its id."""
+_EXACT = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """A value that follows from a call.  `ranging` binds the elements that it is made of."""
+
+    value: ir.Expr
+    type: ir.Type
+    ranging: tuple[ir.Each, ...] = ()
+
+
+Origins = tuple[Origin, ...] | None
+"""All values that a column or a variable may have; None if they do not follow from the call."""
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """A rule reads the rows of a table that have these values, or it `writes` one."""
+
+    rule: ir.Rule
+    table: str
+    columns: tuple[Origins, ...]
+    writes: bool = False
+
+
+def exact(type_: ir.Type) -> str:
+    """Return a name for a type whose equal values look the same, else "".  1 equals 1.0."""
+    if isinstance(type_, ir.TupleOf):
+        items = [exact(item) for item in type_.items]
+        return f"({','.join(items)})" if items and all(items) else ""
+    if isinstance(type_, ir.Plain) and type_.name == "Optional" and type_.of is not None:
+        return exact(type_.of)
+    return _EXACT.get(type_.name, "") if isinstance(type_, ir.Plain) else ""
+
+
+def accesses(service: Written, operation: str) -> list[Access]:
+    """Return what the rules of an operation read and write, also through views."""
+    return list(dict.fromkeys(_Tracer(service, operation).accesses()))
+
+
+class _Tracer:
+    def __init__(self, service: Written, name: str) -> None:
+        self._service, self._name, self._rules = service, name, service.rules_of(name)
+        parameters = service.collections[name].columns
+        self._given: tuple[Origins, ...] = tuple(
+            (Origin(ir.Field(ARGUMENTS, place, one.type), one.type),)
+            for place, one in enumerate(parameters)
+        )
+        derived = [rule for rule in self._rules if service.write_of(rule) is None]
+        self._own: dict[str, tuple[Origins, ...]] = {r.head: ((),) * len(r.args) for r in derived}
+        self._own |= {name: self._given, part(name, ID): ((Origin(CALL, ir.Plain("str")),),)}
+        self._seen: set[tuple[str, tuple[Origins, ...]]] = set()
+        while any([self._derive(rule) for rule in derived]):  # noqa: C419
+            pass
+
+    def _derive(self, rule: ir.Rule) -> bool:
+        """Add what a rule derives to the origins of its head.  Return whether they have grown."""
+        before = self._own[rule.head]
+        new = self._columns(rule.head, rule.args, self._variables(rule, {}))
+        self._own[rule.head] = tuple(map(_union, before, new))
+        return self._own[rule.head] != before
+
+    def _columns(
+        self, name: str, args: Sequence[ir.HeadArg], known: Mapping[str, Origins]
+    ) -> tuple[Origins, ...]:
+        """Return the origins of a row.  A tuple in a column of no type could grow without end."""
+        columns = self._service.collections[name].columns
+        return tuple(
+            None
+            if isinstance(arg, ir.TupleExpr) and not isinstance(column.type, ir.TupleOf)
+            else _of(arg, known)
+            for arg, column in zip(args, columns, strict=True)
+        )
+
+    def _variables(self, rule: ir.Rule, given: Mapping[str, Origins]) -> dict[str, Origins]:
+        known = dict(given)
+        body = sorted(rule.body, key=lambda one: getattr(one, "collection", "") != self._name)
+        for _ in body:
+            for literal in body:
+                for arg, origins in self._bound(literal, known):
+                    _bind(arg, origins, known)
+        return known
+
+    def _bound(
+        self, literal: ir.Literal, known: Mapping[str, Origins]
+    ) -> Iterator[tuple[ir.Expr, Origins]]:
+        if is_positive(literal):
+            yield from zip(literal.args, self._own.get(literal.collection, ()), strict=False)
+        elif isinstance(literal, ir.Condition):
+            for name, value in assignments(literal.test):
+                yield ir.Var(name), _of(value, known)
+        elif isinstance(literal, ir.Each):
+            yield literal.items[0], _elements(literal, known)
+
+    def accesses(self) -> Iterator[Access]:
+        service = self._service
+        for rule in self._rules:
+            known = self._variables(rule, {})
+            yield from self._reads(rule, known)
+            if (written := service.write_of(rule)) is not None:
+                size = service.key_size(written[0])
+                row = self._columns(rule.head, rule.args, known)
+                yield Access(rule, written[0], (*row[:size], *(None for _ in row[size:])), True)
+        if service.operations[self._name].kind == "timer":
+            yield from self._view(f"{self._name}.due", self._given)
+
+    def _reads(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[Access]:
+        for one in atoms_of(rule):
+            columns = self._columns(one.collection, one.args, known)
+            if one.collection in self._service.tables:
+                yield Access(rule, one.collection, columns)
+            elif one.collection not in self._own:
+                yield from self._view(one.collection, columns)
+
+    def _view(self, name: str, wanted: tuple[Origins, ...]) -> Iterator[Access]:
+        if (name, wanted) in self._seen:
+            return
+        self._seen.add((name, wanted))
+        columns = self._service.collections[name].columns
+        for rule in self._service.views.get(name, ()):
+            given: dict[str, Origins] = {}
+            for place in group_of(rule.args):
+                if not isinstance(columns[place].type, ir.Lattice):
+                    _bind(rule.args[place], wanted[place], given)
+            yield from self._reads(rule, self._variables(rule, given))
+
+
+def _union(one: Origins, other: Origins) -> Origins:
+    return None if one is None or other is None else tuple(dict.fromkeys((*one, *other)))
+
+
+def _bind(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origins]) -> None:
+    if isinstance(pattern, ir.Var) and known.get(pattern.name) is None:
+        known[pattern.name] = origins
+    elif isinstance(pattern, ir.TupleExpr):
+        for place, item in enumerate(pattern.items):
+            _bind(item, _items(origins, place), known)
+
+
+def _items(wholes: Origins, place: int) -> Origins:
+    found = []
+    for one in wholes or ():
+        if not isinstance(one.type, ir.TupleOf) or place >= len(one.type.items):
+            return None
+        type_, value = one.type.items[place], one.value
+        item = value.items[place] if isinstance(value, ir.TupleExpr) else None
+        found.append(Origin(item or ir.Field(value, place, type_), type_, one.ranging))
+    return None if wholes is None else tuple(found)
+
+
+def _of(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
+    match value:
+        case ir.Var(name):
+            return known.get(name)
+        case ir.Const(tuple() as items):
+            return _of(ir.TupleExpr(tuple(map(ir.Const, items))), known)
+        case ir.Const(constant):
+            scalar = scalar_of(constant)
+            return (Origin(value, ir.Plain(scalar.name if scalar else type(constant).__name__)),)
+        case ir.Field(whole, place, _):
+            return _items(_of(whole, known), place)
+        case ir.When(_, then, otherwise):
+            return _union(_of(then, known), _of(otherwise, known))
+        case ir.TupleExpr(items):
+            return _tuples([_of(item, known) for item in items])
+    return None
+
+
+def _tuples(items: Sequence[Origins]) -> Origins:
+    """Return the tuples of these items.  Two elements may differ, so at most one item has any."""
+    known = [some for some in items if some is not None]
+    if len(known) < len(items) or sum(any(one.ranging for one in some) for some in known) > 1:
+        return None
+    return tuple(
+        Origin(
+            ir.TupleExpr(tuple(one.value for one in row)),
+            ir.TupleOf(tuple(one.type for one in row)),
+            tuple(each for one in row for each in one.ranging),
+        )
+        for row in product(*known)
+    )
+
+
+def _elements(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
+    """Return the elements of a list or a set, or the keys of a map."""
+    sources, found = _of(literal.source, known), []
+    for source in sources or ():
+        match expand(source.type) if isinstance(source.type, ir.Lattice) else source.type:
+            case ir.Lattice("SetUnion" | "MapUnion", (type_, *_)):
+                pass
+            case ir.Plain("List", ir.Plain() | ir.TupleOf() as type_):
+                pass
+            case _:
+                return None
+        element = ir.Var(f"element{len(source.ranging)}")
+        each = ir.Each((element, ir.Wild())[: len(literal.items)], source.value)
+        found.append(Origin(element, type_, (*source.ranging, each)))
+    return None if sources is None else tuple(found)

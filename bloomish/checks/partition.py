@@ -1,0 +1,256 @@
+"""Checks that a service can be partitioned, and finds the keys of each call.
+
+A table is *split* if its first column is the one that `partition` names.  A value of that column is
+a *key*.  All other tables together count as one key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.checks.origins import Access, Origin, Origins, accesses, exact
+from bloomish.ir.binding import assignments
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.service import DUE, Written, part
+from bloomish.ir.text import type_text
+from bloomish.ir.walk import atoms_of, group_of
+
+UNSPLIT = Origin(ir.Const(()), ir.TupleOf(()))
+"""The key of all tables that are not split."""
+Path = tuple[int, ...]
+"""Where a row has its key: a column, and then an item of each tuple.  `()` means `UNSPLIT`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rows:
+    """The rows of a table with these values.  They are `bounded` if that is one for each value."""
+
+    table: str
+    key: Origin
+    columns: tuple[Origins, ...]
+    bounded: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Reach:
+    """The keys of a call, and the rows that it needs to run."""
+
+    keys: tuple[Origin, ...]
+    rows: tuple[Rows, ...]
+
+    @property
+    def several(self) -> bool:
+        """Whether a call may have several keys."""
+        return len(self.keys) > 1 or any(one.ranging for one in self.keys)
+
+    @property
+    def anchor(self) -> Origin | None:
+        """The key in whose group a commit runs, because it may have too many rows to carry."""
+        keys = [one.key for one in self.rows if not one.bounded and not one.key.ranging]
+        return max(keys, key=keys.count, default=None)
+
+
+class Partitioning:
+    """A service that is partitioned.  Creating this raises ProgramError if that is impossible."""
+
+    def __init__(self, service: Written, span: ir.Span | None = None) -> None:
+        assert service.service.partition is not None
+        self._service, self.by = service, service.service.partition.by
+        firsts = {name: service.collections[name].columns[0] for name in service.tables}
+        self.split = [n for n, one in firsts.items() if one.name == self.by and service.key_size(n)]
+        self._check_type(span or service.program.span)
+        self._paths: dict[str, Path | None] = {}
+        self.due: dict[str, Path] = {}
+        """Where the rows that are due have their keys, for each timer and task."""
+        for name in service.invariants:
+            for rule in service.views.get(name, ()):
+                self._check_local(rule, f"the invariant `{name}`", set())
+        for name, operation in service.operations.items():
+            if operation.kind in ("timer", "task"):
+                self._check_view(part(name, DUE), f"`{name}.due`", set())
+                self.due[name] = self._path(part(name, DUE)) or ()
+        self.reach = {name: self._reach(name) for name in service.operations}
+
+    def _check_type(self, span: ir.Span) -> None:
+        tables = [self._service.collections[name] for name in self.split]
+        if not tables:
+            what = f"no table has `{self.by}` as its first column, so nothing would be split"
+            fix = f"declare the column first, as in `table({self.by}=Key(str), ...)`"
+            raise ProgramError(span, what, fix, code="SRV07")
+        for table in tables:
+            type_, first = table.columns[0].type, tables[0].columns[0].type
+            if not exact(type_) or exact(type_) != exact(first):
+                raise ProgramError(
+                    table.span,
+                    f"`{table.name}` cannot be split by `{self.by}` of the type {type_text(type_)}",
+                    "give the column one type in all tables: str, int, bytes, UUID, date, an Enum, "
+                    "or a tuple of these",
+                    code="SRV07",
+                )
+
+    # --- the keys of a call
+
+    def _reach(self, name: str) -> Reach:
+        keys: list[Origin] = []
+        rows: list[Rows] = []
+        for access in accesses(self._service, name):
+            for key in self._keys(name, access):
+                keys.append(key)
+                if not access.writes or self._reads_to_write(access):
+                    rows.append(self._rows(access.table, key, access.columns))
+                if access.writes:
+                    rows += (self._rows(table, key, ()) for table in self._checked(access.table))
+        return Reach(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)))
+
+    def _keys(self, name: str, access: Access) -> tuple[Origin, ...]:
+        if access.table not in self.split:
+            return (UNSPLIT,)
+        keys, type_ = access.columns[0], self._service.collections[access.table].columns[0].type
+        if keys is not None and all(exact(one.type) == exact(type_) for one in keys):
+            return keys
+        verb = "writes" if access.writes else "reads"
+        why = f"that does not follow from the arguments of `{name}`"
+        if keys is not None:
+            why = f"that comes from a value of `{name}` whose type is not {type_text(type_)}"
+        raise self._prevents(
+            access.rule,
+            f"it {verb} `{access.table}` under a `{self.by}` {why}",
+            f"pass the `{self.by}` as a parameter of `{name}`, or several as a set; "
+            "a call must know its groups before it reads any row",
+            "SRV20",
+        )
+
+    def _reads_to_write(self, access: Access) -> bool:
+        """Return whether the outcome of a write depends on the row that is there."""
+        service, rule, table = self._service, access.rule, access.table
+        _, kind = service.write_of(rule) or ("", "put")
+        if kind == "drop":
+            return service.blind_body(rule) is None
+        conflicts = kind == "put" and rule.op == "<+" and service.key_size(table) < len(rule.args)
+        return kind == "add" or conflicts or any(table == one for one, _ in service.minted())
+
+    def _checked(self, table: str) -> Iterator[str]:
+        """Yield the tables that invariants read when this one changes."""
+        service = self._service
+        for name in service.invariants:
+            for rule in service.views.get(name, ()):
+                below = {t for one in atoms_of(rule) for t in service.tables_below(one.collection)}
+                yield from sorted(below) if table in below else ()
+
+    def _rows(self, table: str, key: Origin, known: tuple[Origins, ...]) -> Rows:
+        declared = self._service.collections[table].columns
+        columns: list[Origins] = [None] * len(declared)
+        for place, (column, some) in enumerate(zip(declared, known, strict=False)):
+            if exact(column.type) and all(exact(o.type) == exact(column.type) for o in some or ()):
+                columns[place] = some
+        if key != UNSPLIT:
+            columns[0] = (key,)
+        bounded = None not in columns[: self._service.key_size(table)]
+        return Rows(table, key, tuple(columns), bounded)
+
+    # --- invariants and `due` rules
+
+    def _path(self, name: str) -> Path | None:
+        """Return where the rows of a collection have their key; None if it reads no table."""
+        if name in self._service.tables:
+            return (0,) if name in self.split else ()
+        if name not in self._paths:
+            self._paths[name] = None  # a recursive rule must agree with the others
+            for rule in self._service.views.get(name, ()):
+                for _, key in self._sources(rule)[:1]:
+                    if self._paths[name] is None:
+                        self._paths[name] = next(self._exposed(rule, key), None)
+        return self._paths[name]
+
+    def _sources(self, rule: ir.Rule) -> list[tuple[ir.Atom, ir.Expr | None]]:
+        """Return the atoms that depend on tables, each with its key; None if that is unknown."""
+        paths = ((one, self._path(one.collection)) for one in atoms_of(rule))
+        return [(one, _key_at(rule, one.args, path)) for one, path in paths if path is not None]
+
+    def _exposed(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
+        """Yield the places of a head that have this key."""
+        if key == UNSPLIT.value:
+            yield ()
+        for place in group_of(rule.args):
+            type_ = self._service.collections[rule.head].columns[place].type
+            for path in _paths_in(type_, (place,)):
+                if key is not None and _key_at(rule, rule.args, path) == key:
+                    yield path
+
+    def _check_view(self, name: str, whose: str, seen: set[str]) -> None:
+        if name in seen or name in self._service.tables:
+            return
+        seen.add(name)
+        for rule in self._service.views.get(name, ()):
+            self._check_local(rule, whose, seen)
+            for _, key in self._sources(rule)[:1]:
+                if self._path(name) not in self._exposed(rule, key):
+                    raise self._spans(
+                        rule, whose, f"the rows of `{name}` do not keep their `{self.by}` in a column"
+                    )
+
+    def _check_local(self, rule: ir.Rule, whose: str, seen: set[str]) -> None:
+        for one in atoms_of(rule):
+            self._check_view(one.collection, whose, seen)
+        sources = self._sources(rule)
+        for atom, key in sources[1:]:
+            first, other = sources[0]
+            names = f"`{first.collection}` and `{atom.collection}`"
+            if (key == UNSPLIT.value) != (other == UNSPLIT.value):
+                raise self._spans(rule, whose, f"it joins {names}, of which only one is split")
+            if key is None or key != other:
+                raise self._spans(rule, whose, f"it joins {names} under any two values of it")
+        if sources and next(self._exposed(rule, sources[0][1]), None) is None:
+            if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
+                raise self._spans(rule, whose, "it aggregates over all values of it")
+            if all(one.negated for one, _ in sources):
+                raise self._spans(rule, whose, "it asks for the absence of rows in all groups")
+
+    def _spans(self, rule: ir.Rule, whose: str, why: str) -> ProgramError:
+        return self._prevents(
+            rule,
+            f"{whose} must keep to one `{self.by}`, but {why}",
+            f"begin each of its tables with `{self.by}`, and use one variable for that column; "
+            "test what spans several keys in a `refuse` rule",
+            "SRV21",
+        )
+
+    def _prevents(self, rule: ir.Rule, why: str, fix: str, code: str) -> ProgramError:
+        what = f"the rule `{rule.name}` prevents partitioning by `{self.by}`: {why}"
+        return ProgramError(rule.span, what, fix, code=code)
+
+
+def _paths_in(type_: ir.Type, path: Path) -> Iterator[Path]:
+    yield path
+    for place, item in enumerate(type_.items if isinstance(type_, ir.TupleOf) else ()):
+        yield from _paths_in(item, (*path, place))
+
+
+def _key_at(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -> ir.Expr | None:
+    """Return the key of a row in one spelling; None if it may be anything."""
+    if not path:
+        return UNSPLIT.value
+    value = row[path[0]]
+    if isinstance(value, (ir.Wild, ir.Aggregate)):
+        return None
+    for place in path[1:]:
+        value = ir.Field(value, place, UNSPLIT.type)
+    key = _normal(value, rule, frozenset())
+    return None if isinstance(key, ir.Wild) else key
+
+
+def _normal(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
+    """Return an expression in which a variable is replaced by what the body says that it equals."""
+    if isinstance(value, ir.Field):
+        whole = _normal(value.of, rule, within)
+        if isinstance(whole, ir.TupleExpr) and value.place < len(whole.items):
+            return _normal(whole.items[value.place], rule, within)
+        return replace(value, of=whole, type=UNSPLIT.type)
+    if isinstance(value, ir.Var) and value.name not in within:
+        tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+        for name, other in (pair for test in tests for pair in assignments(test)):
+            if name == value.name and (not isinstance(other, ir.Var) or other.name < name):
+                return _normal(other, rule, within | {name})
+    return value
