@@ -98,13 +98,13 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
     rules.append(ORDERED)
     for id, one in _named(services):
         run["properties"]["verdicts"][id] = one.word
-        if one.word == "ordered":
+        if one.word in ("ordered", "commit"):
             details = (f"{label.capitalize()}: {detail}." for label, detail in _details(one))
             result = {
                 "ruleId": ORDERED["id"],
                 "ruleIndex": len(rules) - 1,
                 "level": "note",
-                "message": {"text": "\n".join((f"{id} is ordered: {one.reason}.", *details))},
+                "message": {"text": "\n".join((f"{id} is {one.word}: {one.reason}.", *details))},
                 "locations": [location(one.span, id)],
                 "partialFingerprints": {"bloomish/v1": f"{id}/{ORDERED['id']}"},
             }

@@ -34,7 +34,7 @@ class Explanation:
     """
 
     operation: ir.Operation
-    word: OneOf["free", "escrow", "ordered", "query"]
+    word: OneOf["free", "escrow", "ordered", "commit", "query"]
     reason: str
     span: ir.Span
     witness: Witness | None = None

@@ -25,7 +25,7 @@ FORMAT = 1
 class Decision(NamedTuple):
     """The class of an operation, and the reason for it."""
 
-    word: Literal["free", "escrow", "ordered"]
+    word: Literal["free", "escrow", "ordered", "commit"]
     reason: str
 
 
@@ -134,7 +134,7 @@ def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
     return {
         name: Decision(one["class"], str(one.get("reason", "")))
         for name, one in (operations.items() if isinstance(operations, dict) else ())
-        if isinstance(one, dict) and one.get("class") in ("free", "escrow", "ordered")
+        if isinstance(one, dict) and one.get("class") in ("free", "escrow", "ordered", "commit")
     }
 
 

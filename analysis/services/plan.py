@@ -60,13 +60,17 @@ def free_operations(service: Compiled) -> frozenset[str]:
 
 def plan_of(service: Compiled, prover: Prover | None = None) -> Plan:
     """Return the plan of a service.  Raise BloomishError if its lock file is outdated."""
-    if (found := locked(service)) is not None:
+    if not _is_partitioned(service) and (found := locked(service)) is not None:
         return Plan(*found)
     return proved_plan(service, prover)
 
 
 def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
     """Return the plan that the prover makes, whatever a lock file says."""
+    if _is_partitioned(service):
+        from bloomish.analysis.services.partitioned import decisions_of
+
+        return Plan(decisions_of(Written(service.program)))
 
     def decisions() -> dict[str, Decision]:
         from bloomish.analysis.services.prover import Prover  # most starts of a node need none
@@ -78,6 +82,11 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
 
     known = remembered_data(f"plan {digest_of(service)} {solver_version()}", decisions)
     return Plan({name: Decision(*one) for name, one in known.items()})
+
+
+def _is_partitioned(service: Compiled) -> bool:
+    """Return whether the classes follow from the keys alone, so that no lock file matters."""
+    return Written(service.program).service.partition is not None
 
 
 def shipped_plans(programs: Iterable[Compiled]) -> dict[Path, str]:

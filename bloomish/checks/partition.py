@@ -188,7 +188,9 @@ class Partitioning:
             for _, key in self._sources(rule)[:1]:
                 if self._path(name) not in self._exposed(rule, key):
                     raise self._spans(
-                        rule, whose, f"the rows of `{name}` do not keep their `{self.by}` in a column"
+                        rule,
+                        whose,
+                        f"the rows of `{name}` do not keep their `{self.by}` in a column",
                     )
 
     def _check_local(self, rule: ir.Rule, whose: str, seen: set[str]) -> None:

@@ -14,9 +14,9 @@ import click
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.query.source import Source
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles
@@ -72,7 +72,7 @@ class Place:
             )
         if file is None or ":" in self.node:
             return connect(self.node, tls=file.tls if file else None, wait=False)
-        names = sorted({role_name(name) for name in file.nodes})
+        names = list(declared_roles(file.nodes))
         if not self.node and len(names) > 1:
             raise BloomishError(
                 f"this cluster has several roles: {', '.join(names)}\n"

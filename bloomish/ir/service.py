@@ -15,6 +15,8 @@ SERVING = "serving"
 """The path of all collections that the compiler adds to a service."""
 REPLY = f"{SERVING}.reply"
 """The output of a compiled service that answers every request."""
+GROUPS = f"{SERVING}.groups"
+"""The const with the role of each group.  Only the nodes of a partitioned service have it."""
 
 Write = OneOf["put", "drop", "add", "merge"]
 

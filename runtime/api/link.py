@@ -7,6 +7,7 @@ import inspect
 import logging
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from dataclasses import replace
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
@@ -100,8 +101,19 @@ def link_to(service: object, data: str | Path | None) -> Link:
 
 
 def service_roles(declared: Roles) -> list[Role]:
-    """Return the roles that run a service.  Raise BloomishError if there is none."""
-    found = [role for role in declared.roles if role.program.service is not None]
+    """Return the roles that run a service.  Raise BloomishError if there is none.
+
+    The groups of a partitioned service count as one role, as in its declaration.
+    """
+    found = []
+    for role in declared.roles:
+        if (service := role.program.service) is None:
+            continue
+        if service.partition is None:
+            found.append(role)
+        elif service.partition.group == 0:
+            nodes = (node for one in service.partition.roles for node in declared.role(one).nodes)
+            found.append(replace(role, name=role.name.removesuffix("0"), nodes=tuple(nodes)))
     if not found:
         raise _no_service(declared.name)
     return found

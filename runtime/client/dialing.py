@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Collection, Iterable
+from itertools import count, takewhile
 from pathlib import Path
 
+from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -29,10 +32,16 @@ class Dialer:
         tls: Credentials | str | Path | None,
         timeout: float,
     ) -> None:
-        self._address, self._cluster, self._tls, self._timeout = address, cluster, tls, timeout
+        self._address, self._cluster, self._tls, self.timeout = address, cluster, tls, timeout
         self.hopeless = False
         """Whether the last attempt has failed in a way that waiting does not change."""
+        self.has_groups = False
+        """Whether the address stands for all groups of a partitioned service."""
         self._last: NodeConnection | None = None
+
+    def of_role(self, role: str) -> Dialer:
+        """Return a dialer for the replicas of a role in the same cluster."""
+        return Dialer(role, self._cluster, self._tls, self.timeout)
 
     async def __call__(self, receiver: Receiver) -> NodeConnection:
         """Return a connection that a node has welcomed, or raise NodeUnavailable."""
@@ -43,8 +52,12 @@ class Dialer:
             self.hopeless = True
             raise _explained(self._address, fault) from fault
         if directory is None or names == [self._address]:
-            return await self._open(directory, self._address, receiver, self._timeout)
+            return await self._open(directory, self._address, receiver, self.timeout)
         self._last = await self._open_any(directory, names, receiver)
+        if self.has_groups and GROUPS not in self._last.welcome.result()["collections"]:
+            self._last.close()  # the roles only look like groups
+            self.hopeless = True
+            raise NodeUnavailable(_several(sorted({*map(role_name, names)})))
         self._last.has_others = len(names) > 1
         return self._last
 
@@ -56,17 +69,16 @@ class Dialer:
         return file.directory
 
     def _names(self, directory: Directory | None) -> list[str]:
-        """Return the nodes that the address stands for: itself, or those of a role."""
+        """Return the nodes that the address stands for: itself, a role, or the groups of one."""
         if directory is None or directory.knows(self._address):
             return [self._address]
-        roles = sorted({role_name(name) for name in directory.nodes})
+        roles = declared_roles(directory.nodes)
         if not self._address and len(roles) > 1:
-            raise UnknownNode(
-                f"this cluster has several roles: {', '.join(roles)}\n"
-                f"  help: name one, as in `connect({roles[0]!r}, cluster=...)`"
-            )
-        names = [name for name in directory.nodes if self._address in ("", role_name(name))]
-        return names or [self._address]
+            raise UnknownNode(_several(roles))
+        wanted = roles.get(self._address or min(roles, default=""), [])
+        self.has_groups = len(wanted) > 1
+        wanted = wanted or [self._address, f"{self._address}0"]  # a service may have one group
+        return [name for name in directory.nodes if role_name(name) in wanted] or [self._address]
 
     async def _open_any(
         self, directory: Directory, names: list[str], receiver: Receiver
@@ -83,7 +95,7 @@ class Dialer:
         try:
             for name in names:
                 try:
-                    seconds = min(self._timeout, ONE_OF_MANY) if names[1:] else self._timeout
+                    seconds = min(self.timeout, ONE_OF_MANY) if names[1:] else self.timeout
                     connection = await self._open(directory, name, receiver, seconds)
                 except NodeUnavailable as fault:
                     faults.append(str(fault))
@@ -128,6 +140,29 @@ class Dialer:
                 self.hopeless = connection.refused
                 connection.abort()
             raise _explained(address, fault) from fault
+
+
+def declared_roles(nodes: Iterable[str]) -> dict[str, list[str]]:
+    """Return the roles as a cluster declares them, each with those that its nodes are named after.
+
+    The groups of a partitioned service `bank` are the roles `bank0`, `bank1`, and so on.
+    """
+    named = {role_name(node) for node in nodes}
+    found: dict[str, list[str]] = {}
+    left = set(named)
+    for role in sorted(named):
+        stem = role.removesuffix("0")
+        if role in left and f"{stem}1" in left and stem != role and stem not in named:
+            found[stem] = [*takewhile(left.__contains__, (f"{stem}{n}" for n in count()))]
+            left -= {*found[stem]}
+    return dict(sorted((found | {role: [role] for role in left}).items()))
+
+
+def _several(roles: Collection[str]) -> str:
+    return (
+        f"this cluster has several roles: {', '.join(roles)}\n"
+        f"  help: name one, as in `connect({min(roles)!r}, cluster=...)`"
+    )
 
 
 def _explained(address: str, fault: BaseException) -> BaseException:

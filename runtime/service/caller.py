@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from secrets import token_hex
-from typing import Any
+from os import urandom
+from typing import TYPE_CHECKING, Any
 
+from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.session import Session
+from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 from bloomish.runtime.service.wire import DECIDE, Attempts, Signature, callable_inputs
+
+if TYPE_CHECKING:
+    from bloomish.runtime.service.groups import GroupSessions
 
 LONGEST = 60.0
 """No call is retried for longer.  The service remembers a made-up key for twice that time."""
@@ -21,12 +26,24 @@ PAUSE = 0.1
 
 
 class Caller:
-    """The calls of one connection.  `collections` returns those of the node as they are now."""
+    """The calls of one connection.  `collections` returns those of the node as they are now.
+
+    If the session's `dial` may choose any group of a partitioned service, each call goes straight
+    to its own group.
+    """
 
     def __init__(
-        self, session: Session, collections: Callable[[], Mapping[str, CollectionInfo]]
+        self,
+        session: Session,
+        collections: Callable[[], Mapping[str, CollectionInfo]],
+        dial: Dial | None = None,
     ) -> None:
         self._session, self._collections = session, collections
+        self._groups: GroupSessions | None = None
+        if GROUPS in collections() and isinstance(dial, Dialer) and dial.has_groups:
+            from bloomish.runtime.service import groups  # most clients never need it
+
+            self._groups = groups.GroupSessions(session, dial)
         self._known: Mapping[str, CollectionInfo] = {}
         self._signatures: dict[str, Signature] = {}
         self.token = NEW
@@ -53,8 +70,12 @@ class Caller:
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
         arguments = signature.arguments(values, named)
-        _check_options(signature, key, latest, timeout)
-        id_ = "" if signature.is_query else signature.id_of(key or token_hex(16), arguments)
+        if key is not None or latest is not False or timeout != 10.0:
+            _check_options(signature, key, latest, timeout)
+        if signature.is_query:
+            id_ = ""
+        else:
+            id_ = urandom(16).hex() if key is None else signature.id_of(key, arguments)
         attempts = Attempts(signature, arguments, token, id_, key is not None, latest)
         try:
             answer = await self.retry(attempts, timeout or LONGEST)
@@ -75,8 +96,12 @@ class Caller:
         time = asyncio.get_running_loop().time
         end, left = time() + timeout, timeout
         while True:
+            session = self._session
+            if self._groups is not None:
+                session = await self._groups.of(attempts, left)
+                left = max(round(end - time(), 2), left / 2)
             try:
-                _, reply = await self._session.ask(name, attempts.row(), left, False, read_only)
+                _, reply = await session.ask(name, attempts.row(), left, False, read_only)
             except NodeUnavailable as fault:
                 if isinstance(fault, OutcomeUnknown):
                     attempts.no_reply()
@@ -87,7 +112,7 @@ class Caller:
                 problem = NodeUnavailable(f"{name}: {attempts.problem}")
             left = round(end - time() - PAUSE, 2)
             # An attempt without time for its reply would leave the outcome unknown.
-            if left < PAUSE or self._session.closed:
+            if left < PAUSE or session.closed:
                 if attempts.unanswered and not isinstance(problem, OutcomeUnknown):
                     raise OutcomeUnknown(f"an attempt may have taken effect; {problem}")
                 raise problem
@@ -117,9 +142,14 @@ class Caller:
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""
-        token = self.token
-        signature = Signature(DECIDE, self._collections())
-        await self.retry(Attempts(signature, (), token), LONGEST)
+        if GROUPS not in self._collections():  # there, no call is answered before that
+            signature = Signature(DECIDE, self._collections())
+            await self.retry(Attempts(signature, (), self.token), LONGEST)
+
+    async def close(self) -> None:
+        """Close the sessions that were opened for groups."""
+        if self._groups is not None:
+            await self._groups.close()
 
 
 def _check_options(signature: Signature, key: object, latest: object, timeout: object) -> None:

@@ -24,6 +24,7 @@ class Token(str):
     """The session has seen the log before this position."""
     needs: Mapping[str, int]
     """For each replica and disk, its last free call that the session has seen outside the log."""
+    _sendable: tuple[str, int, tuple[tuple[str, int], ...]]
 
     @classmethod
     def of(cls, cluster: str, position: int, needs: Iterable[tuple[str, int]]) -> Token:
@@ -35,6 +36,7 @@ class Token(str):
             )
         )
         token.cluster, token.position, token.needs = cluster, position, dict(pairs)
+        token._sendable = (cluster, position, tuple(pairs))
         return token
 
     @classmethod
@@ -54,7 +56,7 @@ class Token(str):
         return cls.of(*first, needs)
 
     def __or__(self, text: str | None) -> Token:
-        if text == self:
+        if text is self or text == self:
             return self
         other = Token.read(text)
         later, earlier = (self, other) if self.position >= other.position else (other, self)
@@ -75,7 +77,7 @@ class Token(str):
 
     def sendable(self) -> tuple[str, int, tuple[tuple[str, int], ...]]:
         """Return the token as rules read it."""
-        return self.cluster, self.position, tuple(self.needs.items())
+        return self._sendable
 
 
 NEW = Token.of("", 0, ())

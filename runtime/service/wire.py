@@ -108,8 +108,8 @@ class Attempts:
         given: bool = False,
         latest: bool = False,
     ) -> None:
-        self.signature, self._arguments, self._token = signature, arguments, token
-        self._id, self._given, self._latest = id, given, latest
+        self.signature, self.arguments, self._token = signature, arguments, token
+        self.id, self._given, self._latest = id, given, latest
         self.unanswered = False
         """Whether an earlier attempt may have taken effect, or may still do so."""
         self.problem = ""
@@ -117,9 +117,9 @@ class Attempts:
 
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""
-        attempt = (self._id, self._given, self.unanswered)
+        attempt = (self.id, self._given, self.unanswered)
         option = self._latest if self.signature.is_query else attempt
-        return [request, self._token.sendable(), option, *self._arguments]
+        return [request, self._token.sendable(), option, *self.arguments]
 
     def no_reply(self) -> None:
         """Note that an attempt was sent, and has no reply."""
@@ -139,7 +139,7 @@ class Attempts:
             return None
         token = _token_of(parts) | self._token
         if outcome == records.OK:
-            return Ok(self._id, self.signature.rows(rows), token)
+            return Ok(self.id, self.signature.rows(rows), token)
         if outcome == records.REFUSED:
             raise Refused(reason, rows, token)
         if outcome == records.FULL:

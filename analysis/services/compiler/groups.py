@@ -203,7 +203,9 @@ class _Compiler:
         head = atom(serving("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *row)))
         known = {place: some for place, some in enumerate(rows.columns) if some is not None}
         for origins in product(*known.values()):
-            tests = (one for place, o in zip(known, origins, strict=True) for one in _is(row[place], o))
+            tests = (
+                one for place, o in zip(known, origins, strict=True) for one in _is(row[place], o)
+            )
             self.out.rule(head, call, *tests, atom(rows.table, *row))
 
     def scan(self, name: str) -> None:

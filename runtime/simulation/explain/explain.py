@@ -11,6 +11,7 @@ from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.compiler.indexes import scans
 from bloomish.analysis.services.explanation import Explained, Explanation, Witness
 from bloomish.analysis.services.fixes import COST, Fixes
+from bloomish.analysis.services.partitioned import explained
 from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.checks.lattice_elements import Elements
@@ -27,7 +28,10 @@ QUESTIONS = 3
 
 def explain(service: Compiled) -> Explained:
     """Return the class of each operation, and why.  Raise BloomishError for an outdated plan."""
-    prover = Prover(Written(service.program))
+    written = Written(service.program)
+    if written.service.partition is not None:
+        return explained(written)
+    prover = Prover(written)
     plan = plan_of(service, prover)
     explainer = _Explainer(service, prover, plan)
     operations = (

@@ -1,0 +1,83 @@
+"""The plan of a partitioned service.  It follows from the keys of each call, and needs no proof."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.analysis.services.explanation import Explained, Explanation
+from bloomish.analysis.services.lock_file import Decision
+from bloomish.checks.origins import ARGUMENTS, CALL, Origin, accesses
+from bloomish.checks.partition import UNSPLIT, Partitioning
+from bloomish.ir.service import Written
+from bloomish.ir.text import expr_text
+
+
+def decisions_of(service: Written) -> dict[str, Decision]:
+    """Return the class of each operation, timer and task."""
+    keys = Partitioning(service)
+    calls = (one for one in service.operations.values() if one.kind != "query")
+    return {one.name: _decision(service, keys, one.name) for one in calls}
+
+
+def explained(service: Written) -> Explained:
+    """Return the class of each operation and query, with what makes it slow."""
+    keys, found = Partitioning(service), []
+    for name, operation in service.operations.items():
+        word, reason = _decision(service, keys, name)
+        notes = (*_warnings(service, keys, name), *scans(service, operation))
+        span = service.collections[name].span
+        if operation.kind == "query":
+            found.append(Explanation(operation, "query", reason, span, notes=notes))
+        else:
+            found.append(Explanation(operation, word, reason, span, notes=notes))
+    return Explained(service.program, tuple(found))
+
+
+def _decision(service: Written, keys: Partitioning, name: str) -> Decision:
+    reach = keys.reach[name]
+    texts = [_text(service, name, key) for key in reach.keys]
+    if reach.several:
+        return Decision(
+            "commit", f"locks its keys if they are in several groups: {', '.join(texts)}"
+        )
+    if reach.keys in ((), (UNSPLIT,)):
+        return Decision("ordered", "passes the log of group 0")
+    return Decision("ordered", f"passes the log of the group of {texts[0]}")
+
+
+def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
+    reach = keys.reach[name]
+    if UNSPLIT in reach.keys:
+        tables = {one.table for one in accesses(service, name)}.difference(keys.split)
+        yield (
+            f"all tables that do not begin with `{keys.by}` share one key in group 0, and each call "
+            f"takes that key for {', '.join(sorted(tables))}; such calls run one after the other"
+        )
+    carried = (one for one in reach.rows if not one.bounded and one.key != reach.anchor)
+    for table, key in dict.fromkeys((one.table, one.key) for one in carried if reach.several):
+        yield (
+            f"a commit may carry all rows of {table} under {_text(service, name, key)} to another "
+            "group, and fails if that is more than 1 MiB"
+        )
+
+
+def _text(service: Written, name: str, key: Origin) -> str:
+    """Return a key in the words of the declaration, such as `each(lines)[1]`."""
+    parameters = service.collections[name].columns
+    sources = {one.items[0]: one.source for one in key.ranging}
+
+    def text(value: ir.Expr) -> str:
+        match value:
+            case ir.Field(whole, place, _) if whole == ARGUMENTS:
+                return parameters[place].name
+            case ir.Field(whole, place, _):
+                return f"{text(whole)}[{place}]"
+            case ir.TupleExpr(items):
+                return f"({', '.join(map(text, items))})"
+        if value in sources:
+            return f"each({text(sources[value])})"
+        return f"{name}.id" if value == CALL else expr_text(value)
+
+    return "the tables that are not split" if key == UNSPLIT else f"`{text(key.value)}`"

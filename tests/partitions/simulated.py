@@ -1,0 +1,113 @@
+"""Runs a partitioned service in the simulator, with clients that retry at any node."""
+
+import random
+from dataclasses import replace
+from functools import cache
+
+from bloomish import Cluster, compile
+from bloomish.programs.sharding import shard_of
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.service.tokens import NEW
+from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.simulation.random.fault_rates import FaultRates
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
+from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.runtime.simulation.world.world import World
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
+
+STEP = SECOND // 100
+ATTEMPT = 2 * SECOND
+"""After this time without a reply, a client tries another node."""
+
+
+@cache
+def cluster_of(service, replicas):
+    cluster = Cluster(s=service * replicas).compile()
+    return cluster_of_target(Target(TargetSpec("s"), (compile(service),), cluster))
+
+
+def keys_in(group, groups, count=1):
+    """Return names whose rows are in a group."""
+    names = (f"k{number}" for number in range(1000))
+    return [name for name in names if shard_of(name, groups) == group][:count]
+
+
+class Call:
+    """`outcome` is None, an `Ok`, or the error that a client would raise."""
+
+    def __init__(self, attempts, node, begun):
+        self.attempts, self.node, self.begun = attempts, node, begun
+        self.request = self.outcome = self.ended = None
+        self.again = begun
+
+
+class Run:
+    def __init__(self, service, replicas=1, faults="", seed=0, rates=None):
+        cluster = cluster_of(service, replicas)
+        planned = parse_schedule(faults, cluster.nodes) if faults else ()
+        self.world = World(cluster, seed, rates or FaultRates(), planned)
+        self.nodes, self.chance = cluster.nodes, random.Random(seed)
+        self.collections = {
+            one.name: CollectionInfo(one.kind, tuple(replace(c, key=False) for c in one.columns))
+            for one in cluster.members[0].program.collections
+        }
+        self.open, self.replies, self.read, self.numbers = [], {}, {}, iter(range(10**9))
+
+    def call(self, name, *values, at=None, key=None):
+        signature = Signature(name, self.collections)
+        arguments = signature.arguments(values, {})
+        id_ = (
+            "" if signature.is_query else signature.id_of(key or str(next(self.numbers)), arguments)
+        )
+        attempts = Attempts(signature, arguments, NEW, id_, key is not None)
+        self.open.append(Call(attempts, at or self.chance.choice(self.nodes), self.world.now))
+        return self.open[-1]
+
+    def ask(self, name, *values, **options):
+        """Return the rows of an answer as tuples, or raise what a client would."""
+        (outcome,) = self.finish(self.call(name, *values, **options))
+        if isinstance(outcome, Exception):
+            raise outcome
+        return [tuple(row) for row in outcome.rows]
+
+    def finish(self, *calls, seconds=20):
+        self.go(seconds, lambda: all(one.outcome is not None for one in calls))
+        assert all(one.outcome is not None for one in calls), "a call hangs"
+        return [one.outcome for one in calls]
+
+    def go(self, seconds, done=lambda: False):
+        end = self.world.now + round(seconds * SECOND)
+        while self.world.now < end and not done():
+            self._step()
+        assert not self.world.violations
+
+    def rows(self, table, replica=0):
+        """Return the rows of all groups."""
+        nodes = (node for node in self.nodes if node.endswith(f"-{replica}"))
+        return sorted(row for node in nodes for row in self.world.rows(node, table))
+
+    def _step(self):
+        world = self.world
+        for call in self.open:
+            if world.now >= call.again:
+                if call.request is not None:
+                    call.attempts.no_reply()
+                    call.node = self.chance.choice(self.nodes)
+                call.request, call.again = f"r{next(self.numbers)}", world.now + ATTEMPT
+                row = tuple(call.attempts.row(call.request))
+                world.insert(call.node, call.attempts.signature.name, [row])
+        world.run(world.now + STEP)
+        for node in self.nodes:
+            rows = world.outputs(node, "serving.reply")
+            self.replies |= {row[0]: row for row in rows[self.read.get(node, 0) :]}
+            self.read[node] = len(rows)
+        for call in self.open:
+            if (reply := self.replies.pop(call.request, None)) is not None:
+                try:
+                    call.outcome = call.attempts.answer(reply)
+                except RequestFailed as error:
+                    call.outcome = error
+                call.request, call.again, call.ended = None, world.now + 10 * STEP, world.now
+        self.open = [call for call in self.open if call.outcome is None]
