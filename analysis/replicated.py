@@ -40,7 +40,7 @@ def replicated(target: Target) -> Target:
             if name in python:
                 raise BloomishError(
                     f"{target.spec.text}: `{name}` names both a role and a group of a service\n"
-                    "  help: rename one of the roles; the groups of `bank` are `bank0`, `bank1`, ..."
+                    "  help: rename a role; the groups of `bank` are `bank0`, `bank1`, and so on"
                 )
             roles.append(ir.Role(name, one.program, role.size))
             python[name] = one.externals

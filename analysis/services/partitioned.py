@@ -52,8 +52,8 @@ def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
     if UNSPLIT in reach.keys:
         tables = {one.table for one in accesses(service, name)}.difference(keys.split)
         yield (
-            f"all tables that do not begin with `{keys.by}` share one key in group 0, and each call "
-            f"takes that key for {', '.join(sorted(tables))}; such calls run one after the other"
+            f"the tables that do not begin with `{keys.by}` share one key in group 0, which each "
+            f"call takes for {', '.join(sorted(tables))}; such calls run one after the other"
         )
     carried = (one for one in reach.rows if not one.bounded and one.key != reach.anchor)
     for table, key in dict.fromkeys((one.table, one.key) for one in carried if reach.several):

@@ -14,8 +14,8 @@ import click
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.client.client import connect
+from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.query.source import Source
 from bloomish.targets.load import Target, load
