@@ -1,51 +1,77 @@
 //! The engine: it runs the join plans that `bloomish.runtime.plan.planner` makes.
 //!
-//! The engine knows nothing of syntax or analysis. Read its files in this order:
-//!
-//! 1. `values`, `scalar` and `interner`: what a value is.
-//! 2. `relation`, with `table` and `index`: where rows are kept.
-//! 3. `plan`: a program as data. `read` receives it from Python, and `steps` prepares it.
-//! 4. `batch`, `exec`, `atoms` and `expr`: how one join plan runs.
-//! 5. `maintain` and `aggregate`: how a stratum follows the strata below it.
-//! 6. `agenda`: which strata a tick has to visit.
-//! 7. `tick` and `stage`: how a tick begins and ends. `engine` puts them together.
-//! 8. `wire`, `snapshot` and `select`, and `node`, the Python class.
-//!
-//! `digest`, `allocator` and `limits` stand alone: they check stored rows, find memory, and say how
-//! much a tick may derive.
+//! The engine knows nothing of syntax or analysis. Its folders are layers. A file imports only
+//! from the layers before its own, and no files import each other in a circle.
+//! `tests/runtime/engine/test_layers.py` checks that.
 
-mod agenda;
-mod aggregate;
 mod allocator;
-mod atoms;
-mod batch;
-mod digest;
-mod engine;
-mod env;
-mod exec;
-mod expr;
-mod index;
-mod interner;
-mod lattice;
-mod limits;
-mod maintain;
-mod node;
-mod plan;
-mod python;
-mod read;
-mod relation;
-mod scalar;
-mod select;
-mod snapshot;
-mod sorted;
-mod stage;
-mod state;
-mod steps;
-mod table;
-mod tick;
-mod turns;
-mod values;
-mod wire;
+
+/// What a value is, and how it becomes bytes or a Python object.
+mod values {
+    pub mod convert;
+    pub mod interner;
+    pub mod lattice;
+    pub mod operators;
+    pub mod scalar;
+    pub mod wire;
+    pub mod word;
+}
+
+/// A program as data.
+mod plan {
+    pub mod expr;
+    pub mod program;
+    pub mod read;
+    pub mod steps;
+}
+
+/// Where rows are kept, and how they are found.
+mod relations {
+    pub mod index;
+    pub mod lanes;
+    pub mod relation;
+    pub mod select;
+    pub mod sorted;
+    pub mod table;
+}
+
+/// How one join plan runs. Begin with `exec`.
+mod execution {
+    pub mod atoms;
+    pub mod batch;
+    pub mod env;
+    pub mod eval;
+    pub mod exec;
+    pub mod limits;
+    pub mod turns;
+}
+
+/// How a tick brings all relations up to date. Begin with `engine`.
+mod maintenance {
+    pub mod agenda;
+    pub mod aggregate;
+    pub mod engine;
+    pub mod maintain;
+    pub mod snapshot;
+    pub mod stage;
+    pub mod state;
+    pub mod tick;
+}
+
+/// What `runtime/store` does for each row. It can do all of that without the engine, too.
+mod store {
+    pub mod changes;
+    pub mod digest;
+    pub mod json;
+    pub mod pages;
+    pub mod sync;
+}
+
+/// The evaluator as Python sees it.
+mod python {
+    pub mod node;
+    pub mod questions;
+}
 
 #[global_allocator]
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
@@ -54,8 +80,15 @@ use pyo3::prelude::*;
 
 #[pymodule]
 fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
-    module.add_class::<node::Node>()?;
-    module.add_class::<node::State>()?;
-    module.add_function(wrap_pyfunction!(digest::digest, module)?)?;
+    module.add_class::<python::node::Node>()?;
+    module.add_class::<python::node::State>()?;
+    module.add_function(wrap_pyfunction!(python::questions::replies, module)?)?;
+    module.add_class::<store::changes::Net>()?;
+    module.add_class::<store::pages::Pages>()?;
+    module.add_function(wrap_pyfunction!(store::digest::digest, module)?)?;
+    module.add_function(wrap_pyfunction!(store::digest::checksum, module)?)?;
+    module.add_function(wrap_pyfunction!(store::json::to_json, module)?)?;
+    module.add_function(wrap_pyfunction!(store::json::from_json, module)?)?;
+    module.add_function(wrap_pyfunction!(store::sync::start_syncing, module)?)?;
     Ok(())
 }

@@ -1,0 +1,316 @@
+//! The steps of a join plan that read a relation: scans, deltas and lookups, and their negations.
+
+use crate::execution::batch::{Batch, Found, Registers, Trail};
+use crate::execution::exec::{Delta, Exec, Mode, Run, ALL};
+use crate::plan::steps::{Access, Atom, Operand, Order};
+use crate::relations::lanes::{Lanes, LANES};
+use crate::relations::relation::Relation;
+use crate::relations::sorted;
+use crate::values::word::{hash_words, unrolled, Word};
+use std::collections::BTreeSet;
+
+/// The most columns that a lookup uses.
+const WIDEST: usize = 16;
+
+/// Which rows of its relation an atom sees.
+#[derive(Clone, Copy, PartialEq)]
+enum Seen {
+    Alive,
+    /// Live rows whose rank is below this.
+    Older(u64),
+    /// Rows that are alive, or were there at the start of the tick.
+    Known,
+    /// Rows that were there at the start of the tick.
+    AtStart,
+    /// Rows that are alive, and were there at the start of the tick.
+    Kept,
+}
+
+/// The search for the rows that match an atom.
+struct Search<'s> {
+    atom: &'s Atom,
+    relation: &'s Relation,
+    seen: Seen,
+    /// Rows from this id on are not seen.
+    cap: u32,
+    /// Set if one row for each match is all that can be found, or all that is needed.
+    single: bool,
+}
+
+impl Search<'_> {
+    #[inline(always)]
+    fn is_visible(&self, id: u32) -> bool {
+        let relation = self.relation;
+        id < self.cap
+            && match self.seen {
+                Seen::Alive => relation.alive(id),
+                Seen::Older(rank) => relation.alive(id) && relation.rank(id) < rank,
+                Seen::Known => relation.known(id),
+                Seen::AtStart => id < relation.start() && relation.known(id),
+                Seen::Kept => relation.kept(id),
+            }
+    }
+
+    /// Does the row have the values that the atom asks for, besides those of the lookup?
+    #[inline(always)]
+    fn passes(&self, regs: Registers, id: u32) -> bool {
+        let value = |column: u16| self.relation.row(id)[usize::from(column)];
+        self.atom.checks.iter().all(|&(column, operand)| value(column) == regs.operand(operand))
+            && self.atom.equal.iter().all(|&(a, b)| value(a) == value(b))
+    }
+
+    #[inline(always)]
+    fn has_no_checks(&self) -> bool {
+        self.atom.checks.is_empty() && self.atom.equal.is_empty()
+    }
+
+    /// Is each live row with the right key a match?
+    fn takes_all_alive(&self) -> bool {
+        self.seen == Seen::Alive && self.has_no_checks()
+    }
+
+    /// Is the row found by its key among the live rows?
+    fn is_by_key(&self) -> bool {
+        self.atom.access == Access::Primary && !matches!(self.seen, Seen::Known | Seen::AtStart)
+    }
+
+    /// Write the values that a match looks up.
+    #[inline(always)]
+    fn key<'k>(&self, regs: Registers, room: &'k mut [Word]) -> &'k [Word] {
+        for (word, &operand) in room.iter_mut().zip(&self.atom.key[..]) {
+            *word = regs.operand(operand);
+        }
+        &room[..self.atom.key.len()]
+    }
+
+    /// Find the row with each match's key.
+    #[inline(never)]
+    fn by_key(&self, batch: &Batch, found: &mut Found) {
+        let takes_all = self.takes_all_alive() && self.cap == ALL;
+        unrolled!(width = self.atom.key.len(), {
+            let mut room = [0; WIDEST];
+            for lane in batch.lanes {
+                let regs = batch.lane(lane);
+                self.key(regs, &mut room[..width]);
+                if let Some(id) = self.relation.look_up(&room[..width]) {
+                    let fits = takes_all || self.is_visible(id) && self.passes(regs, id);
+                    found.push_if(fits, lane, id);
+                }
+            }
+        })
+    }
+
+    /// Touch the rows that a batch will look up, so that their cache misses overlap.
+    fn read_ahead(&self, batch: &Batch) {
+        let index = if let Access::Index(slot) = self.atom.access { Some(slot) } else { None };
+        if self.atom.key.is_empty() || !self.relation.is_large(index) || batch.lanes.size() < 4 {
+            return;
+        }
+        let mut hashes = [0; LANES];
+        for (hash, lane) in hashes.iter_mut().zip(batch.lanes) {
+            *hash = hash_words(self.atom.key.iter().map(|&part| batch.lane(lane).operand(part)));
+        }
+        self.relation.read_hashes_ahead(index, &mut hashes[..batch.lanes.size()]);
+    }
+}
+
+impl<'a> Exec<'a, '_> {
+    /// Go on with the rows that match an atom. Return true if the run is over.
+    #[inline(never)]
+    pub fn rows(&mut self, at: usize, atom: &Atom, mut batch: Batch) -> Run<bool> {
+        let job = self.job;
+        let relation = &self.relations[atom.relation];
+        let seen = match job.mode {
+            Mode::Now if atom.ordered && job.rank != u64::MAX => Seen::Older(job.rank),
+            Mode::Now => Seen::Alive,
+            Mode::Lost if relation.whole() => Seen::Alive,
+            Mode::Lost => Seen::Known,
+            Mode::Between if job.driver.is_some_and(|driver| atom.literal < driver) => Seen::Alive,
+            Mode::Between => Seen::AtStart,
+        };
+        let cap = job.caps.get(at).copied().unwrap_or(ALL);
+        // If the atom binds nothing, its other rows would derive the same again.
+        let single = atom.binds.is_empty() && !job.counts
+            || seen == Seen::Alive && atom.access != Access::Delta && relation.live() == 1;
+        let mut search = Search { atom, relation, seen, cap, single };
+        search.single |= search.is_by_key();
+        if let (Some(order), Access::Index(slot), false) = (&atom.order, atom.access, search.single)
+        {
+            return self.in_order(at, &search, slot, order, batch);
+        }
+        let mut found = Found::new();
+        Ok(self.search(at, &search, &mut batch, &mut found)?
+            || found.count > 0 && self.take(at, &search, &mut batch, &found)?)
+    }
+
+    /// Go on with the rows of an ordered index, one match after the other.
+    #[inline(never)]
+    fn in_order(
+        &mut self,
+        at: usize,
+        search: &Search,
+        slot: usize,
+        order: &Order,
+        mut batch: Batch,
+    ) -> Run<bool> {
+        let mut room = [0; WIDEST];
+        for lane in batch.lanes {
+            let regs = batch.lane(lane);
+            let key = search.key(regs, &mut room);
+            let Some((index, bucket)) = search.relation.sorted(slot, key, order.column) else {
+                continue;
+            };
+            let rank = |bound: Option<Operand>| {
+                bound.and_then(|bound| sorted::rank(self.env.interner, regs.operand(bound)))
+            };
+            let ranks = rank(order.least).unwrap_or(0)..=rank(order.most).unwrap_or(u64::MAX);
+            let mut rows = index.rows(bucket, ranks);
+            let mut next = || if order.descending { rows.next_back() } else { rows.next() };
+            let wanted = if order.first == 0 { usize::MAX } else { order.first };
+            let (mut derived, mut last) = (BTreeSet::<Box<[Word]>>::new(), None);
+            let mut row = next();
+            // Rows of equal rank have no order among them, so all of them count.
+            while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
+                let (mut found, start) = (Found::new(), self.out.len());
+                while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
+                    let fits = search.is_visible(id) && search.passes(batch.lane(lane), id);
+                    found.push_if(fits, lane, id);
+                    (last, row) = (Some(rank), next());
+                }
+                if found.count > 0 && self.take(at, search, &mut batch, &found)? {
+                    return Ok(true);
+                }
+                if order.first > 0 {
+                    derived.extend(self.out[start..].chunks(self.job.head.len()).map(Box::from));
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Return the lanes for which no row matches an atom.
+    #[inline(never)]
+    pub fn absent(&mut self, at: usize, atom: &Atom, batch: &mut Batch) -> Run<Lanes> {
+        let relation = &self.relations[atom.relation];
+        let seen = if self.job.mode == Mode::Lost { Seen::Kept } else { Seen::Alive };
+        let search = Search { atom, relation, seen, cap: ALL, single: true };
+        let mut found = Found::new();
+        self.search(at, &search, batch, &mut found)?;
+        Ok(batch.lanes.without(found.served()))
+    }
+
+    /// Gather the rows that match. Go on with them whenever they fill a batch, and leave the rest.
+    #[inline(never)]
+    fn search(
+        &mut self,
+        at: usize,
+        search: &Search,
+        batch: &mut Batch,
+        found: &mut Found,
+    ) -> Run<bool> {
+        let &Search { atom, relation, cap, .. } = search;
+        search.read_ahead(batch);
+        if search.is_by_key() {
+            search.by_key(batch, found);
+            return Ok(false);
+        }
+        let takes_all = search.takes_all_alive();
+        let mut room = [0; WIDEST];
+        for lane in batch.lanes {
+            let key = search.key(batch.lane(lane), &mut room);
+            let mut step = Gathering { exec: self, at, search, batch, lane, found };
+            let fits = |regs: Registers, id| search.is_visible(id) && search.passes(regs, id);
+            let over = match (atom.access, &step.exec.job.delta) {
+                (Access::Delta, &Delta::Ids(ids)) => {
+                    step.among(ids.iter().copied(), |regs, id| search.passes(regs, id))
+                }
+                (Access::Delta, &Delta::Range(from, to)) if search.has_no_checks() => {
+                    step.among(from..to, |_, id| relation.alive(id))
+                }
+                (Access::Delta, &Delta::Range(from, to)) => {
+                    step.among(from..to, |regs, id| relation.alive(id) && search.passes(regs, id))
+                }
+                (Access::Delta, Delta::None) => Ok(false),
+                (Access::Scan, _) if takes_all => {
+                    step.among(relation.span(), |_, id| id < cap && relation.alive(id))
+                }
+                (Access::Scan, _) => step.among(relation.span(), fits),
+                (Access::Primary, _) => {
+                    step.among(relation.find_known(key).into_iter().flatten(), fits)
+                }
+                (Access::Index(slot), _) if takes_all && relation.whole() => {
+                    step.among(relation.rows_of(slot, key).iter().copied(), |_, id| id < cap)
+                }
+                (Access::Index(slot), _) => {
+                    step.among(relation.rows_of(slot, key).iter().copied(), fits)
+                }
+            };
+            if over? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Bind the rows that were found, and run the next steps.
+    #[inline(never)]
+    fn take(&mut self, at: usize, search: &Search, batch: &mut Batch, found: &Found) -> Run<bool> {
+        let &Search { atom, relation, single, .. } = search;
+        let trail = Trail { before: batch.trail, atom: Some(atom), found, spread: !single };
+        let next = match single {
+            true => Batch { columns: batch.columns, lanes: found.served(), trail: Some(&trail) },
+            false => batch.spread(self.job.registers, &atom.carried, &trail),
+        };
+        for &(column, reg) in &atom.binds {
+            let from = &relation.words()[usize::from(column)..];
+            let values = found.ids().iter().map(|&id| from[id as usize * relation.arity]);
+            let to = &mut next.columns[usize::from(reg)];
+            match single {
+                true => values.zip(found.lanes()).for_each(|(word, &lane)| {
+                    to[usize::from(lane) % LANES] = word;
+                }),
+                false => values.zip(to).for_each(|(word, place)| *place = word),
+            }
+        }
+        self.go(at + 1, next)
+    }
+}
+
+/// The gathering of rows for one match.
+struct Gathering<'g, 'a, 'e, 'b> {
+    exec: &'g mut Exec<'a, 'e>,
+    at: usize,
+    search: &'g Search<'g>,
+    batch: &'g mut Batch<'b>,
+    lane: usize,
+    found: &'g mut Found,
+}
+
+impl Gathering<'_, '_, '_, '_> {
+    /// Gather those of the rows that fit. Return true if the run is over.
+    #[inline(always)]
+    fn among(
+        &mut self,
+        mut ids: impl Iterator<Item = u32>,
+        fits: impl Fn(Registers, u32) -> bool,
+    ) -> Run<bool> {
+        let Gathering { lane, search, .. } = *self;
+        if search.single {
+            if let Some(id) = ids.find(|&id| fits(self.batch.lane(lane), id)) {
+                self.found.push_if(true, lane, id);
+            }
+            return Ok(false);
+        }
+        let full = self.exec.job.batch_size();
+        for id in ids {
+            self.found.push_if(fits(self.batch.lane(lane), id), lane, id);
+            if self.found.count == full {
+                if self.exec.take(self.at, search, self.batch, self.found)? {
+                    return Ok(true);
+                }
+                self.found.count = 0;
+            }
+        }
+        Ok(false)
+    }
+}

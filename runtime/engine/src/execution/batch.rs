@@ -1,0 +1,132 @@
+//! A batch: up to 64 partial matches of a rule, which pass through each step together.
+//!
+//! Each match has a *lane*, and each register has a column with a value for every lane. So a step
+//! decides once what to do, and then does it in a short loop over the lanes.
+
+use crate::plan::steps::{Atom, Operand};
+use crate::relations::lanes::{Lanes, LANES};
+use crate::values::word::Word;
+use std::ops::Index;
+
+/// The values of one register.
+pub type Column = [Word; LANES];
+
+/// The registers of one match.
+#[derive(Clone, Copy)]
+pub struct Registers<'r> {
+    pub columns: &'r [Column],
+    pub lane: usize,
+}
+
+impl Registers<'_> {
+    #[inline(always)]
+    pub fn operand(self, operand: Operand) -> Word {
+        match operand {
+            Operand::Reg(reg) => self[reg],
+            Operand::Const(word) => word,
+        }
+    }
+}
+
+impl Index<u16> for Registers<'_> {
+    type Output = Word;
+
+    #[inline(always)]
+    fn index(&self, reg: u16) -> &Word {
+        &self.columns[usize::from(reg)][self.lane % LANES]
+    }
+}
+
+pub struct Batch<'b> {
+    /// A column for each register. The columns after them are room for later batches.
+    pub columns: &'b mut [Column],
+    /// The lanes whose matches have passed all steps so far.
+    pub lanes: Lanes,
+    pub trail: Option<&'b Trail<'b>>,
+}
+
+impl Batch<'_> {
+    #[inline(always)]
+    pub fn lane(&self, lane: usize) -> Registers<'_> {
+        Registers { columns: self.columns, lane }
+    }
+
+    #[inline(always)]
+    pub fn set(&mut self, reg: u16, lane: usize, word: Word) {
+        self.columns[usize::from(reg)][lane % LANES] = word;
+    }
+
+    /// Return the part of this batch that has these lanes.
+    pub fn part(&mut self, lanes: Lanes) -> Batch<'_> {
+        Batch { columns: self.columns, lanes, trail: self.trail }
+    }
+
+    /// Return a new batch with a lane for each result of a step. It gets the `carried` registers
+    /// of the match that the result belongs to. `width` is the number of registers.
+    pub fn spread<'n>(&'n mut self, width: usize, carried: &[u16], trail: &'n Trail) -> Batch<'n> {
+        let (old, new) = self.columns.split_at_mut(width);
+        for &reg in carried {
+            let (from, to) = (&old[usize::from(reg)], &mut new[usize::from(reg)]);
+            for (word, &lane) in to.iter_mut().zip(trail.found.lanes()) {
+                *word = from[usize::from(lane) % LANES];
+            }
+        }
+        Batch { columns: new, lanes: Lanes::first(trail.found.count), trail: Some(trail) }
+    }
+}
+
+/// The results of a step: for each one, the lane that it belongs to, and the id of its row.
+pub struct Found {
+    lanes: [u8; LANES],
+    ids: [u32; LANES],
+    pub count: usize,
+}
+
+impl Found {
+    pub fn new() -> Found {
+        Found { lanes: [0; LANES], ids: [0; LANES], count: 0 }
+    }
+
+    /// Add a result if it `fits`. There must be room. This needs no branch.
+    #[inline(always)]
+    pub fn push_if(&mut self, fits: bool, lane: usize, id: u32) {
+        self.lanes[self.count % LANES] = lane as u8;
+        self.ids[self.count % LANES] = id;
+        self.count += usize::from(fits);
+    }
+
+    pub fn lanes(&self) -> &[u8] {
+        &self.lanes[..self.count]
+    }
+
+    pub fn ids(&self) -> &[u32] {
+        &self.ids[..self.count]
+    }
+
+    /// Return the lanes that have a result.
+    pub fn served(&self) -> Lanes {
+        Lanes(self.lanes().iter().fold(0, |all, &lane| all | 1 << (lane % LANES as u8)))
+    }
+}
+
+/// How the matches of a batch came about, from the last step back to the first.
+pub struct Trail<'t> {
+    pub before: Option<&'t Trail<'t>>,
+    /// The atom whose rows were found. Elements of a set have none.
+    pub atom: Option<&'t Atom>,
+    pub found: &'t Found,
+    /// Set if each result got a new lane.
+    pub spread: bool,
+}
+
+impl Trail<'_> {
+    /// Add the atoms that led to a match, each with the id of its row.
+    pub fn follow<'t>(&'t self, lane: usize, rows: &mut Vec<(&'t Atom, u32)>) {
+        let lanes = self.found.lanes();
+        let nth = if self.spread { lane } else { lanes.partition_point(|&at| at < lane as u8) };
+        rows.extend(self.atom.map(|atom| (atom, self.found.ids[nth])));
+        if let Some(before) = self.before {
+            before.follow(lanes[nth].into(), rows);
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! What a tick may use besides rows: values, Python functions and the clock.
+
+use crate::execution::limits::Limits;
+use crate::relations::relation::Relation;
+use crate::values::convert::{from_python, row_to_python, to_python, Converted};
+use crate::values::interner::Interner;
+use crate::values::lattice::{self, Callbacks, Lattice, Type};
+use crate::values::operators::Arith;
+use crate::values::word::{Value, Word};
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+
+/// A value of more bytes than this counts by its length towards the limit of a tick.
+const LONG: usize = 1 << 10;
+
+/// The Python functions that a program calls, by number. They report errors as exceptions.
+pub struct Externals {
+    pub functions: Vec<Py<PyAny>>,
+    pub merges: Vec<Py<PyAny>>,
+    /// `misfit(number, value) -> str`: the message for a value that does not fit.
+    pub misfit: Py<PyAny>,
+    /// `priority(rule number, group values, value) -> bytes`: the order in which `choose` prefers
+    /// values.
+    pub priority: Py<PyAny>,
+    pub limits: Limits,
+}
+
+pub struct Env<'a> {
+    pub interner: &'a mut Interner,
+    pub externals: &'a Externals,
+    pub converted: &'a mut Converted,
+    pub py: Python<'a>,
+    pub here: Word,
+    pub now: f64,
+    pub tick: i64,
+    /// Two sets and their union. One voter is often added to the same voters in many rows.
+    pub last_union: [Word; 3],
+    /// The last operation on scalars that Python computed, and its result. Many matches of a tick
+    /// make a `datetime` of the same `now()`.
+    pub last_computed: Option<((Arith, Word, Word), Word)>,
+    /// How many values this tick has derived, and how many it may derive on an empty node.
+    pub derived: usize,
+    pub allowed: usize,
+}
+
+struct Merges<'a> {
+    externals: &'a Externals,
+    py: Python<'a>,
+}
+
+impl Callbacks for Merges<'_> {
+    fn merge(
+        &mut self,
+        interner: &mut Interner,
+        number: usize,
+        a: Word,
+        b: Word,
+    ) -> Result<Word, String> {
+        let run = || -> PyResult<Bound<'_, PyAny>> {
+            let args = (to_python(self.py, interner, a)?, to_python(self.py, interner, b)?);
+            self.externals.merges[number].bind(self.py).call1(args)
+        };
+        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        from_python(interner, &value)
+    }
+}
+
+impl Env<'_> {
+    /// Does the limit of a tick allow this many values? A node that holds many values may derive as
+    /// many more, so that it can always scan its tables and rebuild its views.
+    #[inline(always)]
+    pub fn allows(&self, values: usize, relations: &[Relation]) -> bool {
+        let held = |relation: &Relation| relation.start() as usize * relation.arity.max(2);
+        values <= self.allowed || values - self.allowed <= relations.iter().map(held).sum::<usize>()
+    }
+
+    /// Count a text or a tuple of this many bytes that `+` is about to make, if it is long.
+    pub fn spend(&mut self, bytes: usize) -> Result<(), String> {
+        if bytes > LONG {
+            self.derived += bytes / size_of::<Word>();
+            if self.derived > self.allowed {
+                return Err(self.externals.limits.too_many_rows.clone());
+            }
+        }
+        Ok(())
+    }
+
+    pub fn is_shallow(&self, word: Word) -> bool {
+        self.interner.depth(word) <= self.externals.limits.depth
+    }
+
+    /// Return a new tuple or set, unless it is nested too deeply.
+    #[inline(always)]
+    pub fn shallow(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> Result<Word, String> {
+        let word = make(self.interner);
+        match self.is_shallow(word) {
+            true => Ok(word),
+            false => Err(format!("a value is nested deeper than {}", self.externals.limits.depth)),
+        }
+    }
+
+    pub fn repr(&self, word: Word) -> String {
+        to_python(self.py, self.interner, word)
+            .and_then(|value| Ok(value.repr()?.to_string()))
+            .unwrap_or_else(|error| error.to_string())
+    }
+
+    pub fn call(&mut self, number: usize, args: &[Word]) -> Result<Word, String> {
+        let mut run = || -> PyResult<Bound<'_, PyAny>> {
+            let mut values = Vec::with_capacity(args.len());
+            for &arg in args {
+                values.push(self.converted.argument(self.py, self.interner, arg)?);
+            }
+            self.externals.functions[number].bind(self.py).call1(PyTuple::new(self.py, values)?)
+        };
+        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        from_python(self.interner, &value)
+    }
+
+    pub fn priority(
+        &mut self,
+        rule: usize,
+        group: &[Word],
+        value: Word,
+    ) -> Result<Vec<u8>, String> {
+        let run = || -> PyResult<Vec<u8>> {
+            let mut values = Vec::with_capacity(group.len());
+            for &word in group {
+                values.push(to_python(self.py, self.interner, word)?);
+            }
+            let value = to_python(self.py, self.interner, value)?;
+            self.externals
+                .priority
+                .bind(self.py)
+                .call1((rule, PyTuple::new(self.py, values)?, value))?
+                .extract()
+        };
+        run().map_err(|error| error.value(self.py).to_string())
+    }
+
+    /// Add floats as Python's `math.fsum` does: rounded once, whatever the order.
+    pub fn exact_sum(&mut self, floats: &[f64]) -> Result<f64, String> {
+        let run = || -> PyResult<f64> {
+            let math = self.py.import("math")?;
+            math.call_method1("fsum", (floats.to_vec(),))?.extract()
+        };
+        run().map_err(|error| format!("sum: {}", error.value(self.py)))
+    }
+
+    pub fn python_mean(&mut self, total: i128, count: usize) -> Result<Word, String> {
+        const EXACT: i128 = 1 << 53;
+        if total.abs() <= EXACT {
+            return Ok(self.interner.float(total as f64 / count as f64));
+        }
+        let run = || -> PyResult<f64> {
+            let operator = self.py.import("operator")?;
+            operator.call_method1("truediv", (total, count))?.extract()
+        };
+        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        Ok(self.interner.float(value))
+    }
+
+    /// Apply an operator to values that the engine cannot compute with itself.
+    pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> Result<Word, String> {
+        if let Some((_, result)) = self.last_computed.filter(|last| last.0 == (op, a, b)) {
+            return Ok(result);
+        }
+        let result = self.with_scalars("computed", op.text(), &[a, b])?;
+        self.last_computed = Some(((op, a, b), result));
+        Ok(result)
+    }
+
+    /// Call a function of `bloomish.ir.scalars` with the name of an operation, and its operands.
+    pub fn with_scalars(&mut self, name: &str, op: &str, words: &[Word]) -> Result<Word, String> {
+        let run = || -> PyResult<Bound<'_, PyAny>> {
+            let operands = row_to_python(self.py, self.interner, words)?;
+            self.py.import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
+        };
+        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        from_python(self.interner, &value)
+    }
+
+    /// Divide two ints that are too large for a float, and round once.
+    pub fn python_quotient(&mut self, x: i64, y: i64) -> Result<Word, String> {
+        let run = || -> PyResult<f64> {
+            let operator = self.py.import("operator")?;
+            operator.call_method1("truediv", (x, y))?.extract()
+        };
+        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        Ok(self.interner.float(value))
+    }
+
+    /// Return the value in the form of a type, or `None` if it does not fit.
+    #[inline(always)]
+    pub fn fitted(&mut self, word: Word, type_: &Type) -> Option<Word> {
+        if lattice::fits_at_sight(self.interner, word, type_) {
+            return Some(word);
+        }
+        let mut calls = Merges { externals: self.externals, py: self.py };
+        lattice::conform(self.interner, &mut calls, word, type_).ok()
+    }
+
+    #[inline(always)]
+    pub fn conform(&mut self, word: Word, type_: &Type, misfit: usize) -> Result<Word, String> {
+        self.fitted(word, type_).ok_or_else(|| self.misfit_text(misfit, word))
+    }
+
+    /// Return the value in the form of a type. A value that does not fit stays as it is, and then
+    /// equals nothing in the column.
+    pub fn shape(&mut self, word: Word, type_: &Type) -> Word {
+        self.fitted(word, type_).unwrap_or(word)
+    }
+
+    pub fn misfit_text(&self, misfit: usize, word: Word) -> String {
+        let run = || -> PyResult<String> {
+            let value = to_python(self.py, self.interner, word)?;
+            self.externals.misfit.bind(self.py).call1((misfit, value))?.extract()
+        };
+        run().unwrap_or_else(|error| error.value(self.py).to_string())
+    }
+
+    pub fn merge(&mut self, a: Word, b: Word, lattice: &Lattice) -> Result<Word, String> {
+        if matches!(lattice, Lattice::Set(_)) && a != b {
+            if self.last_union[..2] != [a, b] {
+                self.last_union = [a, b, lattice::union(self.interner, a, b)];
+            }
+            return Ok(self.last_union[2]);
+        }
+        let mut calls = Merges { externals: self.externals, py: self.py };
+        lattice::merge(self.interner, &mut calls, a, b, lattice)
+    }
+
+    /// Merge two values for `|` in an expression. Where the lattice is unknown, both must be sets.
+    pub fn merge_values(
+        &mut self,
+        lattice: Option<&Lattice>,
+        a: Word,
+        b: Word,
+    ) -> Result<Word, String> {
+        if let Some(lattice) = lattice {
+            return self.merge(a, b, lattice);
+        }
+        match (self.interner.value(a), self.interner.value(b)) {
+            (Value::Set(_), Value::Set(_)) => Ok(lattice::union(self.interner, a, b)),
+            _ => Err(format!("{} | {}: not two values of one lattice", self.repr(a), self.repr(b))),
+        }
+    }
+}

@@ -1,0 +1,425 @@
+//! Computes expressions over the registers of a match.
+//!
+//! `None` is a bottom: arithmetic with it gives `None`, and every order comparison with it is
+//! false. Errors are plain texts. The caller adds the rule and the rows.
+
+use crate::execution::batch::{Batch, Registers};
+use crate::execution::env::Env;
+use crate::execution::turns;
+use crate::plan::expr::{Expr, Field};
+use crate::relations::lanes::Lanes;
+use crate::values::interner::Interner;
+use crate::values::lattice;
+use crate::values::operators::{Arith, Compare};
+use crate::values::scalar::{Scalar, DECIMAL};
+use crate::values::word::{
+    bool_word, cmp_at_sight, cmp_int_float, is_small_int, Value, Word, FALSE, NONE, OBJ, TAG, TRUE,
+};
+use std::cmp::Ordering;
+
+impl Field {
+    /// Return the item in the usual case: the tuple is in a register, and nothing is converted.
+    #[inline(always)]
+    fn at_sight(&self, regs: Registers, interner: &Interner) -> Option<Word> {
+        let Expr::Reg(reg) = self.of else {
+            return None;
+        };
+        let item = *interner.tuple_items(regs[reg]).get(self.place)?;
+        lattice::fits_at_sight(interner, item, &self.type_).then_some(item)
+    }
+
+    /// Do the same for a batch. Return the lanes that are no usual case.
+    fn all_at_sight(&self, reg: u16, batch: &mut Batch, interner: &Interner) -> Lanes {
+        let mut rest = batch.lanes;
+        for lane in batch.lanes {
+            if let Some(item) = self.at_sight(batch.lane(lane), interner).filter(|&it| it != NONE) {
+                batch.set(reg, lane, item);
+                rest = rest.without(Lanes::only(lane));
+            }
+        }
+        rest
+    }
+
+    fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
+        let word = self.of.eval(regs, env)?;
+        let item = match env.interner.value(word) {
+            Value::Tuple(items) => items.get(self.place).copied(),
+            Value::None if self.lattice => return Ok(NONE),
+            _ => None,
+        };
+        item.and_then(|item| env.fitted(item, &self.type_))
+            .ok_or_else(|| env.misfit_text(self.misfit, word))
+    }
+}
+
+pub type Eval = Result<Word, String>;
+
+impl Expr {
+    /// Put the value into a register for the matches where that is easy. Return the other lanes.
+    pub fn at_sight(&self, reg: u16, batch: &mut Batch, env: &mut Env) -> Lanes {
+        let word = match self {
+            Expr::Const(word) if *word != NONE => *word,
+            Expr::Here => env.here,
+            Expr::Field(field) => return field.all_at_sight(reg, batch, env.interner),
+            Expr::Tuple(_) if batch.lanes.size() > 1 && self.only_gathers() => {
+                let words = self.gathered(batch, env);
+                if !words.iter().all(|&word| env.is_shallow(word)) {
+                    return batch.lanes;
+                }
+                batch.lanes.zip(words).for_each(|(lane, word)| batch.set(reg, lane, word));
+                return Lanes::default();
+            }
+            _ => return batch.lanes,
+        };
+        batch.lanes.for_each(|lane| batch.set(reg, lane, word));
+        Lanes::default()
+    }
+
+    /// Is it a register, a constant, or a tuple of such expressions?
+    fn only_gathers(&self) -> bool {
+        match self {
+            Expr::Tuple(items) => !items.is_empty() && items.iter().all(Expr::only_gathers),
+            other => matches!(other, Expr::Reg(_) | Expr::Const(_) | Expr::Here),
+        }
+    }
+
+    /// Return the value of such an expression for each match.
+    fn gathered(&self, batch: &Batch, env: &mut Env) -> Vec<Word> {
+        let Expr::Tuple(items) = self else {
+            let value = |lane| self.eval(batch.lane(lane), env).expect("nothing is computed");
+            return batch.lanes.map(value).collect();
+        };
+        let mut rows = vec![NONE; batch.lanes.size() * items.len()];
+        for (place, item) in items.iter().enumerate() {
+            let cells = rows[place..].iter_mut().step_by(items.len());
+            cells.zip(item.gathered(batch, env)).for_each(|(cell, word)| *cell = word);
+        }
+        env.interner.tuples(rows.chunks_exact(items.len()))
+    }
+
+    #[inline(always)]
+    pub fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
+        match self {
+            Expr::Reg(reg) => Ok(regs[*reg]),
+            Expr::Const(word) => Ok(*word),
+            Expr::Here => Ok(env.here),
+            Expr::Field(field) => match field.at_sight(regs, env.interner) {
+                Some(item) => Ok(item),
+                None => self.compute(regs, env),
+            },
+            _ => self.compute(regs, env),
+        }
+    }
+
+    fn compute(&self, regs: Registers, env: &mut Env) -> Eval {
+        match self {
+            Expr::Reg(reg) => Ok(regs[*reg]),
+            Expr::Const(word) => Ok(*word),
+            Expr::Neg(operand) => {
+                let word = operand.eval(regs, env)?;
+                match env.interner.value(word) {
+                    Value::None => Ok(NONE),
+                    Value::Int(value) => whole(env.interner, -i128::from(value)),
+                    Value::Float(value) => Ok(env.interner.float(-value)),
+                    Value::Scalar(_) => env.with_scalars("computed", "-", &[word]),
+                    _ => Err(format!("-{}: not a number", env.repr(word))),
+                }
+            }
+            Expr::Not(operand) => {
+                let value = operand.truth(regs, env)?;
+                Ok(bool_word(!value))
+            }
+            Expr::And(left, right) => {
+                Ok(bool_word(left.truth(regs, env)? && right.truth(regs, env)?))
+            }
+            Expr::Or(left, right) => {
+                Ok(bool_word(left.truth(regs, env)? || right.truth(regs, env)?))
+            }
+            Expr::When(test, then, otherwise) => {
+                if test.truth(regs, env)? { then } else { otherwise }.eval(regs, env)
+            }
+            Expr::Arith(op, left, right) => {
+                let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
+                arithmetic(env, *op, a, b)
+            }
+            Expr::Compare(op, left, right) => {
+                let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
+                Ok(bool_word(compare(env.interner, *op, a, b)))
+            }
+            Expr::Merge(lattice, left, right) => {
+                let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
+                env.merge_values(lattice.as_ref(), a, b)
+            }
+            Expr::Call(number, args) => {
+                let mut words = Vec::with_capacity(args.len());
+                for arg in args {
+                    words.push(arg.eval(regs, env)?);
+                }
+                env.call(*number, &words)
+            }
+            Expr::Size(of) => {
+                let word = of.eval(regs, env)?;
+                match lattice::length(env.interner, word) {
+                    Some(length) => Ok(env.interner.int(length as i64)),
+                    None => Err(format!("size({}): it has no size", env.repr(word))),
+                }
+            }
+            Expr::Contains(whole, part) => {
+                let (whole, part) = (whole.eval(regs, env)?, part.eval(regs, env)?);
+                Ok(bool_word(lattice::contains(env.interner, whole, part)))
+            }
+            Expr::At(map, key, bottom) => {
+                let (map, key) = (map.eval(regs, env)?, key.eval(regs, env)?);
+                lattice::value_at(env.interner, map, key).map_or_else(|| bottom.eval(regs, env), Ok)
+            }
+            Expr::Batched(commands, slot) => {
+                let (commands, slot) = (commands.eval(regs, env)?, slot.eval(regs, env)?);
+                turns::batched(env.interner, commands, slot)
+            }
+            Expr::Here => Ok(env.here),
+            Expr::Now => Ok(env.interner.float(env.now)),
+            Expr::TickNumber => Ok(env.interner.int(env.tick)),
+            Expr::Tuple(items) => {
+                // Most tuples are short, and need no memory of their own here.
+                let mut few = [NONE; 8];
+                let Some(words) = few.get_mut(..items.len()) else {
+                    let words = list(items, regs, env)?;
+                    return env.shallow(|all| all.tuple(&words));
+                };
+                for (word, item) in words.iter_mut().zip(items) {
+                    *word = item.eval(regs, env)?;
+                }
+                env.shallow(|all| all.tuple(words))
+            }
+            Expr::Set(items) if items.len() == 1 => {
+                let word = items[0].eval(regs, env)?;
+                env.shallow(|all| all.sorted_set(&[word]))
+            }
+            Expr::Set(items) => {
+                let words = list(items, regs, env)?;
+                env.shallow(|all| all.set(words))
+            }
+            Expr::Map(pairs) => {
+                let mut words = Vec::with_capacity(pairs.len());
+                for (key, value) in pairs {
+                    let pair = [key.eval(regs, env)?, value.eval(regs, env)?];
+                    words.push(env.interner.tuple(&pair));
+                }
+                words.sort_by(|&a, &b| env.interner.cmp(a, b));
+                env.shallow(|all| all.tuple(&words))
+            }
+            Expr::Field(field) => field.eval(regs, env),
+            Expr::Conform(type_, misfit, inner) => {
+                let word = inner.eval(regs, env)?;
+                env.conform(word, type_, *misfit)
+            }
+        }
+    }
+
+    /// Return the value of a condition.
+    #[inline(always)]
+    pub fn truth(&self, regs: Registers, env: &mut Env) -> Result<bool, String> {
+        if let Expr::Compare(op, left, right) = self {
+            let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
+            return Ok(compare(env.interner, *op, a, b));
+        }
+        match self.eval(regs, env)? {
+            TRUE => Ok(true),
+            FALSE => Ok(false),
+            other => Err(format!("{} is used as a condition and is not a bool", env.repr(other))),
+        }
+    }
+}
+
+fn list(items: &[Expr], regs: Registers, env: &mut Env) -> Result<Vec<Word>, String> {
+    items.iter().map(|item| item.eval(regs, env)).collect()
+}
+
+fn whole(interner: &mut Interner, value: i128) -> Eval {
+    match i64::try_from(value) {
+        Ok(value) => Ok(interner.int(value)),
+        Err(_) => Err(format!("int overflow: {value} does not fit 64 bits")),
+    }
+}
+
+fn real(interner: &mut Interner, value: f64) -> Eval {
+    if value.is_nan() {
+        return Err("the result is not a number (NaN)".to_string());
+    }
+    Ok(interner.float(value))
+}
+
+fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
+    if is_small_int(a) && is_small_int(b) {
+        // Two ints of 61 bits cannot overflow 64 bits here.
+        let (x, y) = (a as i64 >> 3, b as i64 >> 3);
+        match op {
+            Arith::Add => return Ok(env.interner.int(x + y)),
+            Arith::Sub => return Ok(env.interner.int(x - y)),
+            Arith::Floor if y > 0 => return Ok(env.interner.int(x.div_euclid(y))),
+            Arith::Mod if y > 0 => return Ok(env.interner.int(x.rem_euclid(y))),
+            _ => {}
+        }
+    }
+    match (env.interner.value(a), env.interner.value(b)) {
+        (Value::Str(x), Value::Str(y)) if op == Arith::Add => {
+            let joined = [x.bytes(&mut [0; 9]), y.bytes(&mut [0; 9])].concat();
+            env.spend(joined.len())?;
+            Ok(env.interner.text(&joined).expect("two strings make a string"))
+        }
+        (Value::Bytes(x), Value::Bytes(y)) if op == Arith::Add => {
+            let joined = [x, y].concat();
+            env.spend(joined.len())?;
+            Ok(env.interner.bytes(&joined))
+        }
+        (Value::Tuple(x), Value::Tuple(y)) if op == Arith::Add => {
+            let joined = [x, y].concat();
+            env.spend(size_of_val(&joined[..]))?;
+            Ok(env.interner.tuple(&joined))
+        }
+        (Value::None, _) | (_, Value::None) => Ok(NONE),
+        (Value::Int(x), Value::Int(y)) => ints(env, op, x, y),
+        (Value::Int(x), Value::Float(y)) => floats(env, op, a, b, x as f64, y),
+        (Value::Float(x), Value::Int(y)) => floats(env, op, a, b, x, y as f64),
+        (Value::Float(x), Value::Float(y)) => floats(env, op, a, b, x, y),
+        (Value::Scalar(_), _) | (_, Value::Scalar(_)) => scalars(env, op, a, b),
+        _ => Err(format!("{} {} {}: not two numbers", env.repr(a), op.text(), env.repr(b))),
+    }
+}
+
+/// Return a scalar, or an int as a decimal; and whether it was an int.
+#[inline(always)]
+fn as_scalar(interner: &Interner, word: Word) -> Option<(Scalar, bool)> {
+    match interner.value(word) {
+        Value::Scalar(_) => Some((interner.scalar(word), false)),
+        Value::Int(int) => Some((Scalar::new(DECIMAL, int.into()), true)),
+        _ => None,
+    }
+}
+
+#[inline(never)]
+fn scalars(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
+    let both = as_scalar(env.interner, a).zip(as_scalar(env.interner, b));
+    match both.and_then(|(x, y)| x.0.compute(op, y.0, (x.1, y.1))) {
+        Some(value) => Ok(env.interner.scalar_word(value)),
+        None => env.python_arithmetic(op, a, b),
+    }
+}
+
+/// Every int up to here has an exact float, so a quotient is rounded only once.
+const EXACT: i64 = 1 << 53;
+
+fn ints(env: &mut Env, op: Arith, x: i64, y: i64) -> Eval {
+    let (a, b) = (i128::from(x), i128::from(y));
+    if b == 0 && !matches!(op, Arith::Add | Arith::Sub | Arith::Mul) {
+        return Err(format!("{x} {} {y}: division by zero", op.text()));
+    }
+    let value = match op {
+        Arith::Add => a + b,
+        Arith::Sub => a - b,
+        Arith::Mul => a * b,
+        Arith::Div if x.abs_diff(0) <= EXACT as u64 && y.abs_diff(0) <= EXACT as u64 => {
+            return real(env.interner, x as f64 / y as f64)
+        }
+        Arith::Div => return env.python_quotient(x, y),
+        Arith::Floor => floor(a, b),
+        Arith::Mod => a - b * floor(a, b),
+        Arith::Truncate => a / b,
+    };
+    whole(env.interner, value)
+}
+
+fn floor(a: i128, b: i128) -> i128 {
+    let quotient = a / b;
+    if a % b != 0 && (a < 0) != (b < 0) {
+        quotient - 1
+    } else {
+        quotient
+    }
+}
+
+fn floats(env: &mut Env, op: Arith, a: Word, b: Word, x: f64, y: f64) -> Eval {
+    let value = match op {
+        Arith::Add => x + y,
+        Arith::Sub => x - y,
+        Arith::Mul => x * y,
+        Arith::Truncate => {
+            return Err(format!("{} div {}: not two ints", env.repr(a), env.repr(b)))
+        }
+        _ if y == 0.0 => {
+            return Err(format!("{} {} {}: division by zero", env.repr(a), op.text(), env.repr(b)))
+        }
+        Arith::Div => x / y,
+        Arith::Floor => floor_and_mod(x, y).0,
+        Arith::Mod => floor_and_mod(x, y).1,
+    };
+    real(env.interner, value)
+}
+
+/// Compute what CPython's `float.__divmod__` does.
+fn floor_and_mod(x: f64, y: f64) -> (f64, f64) {
+    let mut modulo = x % y;
+    let mut quotient = (x - modulo) / y;
+    if modulo != 0.0 {
+        if (y < 0.0) != (modulo < 0.0) {
+            modulo += y;
+            quotient -= 1.0;
+        }
+    } else {
+        modulo = 0.0f64.copysign(y);
+    }
+    let floor = if quotient != 0.0 {
+        let floor = quotient.floor();
+        if quotient - floor > 0.5 {
+            floor + 1.0
+        } else {
+            floor
+        }
+    } else {
+        0.0f64.copysign(x / y)
+    };
+    (floor, modulo)
+}
+
+/// Compare two numbers by value. An int equals the float, and the decimal, of the same value.
+fn numbers(interner: &Interner, a: Word, b: Word) -> Option<Ordering> {
+    match (interner.value(a), interner.value(b)) {
+        (Value::Int(x), Value::Int(y)) => Some(x.cmp(&y)),
+        (Value::Float(x), Value::Float(y)) => x.partial_cmp(&y),
+        (Value::Int(x), Value::Float(y)) => Some(cmp_int_float(x, y)),
+        (Value::Float(x), Value::Int(y)) => Some(cmp_int_float(y, x).reverse()),
+        (Value::Scalar(_), Value::Int(_)) | (Value::Int(_), Value::Scalar(_)) => {
+            let (x, y) = (as_scalar(interner, a)?.0, as_scalar(interner, b)?.0);
+            (x.code == y.code).then(|| x.order(y))
+        }
+        _ => None,
+    }
+}
+
+#[inline(always)]
+pub fn equal(interner: &Interner, a: Word, b: Word) -> bool {
+    // Values of one kind differ if their words do. But an interned value may be of any kind.
+    let one_kind = a & TAG == b & TAG && a & TAG != OBJ;
+    a == b || !one_kind && numbers(interner, a, b) == Some(Ordering::Equal)
+}
+
+#[inline(always)]
+pub fn compare(interner: &Interner, op: Compare, a: Word, b: Word) -> bool {
+    match op {
+        Compare::Eq => return equal(interner, a, b),
+        Compare::Ne => return !equal(interner, a, b),
+        _ => {}
+    }
+    if a == NONE || b == NONE {
+        return false;
+    }
+    let order = cmp_at_sight(a, b)
+        .or_else(|| numbers(interner, a, b))
+        .unwrap_or_else(|| interner.cmp(a, b));
+    match op {
+        Compare::Lt => order == Ordering::Less,
+        Compare::Le => order != Ordering::Greater,
+        Compare::Gt => order == Ordering::Greater,
+        _ => order != Ordering::Less,
+    }
+}

@@ -1,0 +1,459 @@
+//! Runs one join plan: each step takes a batch of matches, and passes on those that it extends.
+//!
+//! A plan runs in one of several modes (`Mode`): to find what can be derived now, to find what may
+//! have depended on removed rows, or to test whether one given row can be derived.
+//!
+//! A condition that cannot be computed fails the tick only if all other literals match. So the
+//! result never depends on the order of the literals.
+
+use crate::execution::batch::{Batch, Column, Found, Registers, Trail};
+use crate::execution::env::Env;
+use crate::execution::eval::{self, Eval};
+use crate::plan::expr::Expr;
+use crate::plan::program::{RulePlan, RULES};
+use crate::plan::steps::{Access, Atom, Computed, Each, Head, Operand, Step, Steps};
+use crate::relations::lanes::{Lanes, LANES};
+use crate::relations::relation::Relation;
+use crate::values::lattice::Type;
+use crate::values::word::{Value, Word, NONE};
+
+/// A failure leaves out rows with deeper values: their text can double with each level.
+const SHOWN_DEPTH: u8 = 16;
+
+/// The reason why a tick failed.
+#[derive(Debug)]
+pub struct Fail {
+    /// The rules and sources at fault, as `plan::ORIGINS` numbers them.
+    pub origins: Vec<u32>,
+    pub rows: Vec<(usize, Vec<Word>)>,
+    pub message: String,
+}
+
+impl Fail {
+    /// Blame a rule for exceeding a limit. No single row is at fault.
+    #[cold]
+    pub fn beyond(rule: usize, message: &str) -> Box<Fail> {
+        let origins = vec![RULES + rule as u32];
+        Box::new(Fail { origins, rows: Vec::new(), message: message.into() })
+    }
+}
+
+pub type Run<T> = Result<T, Box<Fail>>;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Mode {
+    /// Match the rows that are there now.
+    Now,
+    /// Find at least all matches that were there and are lost. Removed rows count as present, and a
+    /// negated atom sees only rows that stayed.
+    Lost,
+    /// Find each match that came or went exactly once. Literals left of the driver see the current
+    /// rows, and those right of it see the rows at the start of the tick.
+    Between,
+}
+
+pub enum Delta<'a> {
+    None,
+    Ids(&'a [u32]),
+    Range(u32, u32),
+}
+
+/// No limit on the row ids that a run may see.
+pub const ALL: u32 = u32::MAX;
+
+/// One run of a join plan: what to run, and in which mode.
+pub struct Job<'a> {
+    pub rule: usize,
+    pub steps: &'a Steps,
+    pub head: &'a Head,
+    pub registers: usize,
+    pub mode: Mode,
+    pub delta: Delta<'a>,
+    /// The literal whose changed rows drive the run.
+    pub driver: Option<u16>,
+    /// For each step: the run sees only ids below this limit. Empty means no limits.
+    pub caps: &'a [u32],
+    /// Atoms marked `ordered` match only rows whose rank is below this.
+    pub rank: u64,
+    /// Stop at the first match, and derive nothing.
+    pub exists: bool,
+    /// Set if an aggregate must see every match.
+    pub counts: bool,
+    /// Values for the registers from this one on.
+    pub preset: (usize, &'a [Word]),
+}
+
+impl<'a> Job<'a> {
+    pub fn new(rule: usize, spec: &'a RulePlan, steps: &'a Steps) -> Job<'a> {
+        Job {
+            rule,
+            steps,
+            head: &spec.args,
+            registers: spec.registers,
+            mode: Mode::Now,
+            delta: Delta::None,
+            driver: None,
+            caps: &[],
+            rank: u64::MAX,
+            exists: false,
+            counts: spec.aggregate.is_some(),
+            preset: (0, &[]),
+        }
+    }
+
+    /// Return how many results a step gathers before it passes them on.
+    pub fn batch_size(&self) -> usize {
+        if self.exists {
+            4 // one of the first will probably do
+        } else {
+            LANES
+        }
+    }
+}
+
+pub struct Exec<'a, 'e> {
+    pub job: &'a Job<'a>,
+    pub relations: &'a [Relation],
+    pub env: &'a mut Env<'e>,
+    pub out: &'a mut Vec<Word>,
+    /// Why a computation has failed, while the run tests the other literals for that match alone.
+    pending: Option<String>,
+    /// The registers that have no value because of that failure.
+    unknown: Vec<u16>,
+}
+
+/// Run a plan. Return whether a match exists, if `exists` was asked for.
+///
+/// `columns` is memory that one run leaves to the next.
+pub fn run(
+    job: &Job<'_>,
+    relations: &[Relation],
+    env: &mut Env<'_>,
+    columns: &mut Vec<Column>,
+    out: &mut Vec<Word>,
+) -> Run<bool> {
+    let needed = job.registers * (job.steps.len() + 1);
+    if columns.len() < needed {
+        columns.resize(needed, [NONE; LANES]);
+    }
+    let (start, words) = job.preset;
+    columns[start..].iter_mut().zip(words).for_each(|(column, &word)| column[0] = word);
+    let mut exec = Exec { job, relations, env, out, pending: None, unknown: Vec::new() };
+    exec.go(0, Batch { columns, lanes: Lanes::first(1), trail: None })
+}
+
+impl Exec<'_, '_> {
+    /// Run the steps from this one on. Return true if the run is over.
+    pub fn go(&mut self, from: usize, mut batch: Batch) -> Run<bool> {
+        let job = self.job;
+        for (step, at) in job.steps[from..].iter().zip(from..) {
+            if !self.unknown.is_empty() && self.lacks_value(step) {
+                return self.without_value(at, step, batch);
+            }
+            batch.lanes = match step {
+                Step::Rows(atom) => return self.rows(at, atom, batch),
+                Step::Each(each) => return self.each(at, each, batch),
+                Step::Absent(atom)
+                    if self.relations[atom.relation].is_empty()
+                        || job.mode == Mode::Lost && job.driver == Some(atom.literal) =>
+                {
+                    continue
+                }
+                Step::Absent(atom) => self.absent(at, atom, &mut batch)?,
+                Step::Test { test, .. } => self.keep(at, &mut batch, &[], |env, batch, lane| {
+                    test.truth(batch.lane(lane), env)
+                })?,
+                Step::Same { reg, value, type_, .. } => {
+                    self.keep(at, &mut batch, &[], |env, batch, lane| {
+                        let regs = batch.lane(lane);
+                        Ok(shaped(value, type_.as_ref(), regs, env)? == regs[*reg])
+                    })?
+                }
+                Step::Let { reg, value, type_, .. } => {
+                    self.keep(at, &mut batch, &[*reg], |env, batch, lane| {
+                        let word = shaped(value, type_.as_ref(), batch.lane(lane), env)?;
+                        batch.set(*reg, lane, word);
+                        Ok(true)
+                    })?
+                }
+            };
+            if batch.lanes.is_empty() {
+                return Ok(false);
+            }
+        }
+        self.emit(batch)
+    }
+
+    /// Return the lanes that pass a step. `binds` are the registers that the step gives values.
+    #[inline(always)]
+    fn keep(
+        &mut self,
+        at: usize,
+        batch: &mut Batch,
+        binds: &[u16],
+        passes: impl Fn(&mut Env, &mut Batch, usize) -> Result<bool, String>,
+    ) -> Run<Lanes> {
+        let mut kept = batch.lanes;
+        for lane in batch.lanes {
+            match passes(self.env, batch, lane) {
+                Ok(true) => continue,
+                Ok(false) => {}
+                Err(message) => self.postpone(at, message, binds, batch.part(Lanes::only(lane)))?,
+            }
+            kept = kept.without(Lanes::only(lane));
+        }
+        Ok(kept)
+    }
+
+    /// Go on with each element of a set or a tuple.
+    #[inline(never)]
+    fn each(&mut self, at: usize, each: &Each, mut batch: Batch) -> Run<bool> {
+        let width = self.job.registers;
+        let mut found = Found::new();
+        for lane in batch.lanes {
+            let items = match self.elements(each, batch.lane(lane)) {
+                Ok(items) => items,
+                Err(message) => {
+                    // Only this match may use the room for later batches while the others wait.
+                    if self.take_elements(at, each, &mut batch, &mut found)? {
+                        return Ok(true);
+                    }
+                    let binds: Vec<u16> = each.binds.iter().map(|bind| bind.1).collect();
+                    self.postpone(at, message, &binds, batch.part(Lanes::only(lane)))?;
+                    continue;
+                }
+            };
+            for parts in items.chunks_exact(each.count) {
+                for &(place, reg) in &each.binds {
+                    let word = parts[usize::from(place)];
+                    batch.set(reg, lane, word);
+                    batch.columns[width + usize::from(reg)][found.count] = word;
+                }
+                found.push_if(self.agrees(each, parts, batch.lane(lane)), lane, 0);
+                if found.count == self.job.batch_size()
+                    && self.take_elements(at, each, &mut batch, &mut found)?
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        self.take_elements(at, each, &mut batch, &mut found)
+    }
+
+    /// Return the parts of all elements, one element after the other.
+    fn elements(&mut self, each: &Each, regs: Registers) -> Result<Vec<Word>, String> {
+        let word = each.source.eval(regs, self.env)?;
+        let mut items = match self.env.interner.value(word) {
+            Value::None => Vec::new(),
+            Value::Set(items) | Value::Tuple(items) => items.to_vec(),
+            _ => return Err(format!("each: {} has no elements", self.env.repr(word))),
+        };
+        if self.job.counts {
+            // An element that a tuple has twice is one match.
+            items.sort_unstable_by(|&a, &b| self.env.interner.cmp(a, b));
+            items.dedup();
+        }
+        if each.count == 1 {
+            return Ok(items);
+        }
+        let interner = &*self.env.interner;
+        let odd = items.iter().filter(|&&item| interner.tuple_items(item).len() != each.count);
+        if let Some(&item) = odd.min_by(|&&a, &&b| interner.cmp(a, b)) {
+            return Err(format!("each: the element {} is not a pair", self.env.repr(item)));
+        }
+        Ok(items.iter().flat_map(|&item| interner.tuple_items(item)).copied().collect())
+    }
+
+    fn agrees(&self, each: &Each, parts: &[Word], regs: Registers) -> bool {
+        let part = |place: u16| parts[usize::from(place)];
+        let is_same = |&(at, other)| self.is_unknown(other) || regs.operand(other) == part(at);
+        let is_equal = |&(at, word)| eval::equal(self.env.interner, word, part(at));
+        each.same.iter().all(is_same) && each.equal.iter().all(is_equal)
+    }
+
+    /// Run the next steps for the elements that were gathered, and forget them.
+    fn take_elements(
+        &mut self,
+        at: usize,
+        each: &Each,
+        batch: &mut Batch,
+        found: &mut Found,
+    ) -> Run<bool> {
+        let trail = Trail { before: batch.trail, atom: None, found, spread: true };
+        let over = found.count > 0
+            && self.go(at + 1, batch.spread(self.job.registers, &each.carried, &trail))?;
+        found.count = 0;
+        Ok(over)
+    }
+
+    /// Derive a row from each match.
+    #[inline(never)]
+    fn emit(&mut self, mut batch: Batch) -> Run<bool> {
+        if let Some(message) = &self.pending {
+            for lane in batch.lanes {
+                self.stop(&batch, lane, message)?;
+            }
+            return Ok(false);
+        }
+        if self.job.exists {
+            return Ok(true);
+        }
+        let head = self.job.head;
+        for column in &head.computed {
+            self.compute(column, &mut batch)?;
+        }
+        let (start, width) = (self.out.len(), head.len());
+        let end = start + batch.lanes.size() * width;
+        if end > self.out.capacity() {
+            self.make_room(end)?;
+        }
+        self.out.resize(end, 0);
+        for (place, &reg) in head.regs.iter().enumerate() {
+            let column = &batch.columns[usize::from(reg)];
+            for (row, lane) in self.out[start..].chunks_exact_mut(width).zip(batch.lanes) {
+                row[place] = column[lane];
+            }
+        }
+        Ok(false)
+    }
+
+    /// Make room for this many values of matches, if the limit of a tick and the memory allow it.
+    #[cold]
+    fn make_room(&mut self, values: usize) -> Run<()> {
+        let more = (values + values / 2).max(1 << 6) - self.out.len();
+        if self.env.allows(values, self.relations) && self.out.try_reserve_exact(more).is_ok() {
+            return Ok(());
+        }
+        Err(Fail::beyond(self.job.rule, &self.env.externals.limits.too_many_rows))
+    }
+
+    /// Compute a column of the head. Drop the matches that derive no row.
+    fn compute(&mut self, column: &Computed, batch: &mut Batch) -> Run<()> {
+        let &Computed { ref arg, reg, source } = column;
+        // Rows from one sender follow each other, so the same value is often needed again.
+        let mut last = (None, NONE);
+        for lane in arg.value.at_sight(reg, batch, self.env) {
+            let regs = batch.lane(lane);
+            let given = source.map(|source| regs[source]);
+            let value = match &arg.value {
+                _ if given.is_some() && given == last.0 => Ok(last.1),
+                // A bottom derives no row, so its type is not checked.
+                Expr::Conform(type_, misfit, inner) if arg.known => {
+                    match inner.eval(regs, self.env) {
+                        Ok(word) if word != NONE => self.env.conform(word, type_, *misfit),
+                        other => other,
+                    }
+                }
+                value => value.eval(regs, self.env),
+            };
+            match value {
+                Ok(NONE) if arg.known => {}
+                Ok(word) => {
+                    batch.set(reg, lane, word);
+                    last = (given, word);
+                    continue;
+                }
+                Err(message) => self.stop(batch, lane, &message)?,
+            }
+            batch.lanes = batch.lanes.without(Lanes::only(lane));
+        }
+        Ok(())
+    }
+
+    // -------------------------------------------------------------- failures
+
+    /// Continue with one match after a failed computation, which should have set `binds`. The
+    /// failure counts only if all other literals match.
+    #[cold]
+    fn postpone(&mut self, at: usize, message: String, binds: &[u16], batch: Batch) -> Run<()> {
+        if self.job.mode == Mode::Lost || self.job.exists {
+            // This match would have failed the tick that derived it.
+            return Ok(());
+        }
+        let first = self.pending.is_none();
+        self.pending.get_or_insert(message);
+        let result = self.skip(at, binds, batch);
+        if first {
+            self.pending = None;
+        }
+        result.map(drop)
+    }
+
+    /// Go on after a step, without the values that it should have given to these registers.
+    #[cold]
+    fn skip(&mut self, at: usize, binds: &[u16], mut batch: Batch) -> Run<bool> {
+        let known = self.unknown.len();
+        self.unknown.extend(binds);
+        for &reg in binds {
+            batch.lanes.for_each(|lane| batch.set(reg, lane, NONE));
+        }
+        let over = self.go(at + 1, batch);
+        self.unknown.truncate(known);
+        over
+    }
+
+    fn is_unknown(&self, operand: Operand) -> bool {
+        matches!(operand, Operand::Reg(reg) if self.unknown.contains(&reg))
+    }
+
+    /// Does a step need a value that could not be computed?
+    #[cold]
+    fn lacks_value(&self, step: &Step) -> bool {
+        match step {
+            Step::Rows(atom) | Step::Absent(atom) => {
+                atom.operands().any(|operand| self.is_unknown(operand))
+            }
+            Step::Test { uses, .. }
+            | Step::Same { uses, .. }
+            | Step::Let { uses, .. }
+            | Step::Each(Each { uses, .. }) => uses.iter().any(|reg| self.unknown.contains(reg)),
+        }
+    }
+
+    /// Run a step that lacks a value. That value matches anything.
+    #[cold]
+    fn without_value(&mut self, at: usize, step: &Step, batch: Batch) -> Run<bool> {
+        let Step::Rows(atom) = step else {
+            return self.skip(at, &step.binds(), batch);
+        };
+        let keys = atom.columns.iter().copied().zip(atom.key.iter().copied());
+        let checks = keys
+            .chain(atom.checks.iter().copied())
+            .filter(|&(_, operand)| !self.is_unknown(operand))
+            .collect();
+        let (key, access) = ([].into(), Access::Scan);
+        self.rows(at, &Atom { checks, key, access, order: None, ..atom.clone() }, batch)
+    }
+
+    /// Fail the tick, and report the matched rows in the order of the rule's text.
+    #[cold]
+    fn stop(&self, batch: &Batch, lane: usize, message: &str) -> Run<()> {
+        if self.job.mode == Mode::Lost {
+            return Ok(());
+        }
+        if message == self.env.externals.limits.too_many_rows {
+            return Err(Fail::beyond(self.job.rule, message));
+        }
+        let mut rows = Vec::new();
+        batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
+        rows.sort_by_key(|(atom, _)| atom.literal);
+        let shown = |(atom, id): (&Atom, u32)| {
+            (atom.relation, self.relations[atom.relation].row(id).to_vec())
+        };
+        let is_small = |(_, row): &(usize, Vec<Word>)| {
+            row.iter().all(|&word| self.env.interner.depth(word) <= SHOWN_DEPTH)
+        };
+        Err(Box::new(Fail {
+            origins: vec![RULES + self.job.rule as u32],
+            rows: rows.into_iter().map(shown).filter(is_small).collect(),
+            message: message.into(),
+        }))
+    }
+}
+
+/// Return a value in the form of a column's type, or unchanged if there is no type.
+#[inline(always)]
+fn shaped(value: &Expr, type_: Option<&Type>, regs: Registers, env: &mut Env) -> Eval {
+    let word = value.eval(regs, env)?;
+    Ok(type_.map_or(word, |type_| env.shape(word, type_)))
+}

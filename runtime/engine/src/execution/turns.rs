@@ -1,0 +1,140 @@
+//! Arranges the commands of a log in turns, as the function `batched` of `programs/log/rounds.py` does.
+//!
+//! That function says what the result means. This version takes no detour through Python objects.
+
+use crate::values::interner::Interner;
+use crate::values::scalar::DECIMAL;
+use crate::values::word::{Mixer, Value, Word, TRUE};
+use hashbrown::HashMap;
+use std::ops::Range;
+
+/// About how many bytes a batch may have, unless it is a single command.
+const LARGEST: usize = 1 << 20;
+
+struct Command {
+    word: Word,
+    /// Where its keys are, among those of all commands.
+    keys: Range<usize>,
+    size: usize,
+}
+
+/// Return the number of turns, the turns, and what is left of the queue.
+pub fn batched(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word, String> {
+    let (mut commands, given) = read(interner, queue)?;
+    let keys: Vec<Word> = given.iter().map(|&key| plain(interner, key)).collect();
+    let Value::Int(slot) = interner.value(slot) else {
+        return Err("batched: the slot is not an int".to_string());
+    };
+    if commands.iter().map(|command| command.size).sum::<usize>() > LARGEST {
+        let length = commands.len() as i64;
+        commands.rotate_left((slot * length).div_euclid(3).rem_euclid(length) as usize);
+    }
+    let mut total = 0;
+    let fits = |command: &&Command| {
+        total += command.size;
+        total <= LARGEST
+    };
+    let fitting = commands.iter().take_while(fits).count().max(1).min(commands.len());
+    let mut turns: Vec<Vec<Word>> = Vec::new();
+    // For each key: the first turn after the last command with this key.
+    let mut free: HashMap<Word, usize, Mixer> =
+        HashMap::with_capacity_and_hasher(keys.len(), Mixer);
+    let mut free_for_all = 0;
+    for command in &commands[..fitting] {
+        let keys = &keys[command.keys.clone()];
+        let after = |key: &Word| free.get(key).copied().unwrap_or(0);
+        let number = match keys.is_empty() {
+            true => turns.len(),
+            false => keys.iter().map(after).fold(free_for_all, usize::max),
+        };
+        if number == turns.len() {
+            turns.push(Vec::new());
+        }
+        turns[number].push(command.word);
+        if keys.is_empty() {
+            free_for_all = number + 1;
+        }
+        free.extend(keys.iter().map(|&key| (key, number + 1)));
+    }
+    let mut numbered = Vec::with_capacity(turns.len());
+    for (number, turn) in turns.iter().enumerate() {
+        let pair = [interner.int(number as i64), interner.tuple(turn)];
+        numbered.push(interner.tuple(&pair));
+    }
+    let mut left = Vec::new();
+    for command in &commands[fitting..] {
+        let keys = interner.tuple(&given[command.keys.clone()]);
+        left.push(interner.tuple(&[command.word, keys]));
+    }
+    let count = interner.int(turns.len() as i64);
+    let parts = [count, interner.tuple(&numbered), interner.tuple(&left)];
+    Ok(interner.tuple(&parts))
+}
+
+/// Return the commands of a queue, and their keys.
+fn read(interner: &Interner, queue: Word) -> Result<(Vec<Command>, Vec<Word>), String> {
+    let Value::Tuple(pairs) = interner.value(queue) else {
+        return Err("batched: the queue is not a tuple".to_string());
+    };
+    let mut commands: Vec<Command> = Vec::with_capacity(pairs.len());
+    let mut all = Vec::with_capacity(2 * pairs.len());
+    for &pair in pairs {
+        let Value::Tuple(&[word, keys]) = interner.value(pair) else {
+            return Err("batched: the queue has something else than pairs".to_string());
+        };
+        let Value::Tuple(keys) = interner.value(keys) else {
+            return Err("batched: the keys are not a tuple".to_string());
+        };
+        let start = all.len();
+        all.extend_from_slice(keys);
+        match commands.last_mut() {
+            Some(last) if last.word == word => last.keys.end = all.len(),
+            _ => {
+                let size = size_of(interner, word);
+                commands.push(Command { word, keys: start..all.len(), size });
+            }
+        }
+    }
+    Ok((commands, all))
+}
+
+/// Return about how many bytes a value takes in a message, and rather too many.
+fn size_of(interner: &Interner, word: Word) -> usize {
+    match interner.value(word) {
+        Value::Tuple(items) | Value::Set(items) => {
+            5 + items.iter().map(|&item| size_of(interner, item)).sum::<usize>()
+        }
+        Value::Str(text) => 5 + text.bytes(&mut [0; 9]).len(),
+        Value::Bytes(bytes) => 5 + bytes.len(),
+        Value::Scalar(_) => 20,
+        _ => 9,
+    }
+}
+
+/// Return one word for all values that Python takes for equal, such as `1`, `1.0` and `True`.
+fn plain(interner: &mut Interner, word: Word) -> Word {
+    match interner.value(word) {
+        Value::Float(float) if float.fract() == 0.0 && float.abs() < 9e18 => {
+            interner.int(float as i64)
+        }
+        Value::Bool(_) => interner.int(i64::from(word == TRUE)),
+        Value::Scalar(_) if interner.scalar(word).code == DECIMAL => {
+            interner.scalar(word).whole().map_or(word, |int| interner.int(int))
+        }
+        Value::Tuple(items) if !items.iter().all(|&item| is_plain(interner, item)) => {
+            let items: Vec<Word> =
+                items.to_vec().iter().map(|&item| plain(interner, item)).collect();
+            interner.tuple(&items)
+        }
+        _ => word,
+    }
+}
+
+/// Is the value the word that stands for all its equals?
+fn is_plain(interner: &Interner, word: Word) -> bool {
+    match interner.value(word) {
+        Value::Float(_) | Value::Bool(_) | Value::Scalar(_) => false,
+        Value::Tuple(items) => items.iter().all(|&item| is_plain(interner, item)),
+        _ => true,
+    }
+}

@@ -1,0 +1,517 @@
+//! Rules with aggregates: gather the matches by group, and derive the rows of each group.
+//!
+//! Such a rule fills a relation of its own. When rows below it change, the engine recomputes only
+//! the groups that gained or lost a match. It finds their matches with queries that are bound to
+//! the group.
+
+use crate::execution::env::Env;
+use crate::execution::exec::{Fail, Mode, Run};
+use crate::maintenance::maintain::{Fixpoint, Source};
+use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan, BoundPlan, RULES};
+use crate::relations::relation::Relation;
+use crate::values::interner::Interner;
+use crate::values::operators::Arith;
+use crate::values::scalar::Scalar;
+use crate::values::word::{alike, handle_of, Mixer, Value, Word, NONE};
+use hashbrown::HashMap;
+use std::cmp::Ordering;
+
+type Groups<'m> = HashMap<&'m [Word], Vec<&'m [Word]>, Mixer>;
+
+impl Fixpoint<'_, '_> {
+    /// Update the relation of an aggregate, after the relations of the rule's body.
+    pub fn aggregate_view(&mut self, rule: usize) -> Run<()> {
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        // A rule that is evaluated at each tick has no plan for a single group.
+        let (Some(aggregate), Some(bound), false) = (&spec.aggregate, &spec.bound, self.first)
+        else {
+            return self.recount(rule);
+        };
+        if !self.has_all(spec, None) {
+            self.relations[spec.head].remove_all();
+            return Ok(());
+        }
+        if aggregate.running {
+            return self.carry_on(rule, aggregate, bound).or_else(|_| {
+                // A match between the old and the new state may fail, although neither state fails.
+                self.relations[spec.head].remove_all();
+                self.recount(rule)
+            });
+        }
+        let mut affected = Relation::new(aggregate.group, aggregate.group, false, false, 0);
+        let width = spec.args.len();
+        for delta in &spec.deltas {
+            let relation = &self.relations[delta.relation];
+            let came: Vec<u32> = relation.added().collect();
+            let left: Vec<u32> = relation.removed().collect();
+            let (gaining, losing) = if delta.negated { (left, came) } else { (came, left) };
+            for (ids, mode) in [(gaining, Mode::Now), (losing, Mode::Lost)] {
+                if ids.is_empty() {
+                    continue;
+                }
+                let driver = Some(delta.literal);
+                let source = Source::Ids(&ids);
+                let found = self.collect(rule, &delta.steps, driver, source, mode, (0, &[]))?;
+                for found in found.chunks_exact(width) {
+                    let _ = affected.insert(&found[..aggregate.group], 0);
+                }
+            }
+        }
+        let mut rows = Vec::new();
+        for group in affected.rows() {
+            rows.clear();
+            self.group_anew(rule, aggregate, bound, group, &mut rows)?;
+            self.replace_group(spec.head, aggregate, group, &rows);
+        }
+        Ok(())
+    }
+
+    /// Update the results of groups from the matches that they gained and lost.
+    fn carry_on(&mut self, rule: usize, aggregate: &AggregatePlan, bound: &BoundPlan) -> Run<()> {
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        let width = spec.args.len();
+        let mut tallies = Tallies::new(aggregate);
+        for delta in &spec.deltas {
+            let relation = &self.relations[delta.relation];
+            let came: Vec<u32> = relation.added().collect();
+            let left: Vec<u32> = relation.removed().collect();
+            for (ids, sign) in [(came, 1), (left, -1)] {
+                if ids.is_empty() {
+                    continue;
+                }
+                let driver = Some(delta.literal);
+                let source = Source::Ids(&ids);
+                let mode = Mode::Between;
+                let found = self.collect(rule, &delta.steps, driver, source, mode, (0, &[]))?;
+                for found in found.chunks_exact(width) {
+                    tallies.take(self.env.interner, aggregate, found, sign);
+                }
+                self.work.give_back(found);
+            }
+        }
+        // With several deltas, a match may come and go within the tick.
+        let once = spec.deltas.len() == 1;
+        let mut rows = Vec::new();
+        for id in tallies.groups.ids() {
+            rows.clear();
+            let group = tallies.groups.row(id);
+            let old = self.relations[spec.head].find(group);
+            let old = old.map(|id| self.relations[spec.head].row(id));
+            if tallies.result(&mut self.env, aggregate, id, old, once, &mut rows).is_none() {
+                rows.clear();
+                self.group_anew(rule, aggregate, bound, group, &mut rows)?;
+            }
+            self.replace_group(spec.head, aggregate, group, &rows);
+        }
+        Ok(())
+    }
+
+    /// Compute the rows of one group from all its matches.
+    fn group_anew(
+        &mut self,
+        rule: usize,
+        aggregate: &AggregatePlan,
+        bound: &BoundPlan,
+        group: &[Word],
+        rows: &mut Vec<Word>,
+    ) -> Run<()> {
+        let preset = (bound.register, group);
+        let found = self.collect(rule, &bound.steps, None, Source::All, Mode::Now, preset)?;
+        let matches: Vec<&[Word]> = found.chunks_exact(self.plan.rules[rule].args.len()).collect();
+        group_rows(&mut self.env, rule, aggregate, &matches, rows)?;
+        self.work.give_back(found);
+        Ok(())
+    }
+
+    /// Evaluate the rule in full, and apply the difference.
+    pub fn recount(&mut self, rule: usize) -> Run<()> {
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        let Some(aggregate) = &spec.aggregate else {
+            return Ok(());
+        };
+        let none = (0, &[][..]);
+        let matches = self.collect(rule, &spec.full, None, Source::All, Mode::Now, none)?;
+        let mut groups: Groups = HashMap::default();
+        for found in matches.chunks_exact(spec.args.len()) {
+            groups.entry(&found[..aggregate.group]).or_default().push(found);
+        }
+        let mut rows = Vec::new();
+        for (group, matches) in groups {
+            rows.clear();
+            group_rows(&mut self.env, rule, aggregate, &matches, &mut rows)?;
+            self.replace_group(spec.head, aggregate, group, &rows);
+        }
+        Ok(())
+    }
+
+    /// Give a group these rows, and no others.
+    fn replace_group(
+        &mut self,
+        head: usize,
+        aggregate: &AggregatePlan,
+        group: &[Word],
+        rows: &[Word],
+    ) {
+        let arity = self.plan.relations[head].arity;
+        let relation = &mut self.relations[head];
+        if aggregate.ranks {
+            let columns: Vec<u16> = (0..aggregate.group as u16).collect();
+            relation.ensure_index(0, &columns);
+            let old = relation.rows_of(0, group).to_vec();
+            old.into_iter().for_each(|id| relation.remove(id));
+        } else if let Some(id) = relation.find(group).filter(|&id| relation.row(id) != rows) {
+            relation.remove(id);
+        }
+        for row in rows.chunks_exact(arity) {
+            // An equal row may have stayed.
+            let _ = relation.insert(row, self.round);
+        }
+    }
+}
+
+const INTS: Word = 0;
+
+/// The matches that groups gained and lost.
+struct Tallies {
+    groups: Relation,
+    counts: Vec<Tally>,
+    /// For each group and column: the change of a sum, and the best value gained. For a sum, `best`
+    /// tells what was added: `INTS`, or one of the scalars.
+    sums: Vec<i128>,
+    best: Vec<Word>,
+    /// The values lost, each with its group and column.
+    gone: Relation,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    /// How many matches the group gained, and how many more than it lost.
+    gained: i64,
+    count: i64,
+    /// Set if the group must be computed from scratch.
+    unsure: bool,
+}
+
+impl Tallies {
+    fn new(aggregate: &AggregatePlan) -> Tallies {
+        Tallies {
+            groups: Relation::new(aggregate.group, aggregate.group, false, false, 0),
+            counts: Vec::new(),
+            sums: Vec::new(),
+            best: Vec::new(),
+            gone: Relation::new(3, 3, false, false, 0),
+        }
+    }
+
+    fn take(&mut self, interner: &Interner, aggregate: &AggregatePlan, found: &[Word], sign: i64) {
+        let group = self.groups.insert(&found[..aggregate.group], 0).unwrap_or_else(|id| id);
+        let (group, width) = (group as usize, aggregate.columns.len());
+        if group == self.counts.len() {
+            self.counts.push(Tally::default());
+            self.sums.resize(self.sums.len() + width, 0);
+            self.best.resize(self.best.len() + width, NONE);
+        }
+        let tally = &mut self.counts[group];
+        tally.gained += sign.max(0);
+        tally.count += sign;
+        for (place, column) in aggregate.columns.iter().enumerate() {
+            let (value, at) = (found[column.value], group * width + place);
+            match (column.name, interner.value(value)) {
+                (AggregateName::Count, _) => {}
+                (AggregateName::Sum, Value::Int(int)) if matches!(self.best[at], NONE | INTS) => {
+                    self.sums[at] += i128::from(int) * i128::from(sign);
+                    self.best[at] = INTS;
+                }
+                (AggregateName::Sum, Value::Scalar(_)) if handle_of(value).is_none() => {
+                    let (small, other) = (Scalar::of_word(value), self.best[at]);
+                    let same = other == NONE || alike(value, other);
+                    tally.unsure |= !same || !small.adds_up();
+                    self.sums[at] += small.number * i128::from(sign);
+                    self.best[at] = value;
+                }
+                (AggregateName::Min | AggregateName::Max, _) if sign < 0 => {
+                    let _ = self.gone.insert(&[group as Word, place as Word, value], 0);
+                }
+                (AggregateName::Min | AggregateName::Max, _) => {
+                    self.best[at] = better(interner, column.name, self.best[at], value);
+                }
+                _ => tally.unsure = true,
+            }
+        }
+    }
+
+    /// Write the group's row, unless it has no match left. Return `None` if the group must be
+    /// computed from scratch.
+    ///
+    /// `once` says that no match can come and go within the tick.
+    fn result(
+        &self,
+        env: &mut Env,
+        aggregate: &AggregatePlan,
+        group: u32,
+        old: Option<&[Word]>,
+        once: bool,
+        row: &mut Vec<Word>,
+    ) -> Option<()> {
+        let (plain, width) = (aggregate.plain.len(), aggregate.columns.len());
+        let tally = self.counts[group as usize];
+        let before = match old.map(|row| env.interner.value(row[row.len() - 1])) {
+            Some(Value::Int(count)) => count,
+            _ => 0,
+        };
+        let count = before + tally.count;
+        if tally.unsure {
+            return None;
+        }
+        if count == 0 {
+            return Some(());
+        }
+        let all_new = once && count == tally.gained;
+        row.extend_from_slice(self.groups.row(group));
+        for (place, column) in aggregate.columns.iter().enumerate() {
+            let at = group as usize * width + place;
+            let is_gone = |value| self.gone.contains(&[Word::from(group), place as Word, value]);
+            let known = old.map_or(NONE, |row| row[plain + place]);
+            let value = match (column.name, env.interner.value(known)) {
+                (AggregateName::Count, _) => env.interner.int(count),
+                (AggregateName::Sum, _) if self.best[at] != INTS => {
+                    let change = Scalar { number: self.sums[at], ..Scalar::of_word(self.best[at]) };
+                    let sum = match old {
+                        None => change,
+                        Some(_) if alike(known, self.best[at]) => Scalar {
+                            number: Scalar::of_word(known).number + change.number,
+                            ..change
+                        },
+                        Some(_) => return None,
+                    };
+                    if sum.number == 0 && tally.count < tally.gained {
+                        return None; // if only bottoms are left, the sum is a bottom
+                    }
+                    env.interner.scalar_word(sum.checked()?)
+                }
+                (AggregateName::Sum, Value::Int(int)) => {
+                    let sum = i64::try_from(i128::from(int) + self.sums[at]).ok()?;
+                    if sum == 0 && tally.count < tally.gained {
+                        return None; // if only bottoms are left, the sum is a bottom
+                    }
+                    env.interner.int(sum)
+                }
+                (AggregateName::Sum, _) if old.is_none() => {
+                    let sum = i64::try_from(self.sums[at]).ok()?;
+                    env.interner.int(sum)
+                }
+                (AggregateName::Sum, _) => return None,
+                _ if all_new => self.best[at],
+                _ if is_gone(known) => return None,
+                // A value that came and went within the tick is not an extreme.
+                _ if is_gone(self.best[at]) => return None,
+                _ => better(env.interner, column.name, known, self.best[at]),
+            };
+            row.push(value);
+        }
+        row.push(env.interner.int(count));
+        Some(())
+    }
+}
+
+/// Return the greater or the smaller of two values. A bottom never wins.
+fn better(interner: &Interner, name: AggregateName, a: Word, b: Word) -> Word {
+    if a == NONE || b == NONE {
+        return if a == NONE { b } else { a };
+    }
+    match (name, interner.cmp(a, b)) {
+        (AggregateName::Min, Ordering::Greater) | (AggregateName::Max, Ordering::Less) => b,
+        _ => a,
+    }
+}
+
+/// Write the rows that the matches of one group derive. An empty group derives none.
+fn group_rows(
+    env: &mut Env,
+    rule: usize,
+    aggregate: &AggregatePlan,
+    matches: &[&[Word]],
+    rows: &mut Vec<Word>,
+) -> Run<()> {
+    if matches.is_empty() {
+        return Ok(());
+    }
+    if !aggregate.ranks {
+        return one_row(env, rule, aggregate, matches, rows);
+    }
+    let plain = aggregate.plain.len();
+    let mut groups: Groups = HashMap::default();
+    for &found in matches {
+        groups.entry(&found[..plain]).or_default().push(found);
+    }
+    let ranked: Vec<Option<Ranks>> = aggregate
+        .columns
+        .iter()
+        .map(|column| (column.name == AggregateName::Index).then(|| ranks(env, column, matches)))
+        .collect();
+    let mut base = Vec::new();
+    for members in groups.values() {
+        base.clear();
+        one_row(env, rule, aggregate, members, &mut base)?;
+        for found in members {
+            let start = rows.len();
+            rows.extend_from_slice(&base);
+            for (place, (column, ranks)) in aggregate.columns.iter().zip(&ranked).enumerate() {
+                if let Some(ranks) = ranks {
+                    let others: Vec<Word> = column.others.iter().map(|&at| found[at]).collect();
+                    rows[start + plain + place] = ranks[&others][&found[column.value]];
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+type Ranks = HashMap<Vec<Word>, HashMap<Word, Word, Mixer>, Mixer>;
+
+/// Return the rank of each distinct value, for each combination of the other columns.
+fn ranks(env: &mut Env, column: &AggregateColumn, matches: &[&[Word]]) -> Ranks {
+    let mut found: HashMap<Vec<Word>, Vec<Word>, Mixer> = HashMap::default();
+    for row in matches {
+        let others = column.others.iter().map(|&at| row[at]).collect();
+        found.entry(others).or_default().push(row[column.value]);
+    }
+    let ranked = found.into_iter().map(|(others, mut values)| {
+        values.sort_unstable_by(|&a, &b| env.interner.cmp(a, b));
+        values.dedup();
+        let ranks = values.into_iter().enumerate();
+        (others, ranks.map(|(rank, value)| (value, env.interner.int(rank as i64))).collect())
+    });
+    ranked.collect()
+}
+
+fn one_row(
+    env: &mut Env,
+    rule: usize,
+    aggregate: &AggregatePlan,
+    matches: &[&[Word]],
+    row: &mut Vec<Word>,
+) -> Run<()> {
+    row.extend_from_slice(&matches[0][..aggregate.plain.len()]);
+    for column in &aggregate.columns {
+        let value = fold(env, aggregate, column, matches).map_err(|message| {
+            Box::new(Fail { origins: vec![RULES + rule as u32], rows: Vec::new(), message })
+        })?;
+        row.push(value);
+    }
+    if aggregate.running {
+        row.push(env.interner.int(matches.len() as i64));
+    }
+    Ok(())
+}
+
+fn fold(
+    env: &mut Env,
+    aggregate: &AggregatePlan,
+    column: &AggregateColumn,
+    matches: &[&[Word]],
+) -> Result<Word, String> {
+    let values = || matches.iter().map(|found| found[column.value]);
+    let known = || values().filter(|&value| value != NONE);
+    Ok(match column.name {
+        AggregateName::Count => env.interner.int(matches.len() as i64),
+        AggregateName::CountDistinct => {
+            let mut all: Vec<Word> = values().collect();
+            all.sort_unstable();
+            all.dedup();
+            env.interner.int(all.len() as i64)
+        }
+        AggregateName::Sum => sum(env, &known().collect::<Vec<_>>(), false)?,
+        AggregateName::Avg => sum(env, &known().collect::<Vec<_>>(), true)?,
+        AggregateName::Min => known().min_by(|&a, &b| env.interner.cmp(a, b)).unwrap_or(NONE),
+        AggregateName::Max => known().max_by(|&a, &b| env.interner.cmp(a, b)).unwrap_or(NONE),
+        AggregateName::ArgMax | AggregateName::ArgMin => {
+            let order = |a: &&&[Word], b: &&&[Word]| {
+                env.interner
+                    .cmp(a[column.by], b[column.by])
+                    .then_with(|| env.interner.cmp(a[column.value], b[column.value]))
+            };
+            let best = match column.name {
+                AggregateName::ArgMax => matches.iter().max_by(order),
+                _ => matches.iter().min_by(order),
+            };
+            best.map_or(NONE, |found| found[column.value])
+        }
+        AggregateName::Collect => {
+            let mut all: Vec<Word> = values().collect();
+            all.sort_unstable_by(|&a, &b| env.interner.cmp(a, b));
+            all.dedup();
+            env.interner.tuple(&all)
+        }
+        AggregateName::Choose => {
+            let group: Vec<Word> = aggregate.plain.iter().map(|&at| matches[0][at]).collect();
+            let mut best: Option<(Vec<u8>, Word)> = None;
+            for value in values() {
+                let priority = env.priority(aggregate.rule, &group, value)?;
+                let better = best.as_ref().is_none_or(|(known, chosen)| {
+                    priority.cmp(known).then_with(|| env.interner.cmp(value, *chosen))
+                        == Ordering::Less
+                });
+                if better {
+                    best = Some((priority, value));
+                }
+            }
+            best.map_or(NONE, |(_, value)| value)
+        }
+        AggregateName::Index => NONE,
+    })
+}
+
+/// Add exactly: ints as ints, floats rounded once at the end. So the order does not matter.
+fn sum(env: &mut Env, values: &[Word], mean: bool) -> Result<Word, String> {
+    if values.is_empty() {
+        return Ok(NONE);
+    }
+    if values.iter().any(|&value| matches!(env.interner.value(value), Value::Scalar(_))) {
+        return match sum_of_scalars(env.interner, values).filter(|_| !mean) {
+            Some(total) => Ok(env.interner.scalar_word(total)),
+            None => env.with_scalars("total", if mean { "avg" } else { "sum" }, values),
+        };
+    }
+    let mut total = 0i128;
+    let mut floats = Vec::new();
+    for &value in values {
+        match env.interner.value(value) {
+            Value::Int(int) => {
+                total += i128::from(int);
+                floats.push(int as f64);
+            }
+            Value::Float(float) => floats.push(float),
+            _ => return Err(format!("sum of {}, which is not a number", env.repr(value))),
+        }
+    }
+    let all_ints = values.iter().all(|&value| matches!(env.interner.value(value), Value::Int(_)));
+    if all_ints && mean {
+        return env.python_mean(total, values.len());
+    }
+    if all_ints {
+        return match i64::try_from(total) {
+            Ok(total) => Ok(env.interner.int(total)),
+            Err(_) => Err(format!("int overflow: {total} does not fit 64 bits")),
+        };
+    }
+    let total = env.exact_sum(&floats)?;
+    let value = if mean { total / values.len() as f64 } else { total };
+    if value.is_nan() {
+        return Err("the result is not a number (NaN)".to_string());
+    }
+    Ok(env.interner.float(value))
+}
+
+/// Return the sum of scalars of one type, unless Python has to compute it.
+fn sum_of_scalars(interner: &Interner, values: &[Word]) -> Option<Scalar> {
+    let mut all = values.iter().map(|&word| match interner.value(word) {
+        Value::Scalar(_) => Some(interner.scalar(word)).filter(|value| value.adds_up()),
+        _ => None,
+    });
+    let first = all.next()??;
+    all.try_fold(first, |total, value| total.compute(Arith::Add, value?, (false, false)))
+}

@@ -1,0 +1,518 @@
+//! The state of one node, and its ticks.
+//!
+//! A tick takes what arrived and what the last tick staged, runs the rules to their fixpoint, and
+//! decides what the next tick starts with. A tick that fails leaves no trace.
+
+use crate::execution::env::{Env, Externals};
+use crate::execution::exec::{Fail, Run};
+use crate::maintenance::agenda::{Agenda, Work};
+use crate::maintenance::maintain::Fixpoint;
+use crate::maintenance::state::{recycle, Change, Next, Outcome, Rows, Snapshot};
+use crate::maintenance::tick::Mark;
+use crate::plan::program::{origin_name, Plan};
+use crate::relations::relation::Relation;
+use crate::values::convert::Converted;
+use crate::values::interner::Interner;
+use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::word::{Word, NONE};
+use pyo3::prelude::*;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+/// Rules may copy what arrives this many times before it counts towards the limit of a tick.
+const STAGES: usize = 4;
+
+/// Everything that a node holds between ticks, and the plan that it runs.
+pub struct Engine {
+    pub plan: Arc<Plan>,
+    pub interner: Interner,
+    pub externals: Arc<Externals>,
+    converted: Converted,
+    pub relations: Vec<Relation>,
+    /// For each arrival plan: the rows for the next tick.
+    pub arrivals: Vec<Vec<Word>>,
+    /// For each send plan: the rows to be sent. A row may be there several times, and is sent once.
+    pub queue: Vec<Vec<Word>>,
+    /// For each table plan: the changes that the next tick starts with.
+    pub pending: Vec<Change>,
+    /// For each table plan: the keys that the next tick must check again, because one operator
+    /// removes what another one inserts.
+    pub contested: Vec<Vec<Word>>,
+    /// For each staged plan: its events, and the changes of its view.
+    pub staged: Vec<(Vec<Word>, Change)>,
+    pub here: Word,
+    pub number: i64,
+    pub round: u64,
+    pub loaded: bool,
+    /// For each ephemeral relation: the rows of the last tick, kept until the current tick
+    /// succeeds.
+    spares: Vec<Relation>,
+    /// Ephemeral relations that hold rows of the last tick.
+    pub lapsing: Vec<usize>,
+    agenda: Arc<Agenda>,
+    work: Work,
+    /// What the current tick decides about the next one. It is adopted only if the tick succeeds.
+    next: Next,
+    /// For each table plan: the changes since the last commit, if the table is durable.
+    nets: Vec<Option<Net>>,
+    /// For each send plan: the standing rows at the last call of `resend_stood`.
+    stood: Vec<Relation>,
+    /// For each send plan: may rows of several ticks share a frame? They may if the channel has no
+    /// key, because the rows are then a plain set.
+    mixing: Vec<bool>,
+    /// For each output plan: should ticks leave out its rows?
+    pub hidden: Vec<bool>,
+    /// The relations whose rows make a tick ask for another one: see `bloomish.checks.waking`.
+    pub waking: Vec<usize>,
+    /// For each relation: its last copy for a snapshot.
+    pub frozen: Vec<Option<Arc<Relation>>>,
+    /// Snapshots whose values a sweep must keep.
+    pub snapshots: Vec<Weak<Snapshot>>,
+    /// Copies of rows that clients still read. A sweep must keep their values, too.
+    pub selections: Vec<Weak<Vec<Word>>>,
+}
+
+/// The changes of a durable table since they were last taken.
+struct Net {
+    removed: Relation,
+    added: Relation,
+}
+
+impl Net {
+    fn take_out(&mut self, row: &[Word]) {
+        match self.added.find(row) {
+            Some(id) => self.added.remove(id),
+            None => drop(self.removed.insert(row, 0)),
+        }
+    }
+
+    fn put_in(&mut self, row: &[Word]) {
+        match self.removed.find(row) {
+            Some(id) => self.removed.remove(id),
+            None => drop(self.added.insert(row, 0)),
+        }
+    }
+}
+
+/// The result of several ticks in a row.
+#[derive(Default)]
+pub struct Series {
+    pub ticks: usize,
+    pub again: bool,
+    /// The ticks that changed something that a client may watch.
+    pub shown: Vec<Outcome>,
+    pub rows_in: usize,
+    pub rows_out: usize,
+}
+
+impl Engine {
+    pub fn new(plan: Plan, interner: Interner, externals: Externals, here: Word) -> Engine {
+        let relations: Vec<Relation> = plan
+            .relations
+            .iter()
+            .map(|spec| {
+                let sourced = spec.sourced;
+                let indexes = spec.indexes.len();
+                Relation::new(spec.arity, spec.key, spec.ranked, sourced, indexes)
+            })
+            .collect();
+        let stood: Vec<Relation> = plan
+            .sends
+            .iter()
+            .map(|send| {
+                let arity = plan.relations[send.channel].arity;
+                Relation::new(arity, arity, false, false, 0)
+            })
+            .collect();
+        let count = relations.len();
+        let nets = plan.tables.iter().map(|table| {
+            let arity = plan.relations[table.relation].arity;
+            let rows = || Relation::new(arity, arity, false, false, 0);
+            table.durable.then(|| Net { removed: rows(), added: rows() })
+        });
+        let mixing = plan.sends.iter().map(|send| {
+            let channel = &plan.relations[send.channel];
+            channel.key == channel.arity
+        });
+        let (nets, mixing) = (nets.collect(), mixing.collect());
+        let (agenda, work, next) = (Agenda::new(&plan), Work::new(&plan), Next::new(&plan));
+        Engine {
+            arrivals: vec![Vec::new(); plan.arrivals.len()],
+            pending: vec![Change::default(); plan.tables.len()],
+            contested: vec![Vec::new(); plan.tables.len()],
+            staged: vec![Default::default(); plan.staged.len()],
+            hidden: vec![false; plan.outputs.len()],
+            plan: Arc::new(plan),
+            interner,
+            externals: Arc::new(externals),
+            converted: Converted::default(),
+            queue: vec![Vec::new(); stood.len()],
+            stood,
+            here,
+            number: 0,
+            round: 0,
+            loaded: false,
+            spares: relations.clone(),
+            lapsing: Vec::new(),
+            agenda: Arc::new(agenda),
+            work,
+            next,
+            nets,
+            mixing,
+            waking: Vec::new(),
+            frozen: vec![None; count],
+            snapshots: Vec::new(),
+            selections: Vec::new(),
+            relations,
+        }
+    }
+
+    /// Run one tick.
+    pub fn tick(&mut self, py: Python<'_>, now: f64) -> Run<Outcome> {
+        let mut arrivals = std::mem::take(&mut self.arrivals);
+        let result = self.attempt(py, now, &arrivals);
+        if result.is_ok() {
+            arrivals.iter_mut().for_each(recycle);
+        }
+        self.arrivals = arrivals;
+        match result {
+            Ok((mut outcome, marks)) => {
+                outcome.rows_out = self.queue_up();
+                std::mem::swap(&mut self.pending, &mut self.next.pending);
+                self.note_durable(&marks);
+                std::mem::swap(&mut self.contested, &mut self.next.contested);
+                std::mem::swap(&mut self.staged, &mut self.next.staged);
+                self.number += 1;
+                for place in self.lapsing.drain(..) {
+                    self.spares[place].clear();
+                }
+                for &place in &self.work.changed {
+                    self.relations[place].commit();
+                    if self.plan.relations[place].ephemeral && !self.relations[place].is_clear() {
+                        self.lapsing.push(place);
+                    }
+                }
+                outcome.again |= self.waking.iter().any(|&place| !self.relations[place].is_empty());
+                debug_assert!(self.is_between_ticks());
+                Ok(outcome)
+            }
+            Err(fail) => {
+                self.undo();
+                debug_assert!(self.is_between_ticks());
+                Err(fail)
+            }
+        }
+    }
+
+    /// Is each relation committed, and are all waiting rows whole?
+    fn is_between_ticks(&self) -> bool {
+        let whole = |words: &[Word], relation: usize| {
+            words.len() % self.plan.relations[relation].arity.max(1) == 0
+        };
+        let mut tables = self.plan.tables.iter().zip(&self.pending);
+        let mut sends = self.plan.sends.iter().zip(&self.queue);
+        self.relations.iter().all(|relation| !relation.touched())
+            && self.lapsing.iter().all(|&place| self.plan.relations[place].ephemeral)
+            && tables.all(|(table, change)| {
+                whole(&change.out, table.relation) && whole(&change.new, table.relation)
+            })
+            && sends.all(|(send, rows)| whole(rows, send.channel))
+    }
+
+    /// Run ticks for as long as each one asks for another, up to `limit` ticks and about
+    /// `patience`.
+    ///
+    /// Stop after a tick that sends to this node, or whose rows must not share a frame with those
+    /// of a later tick. Stop before a tick that would fail, unless it is the first.
+    pub fn run(
+        &mut self,
+        py: Python<'_>,
+        now: f64,
+        limit: usize,
+        patience: Duration,
+    ) -> Run<Series> {
+        let begun = Instant::now();
+        let mut series = Series::default();
+        loop {
+            let outcome = match self.tick(py, now) {
+                Ok(outcome) => outcome,
+                Err(_) if series.ticks > 0 => return Ok(series),
+                Err(fail) => return Err(fail),
+            };
+            series.ticks += 1;
+            series.again = outcome.again;
+            series.rows_in += outcome.rows_in;
+            series.rows_out += outcome.rows_out;
+            let sealed = outcome.rows_out > 0 && !self.may_mix();
+            if outcome.is_shown() {
+                series.shown.push(outcome);
+            }
+            if !series.again || sealed || series.ticks >= limit || begun.elapsed() >= patience {
+                return Ok(series);
+            }
+        }
+    }
+
+    /// May the rows that the last tick sent share a frame with those of the next tick?
+    fn may_mix(&self) -> bool {
+        self.next.leaving.iter().zip(&self.plan.sends).zip(&self.mixing).all(
+            |((rows, send), mixing)| {
+                let arity = self.plan.relations[send.channel].arity;
+                let mut peers = rows.iter().step_by(arity.max(1));
+                rows.is_empty() || *mixing && peers.all(|&peer| peer != self.here)
+            },
+        )
+    }
+
+    /// Add the tick's effect on durable tables to the changes that are to be committed.
+    fn note_durable(&mut self, marks: &[Mark]) {
+        for (place, net) in self.nets.iter_mut().enumerate() {
+            let (Some(net), table) = (net, &self.plan.tables[place]) else {
+                continue;
+            };
+            let change = &self.pending[place];
+            let changed = self.work.has_changed(table.relation);
+            if !changed && change.is_empty() {
+                continue;
+            }
+            let relation = &self.relations[table.relation];
+            let mark = marks.iter().find(|mark| mark.0 == place);
+            let (rows, removals) = mark.map_or((relation.start(), 0), |mark| (mark.1, mark.2));
+            let out = relation.removed_so_far()[removals..].iter().copied();
+            // A row that was inserted at the start and has been merged into another row is gone as
+            // well.
+            let merged = (relation.start()..rows).filter(|&id| !relation.alive(id));
+            out.chain(merged).for_each(|id| net.take_out(relation.row(id)));
+            let new = (rows..relation.len()).filter(|&id| relation.alive(id));
+            new.for_each(|id| net.put_in(relation.row(id)));
+            let arity = relation.arity.max(1);
+            change.out.chunks_exact(arity).for_each(|row| net.take_out(row));
+            change.new.chunks_exact(arity).for_each(|row| net.put_in(row));
+        }
+    }
+
+    /// Return the rows removed from and added to each durable table since the last call.
+    pub fn take_durable(&mut self) -> Vec<(usize, Rows, Rows)> {
+        let mut found = Vec::new();
+        for (place, net) in self.nets.iter_mut().enumerate() {
+            let Some(net) = net else {
+                continue;
+            };
+            if net.removed.is_clear() && net.added.is_clear() {
+                continue;
+            }
+            let sorted = |relation: &Relation| {
+                let mut rows: Rows = relation.rows().map(<[Word]>::to_vec).collect();
+                rows.sort_unstable_by(|a, b| self.interner.cmp_rows(a, b));
+                rows
+            };
+            let (removed, added) = (sorted(&net.removed), sorted(&net.added));
+            net.removed.clear();
+            net.added.clear();
+            if !removed.is_empty() || !added.is_empty() {
+                found.push((place, removed, added));
+            }
+        }
+        found
+    }
+
+    /// Would a tick with these arrivals fail?
+    pub fn probe(&mut self, py: Python<'_>, now: f64, arrivals: &[Vec<Word>]) -> Option<Box<Fail>> {
+        let result = self.attempt(py, now, arrivals);
+        self.undo();
+        result.err()
+    }
+
+    fn undo(&mut self) {
+        let relations = self.relations.iter_mut().zip(&mut self.spares);
+        for (spec, (relation, spare)) in self.plan.relations.iter().zip(relations) {
+            if spec.ephemeral && !spec.tracked {
+                relation.clear();
+                std::mem::swap(relation, spare);
+            } else {
+                relation.undo();
+            }
+        }
+    }
+
+    fn attempt(
+        &mut self,
+        py: Python<'_>,
+        now: f64,
+        arrivals: &[Vec<Word>],
+    ) -> Run<(Outcome, Vec<Mark>)> {
+        let plan = Arc::clone(&self.plan);
+        let agenda = Arc::clone(&self.agenda);
+        let externals = Arc::clone(&self.externals);
+        self.work.begin(&agenda, &self.relations);
+        self.next.clear();
+        for &place in &self.lapsing {
+            let relation = &mut self.relations[place];
+            if plan.relations[place].tracked {
+                relation.remove_all();
+                self.work.change(&agenda, place);
+            } else {
+                // If this tick fails, the rows of the last tick come back.
+                std::mem::swap(relation, &mut self.spares[place]);
+            }
+        }
+        let number = self.number + 1;
+        // The first tick of a restart derives at once what earlier ticks have derived in parts.
+        let allowed = match self.loaded && number == 1 {
+            true => usize::MAX,
+            false => {
+                externals.limits.values + STAGES * arrivals.iter().map(Vec::len).sum::<usize>()
+            }
+        };
+        let mut run = Fixpoint {
+            plan: &plan,
+            relations: &mut self.relations,
+            env: Env {
+                interner: &mut self.interner,
+                externals: &externals,
+                converted: &mut self.converted,
+                py,
+                here: self.here,
+                now,
+                tick: number,
+                last_union: [NONE; 3],
+                last_computed: None,
+                derived: 0,
+                allowed,
+            },
+            first: number == 1,
+            round: self.round,
+            agenda: &agenda,
+            work: &mut self.work,
+        };
+        let mut outcome = Outcome { number, ..Outcome::default() };
+        let next = &mut self.next;
+        let result = run.start(&self.pending, &self.staged, arrivals, self.loaded).and_then(
+            |(rows_in, marks)| {
+                outcome.rows_in = rows_in;
+                run.strata()?;
+                run.next(&self.contested, &self.staged, next, &mut outcome)?;
+                run.outputs(&self.hidden, &mut outcome);
+                Ok(marks)
+            },
+        );
+        self.round = run.round;
+        result.map(|marks| (outcome, marks))
+    }
+
+    /// Return a lattice value from outside in the normal form that its column holds.
+    pub fn normal(&mut self, word: Word, type_: &Type) -> Option<Word> {
+        match type_ {
+            Type::Lattice(_) => conform(&mut self.interner, &mut NoCallbacks, word, type_).ok(),
+            _ => Some(word),
+        }
+    }
+
+    /// Queue the rows that leave. Return how many distinct rows there are.
+    fn queue_up(&mut self) -> usize {
+        let mut count = 0;
+        for ((rows, queue), stood) in self.next.leaving.iter().zip(&mut self.queue).zip(&self.stood)
+        {
+            if !rows.is_empty() {
+                count += rows.len() / stood.arity;
+                queue.extend_from_slice(rows);
+            }
+        }
+        count
+    }
+
+    /// Queue all standing sends again.
+    pub fn resend(&mut self) -> usize {
+        let plan = Arc::clone(&self.plan);
+        let mut count = 0;
+        for (send, queue) in plan.sends.iter().zip(&mut self.queue) {
+            let Some(standing) = send.repeated() else {
+                continue;
+            };
+            for row in self.relations[standing].rows() {
+                count += 1;
+                queue.extend_from_slice(row);
+            }
+        }
+        count
+    }
+
+    /// Queue the standing sends again that were there at the last call already. Return how many
+    /// were queued, and how many stand now.
+    pub fn resend_stood(&mut self) -> (usize, usize) {
+        let plan = Arc::clone(&self.plan);
+        let (mut count, mut standing) = (0, 0);
+        for ((send, queue), stood) in plan.sends.iter().zip(&mut self.queue).zip(&mut self.stood) {
+            let Some(place) = send.repeated() else {
+                continue;
+            };
+            let now = &self.relations[place];
+            for row in now.rows().filter(|row| stood.find(row).is_some()) {
+                count += 1;
+                queue.extend_from_slice(row);
+            }
+            stood.clear();
+            for row in now.rows() {
+                standing += 1;
+                let _ = stood.insert(row, 0);
+            }
+        }
+        (count, standing)
+    }
+
+    /// Return the rules that have derived something. Snapshots do not change the answer.
+    pub fn fired(&self) -> impl Iterator<Item = &str> {
+        let rules = self.plan.rules.iter().zip(&self.work.fired);
+        // The planner names a rule that only copies rows after those that derive them.
+        rules
+            .filter(|(rule, &fired)| fired && rule.copies.is_none())
+            .map(|(rule, _)| rule.name.as_str())
+    }
+
+    /// Stop recording the changes of durable tables, because no store is open.
+    pub fn keep_to_itself(&mut self) {
+        self.nets.iter_mut().for_each(|net| *net = None);
+    }
+
+    /// Free some of the values that nothing refers to. The results of ticks do, until they are shown.
+    pub fn sweep(&mut self) {
+        if self.interner.wants_sweep() {
+            self.mark();
+        }
+        self.interner.sweep();
+    }
+
+    /// Begin a sweep, and mark the values that are in use. The changes of durable tables were taken
+    /// after the last tick, so they hold nothing.
+    fn mark(&mut self) {
+        self.interner.begin_sweep();
+        self.interner.mark(&[self.here]);
+        for relation in self.relations.iter().chain(&self.stood) {
+            self.interner.mark(relation.words());
+        }
+        for rows in self.arrivals.iter().chain(&self.contested).chain(&self.queue) {
+            self.interner.mark(rows);
+        }
+        for change in &self.pending {
+            self.interner.mark(&change.out);
+            self.interner.mark(&change.new);
+        }
+        for (events, change) in &self.staged {
+            self.interner.mark(events);
+            self.interner.mark(&change.out);
+            self.interner.mark(&change.new);
+        }
+        for words in self.selections.iter().filter_map(Weak::upgrade) {
+            self.interner.mark(&words);
+        }
+        self.mark_snapshots();
+        self.interner.forget_unmarked();
+        self.converted.forget_unmarked(&self.interner);
+    }
+}
+
+/// Return the names of the rules and sources that caused a failure.
+pub fn fault(plan: &Plan, origins: &[u32]) -> String {
+    let names: Vec<&str> = origins.iter().map(|&origin| origin_name(plan, origin)).collect();
+    names.join(", ")
+}

@@ -1,0 +1,733 @@
+//! Brings the relations of a stratum up to date when relations below it change.
+//!
+//! Insertions are semi-naive: only new rows are joined with the rest.
+//!
+//! Deletions use the age of rows. Every live row of a recursive view has at least one derivation in
+//! which all rows of the same stratum are older than the row itself. (A row's age is its id if the
+//! stratum has one relation, and the number of its round otherwise.) A deletion takes two steps:
+//!
+//! 1. Joins with the removed rows find every row that may have depended on them. For each one, a
+//!    backward query looks for another derivation from older rows. If there is none, the row is
+//!    removed, and the rows that may depend on it are checked in turn.
+//! 2. For each row removed in step 1, a query looks for any derivation from the rows that are left.
+//!    If there is one, the row returns as a new row, and insertion continues from it.
+//!
+//! Step 1 visits only the rows that lost every older support, and their immediate successors. The
+//! usual algorithm, delete-and-rederive, visits everything that can be reached from a deletion. The
+//! engine keeps no support counts, so insertions pay nothing for deletions.
+//!
+//! A view with lattice columns recomputes the keys that lost something. If it is recursive, it is
+//! rebuilt.
+
+use crate::execution::env::Env;
+use crate::execution::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
+use crate::maintenance::agenda::{Agenda, Work};
+use crate::plan::program::{
+    origin_name, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
+};
+use crate::plan::steps::{Access, Step, Steps};
+use crate::relations::relation::Relation;
+use crate::relations::sorted;
+use crate::values::lattice::Lattice;
+use crate::values::word::{same_words, Word};
+
+/// How many words of derived rows are gathered before they enter their relation.
+const BATCH: usize = 1 << 13;
+/// How many rows are inserted at once. Those that must be merged are then still in the cache.
+const AT_ONCE: usize = 1 << 8;
+/// How many delta rows are processed at once.
+const CHUNK: u32 = 1 << 10;
+
+pub struct Fixpoint<'a, 'e> {
+    pub plan: &'a Plan,
+    pub relations: &'a mut [Relation],
+    pub env: Env<'e>,
+    /// Set at the first tick, which evaluates every rule in full.
+    pub first: bool,
+    /// The number of the current round. It only grows.
+    pub round: u64,
+    pub agenda: &'a Agenda,
+    pub work: &'a mut Work,
+}
+
+/// The rows that drive a run.
+pub enum Source<'s> {
+    All,
+    Ids(&'s [u32]),
+    Range(u32, u32),
+}
+
+/// Which rows of its own stratum a run sees.
+#[derive(Clone, Copy, PartialEq)]
+enum Caps {
+    /// The rows from before the first round.
+    Before,
+    /// Left of this literal: the rows from before the round. Right of it: the rows at the start of
+    /// the round.
+    Around(u16),
+}
+
+impl Fixpoint<'_, '_> {
+    pub fn strata(&mut self) -> Run<()> {
+        let plan = self.plan;
+        let mut from = 0;
+        while let Some(place) = self.due(from) {
+            let stratum = &plan.strata[place];
+            self.stratum(stratum)?;
+            for &relation in &stratum.relations {
+                self.note(relation);
+            }
+            from = place + 1;
+        }
+        Ok(())
+    }
+
+    fn due(&self, from: usize) -> Option<usize> {
+        match self.first {
+            true => (from < self.plan.strata.len()).then_some(from),
+            false => self.work.next_stratum(from),
+        }
+    }
+
+    /// Put the readers of a relation on the agenda, if it changed.
+    pub fn note(&mut self, relation: usize) {
+        if self.relations[relation].touched() {
+            self.work.change(self.agenda, relation);
+        }
+    }
+
+    fn stratum(&mut self, stratum: &StratumPlan) -> Run<()> {
+        let plan = self.plan;
+        let rules = &stratum.rules;
+        if let [rule] = rules[..] {
+            if plan.rules[rule].aggregate.is_some() && !stratum.recursive {
+                self.aggregate_view(rule)?;
+                self.relations[plan.rules[rule].head].settle();
+                return Ok(());
+            }
+        }
+        let lost = self.loses(stratum);
+        let fragile = stratum.recursive && stratum.rules.iter().any(|&r| self.is_fragile(r));
+        let rebuild = self.first || fragile && lost;
+        if rebuild {
+            for &relation in &stratum.relations {
+                if plan.relations[relation].kind == Kind::View {
+                    self.relations[relation].remove_all();
+                }
+            }
+        }
+        if lost && !rebuild && !self.renew(stratum) {
+            self.lose(stratum)?;
+        }
+        for &relation in &stratum.relations {
+            self.work.lo[relation] = self.relations[relation].start();
+            self.work.hi[relation] = self.relations[relation].len();
+        }
+        self.round += 1;
+        for &rule in rules {
+            self.first_round(rule, rebuild)?;
+        }
+        let mut rounds = 0;
+        while stratum.recursive && self.round_of(stratum)? {
+            rounds += 1;
+            if rounds == self.env.externals.limits.rounds {
+                self.refuse_endless(stratum)?;
+            }
+        }
+        for &relation in &stratum.relations {
+            self.relations[relation].settle();
+        }
+        Ok(())
+    }
+
+    /// Must the whole stratum be rebuilt when this rule loses rows?
+    fn is_fragile(&self, rule: usize) -> bool {
+        let rule = &self.plan.rules[rule];
+        let head = &self.plan.relations[rule.head];
+        rule.aggregate.is_some() || head.kind == Kind::View && !head.merges.is_empty()
+    }
+
+    // ------------------------------------------------------------- insertion
+
+    fn first_round(&mut self, rule: usize, rebuild: bool) -> Run<()> {
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        if spec.aggregate.is_some() {
+            return self.recount(rule);
+        }
+        if spec.each_tick || rebuild {
+            if self.has_all(spec, None) {
+                self.derive(rule, &spec.full, None, Source::All, Caps::Before)?;
+            }
+            return Ok(());
+        }
+        // If all rows of one literal are new, its changes alone lead to every match.
+        let is_new = |delta: &&DeltaPlan| {
+            !delta.same && !delta.negated && self.relations[delta.relation].is_new()
+        };
+        let deltas = spec.deltas.iter().find(is_new).map_or(&spec.deltas[..], std::slice::from_ref);
+        for delta in deltas.iter().filter(|delta| !delta.same) {
+            let relation = &self.relations[delta.relation];
+            if delta.negated {
+                if relation.has_removed() && self.has_all(spec, None) {
+                    let ids: Vec<u32> = relation.removed().collect();
+                    let driver = Some(delta.literal);
+                    self.derive(rule, &delta.steps, driver, Source::Ids(&ids), Caps::Before)?;
+                }
+            } else if relation.has_added() && self.has_all(spec, Some(delta.relation)) {
+                let source = Source::Range(relation.start(), relation.len());
+                self.derive(rule, &delta.steps, Some(delta.literal), source, Caps::Before)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does every positive literal, except `but`, have rows?
+    pub fn has_all(&self, spec: &RulePlan, but: Option<usize>) -> bool {
+        spec.reads.iter().all(|&read| Some(read) == but || !self.relations[read].is_empty())
+    }
+
+    /// Run one semi-naive round. Return whether there was anything to do.
+    fn round_of(&mut self, stratum: &StratumPlan) -> Run<bool> {
+        let plan = self.plan;
+        let mut any = false;
+        for &relation in &stratum.relations {
+            self.work.hi[relation] = self.relations[relation].len();
+            any |= self.work.lo[relation] < self.work.hi[relation];
+        }
+        if !any {
+            return Ok(false);
+        }
+        self.round += 1;
+        for &rule in &stratum.rules {
+            let spec = &plan.rules[rule];
+            let news = |delta: &&DeltaPlan| {
+                delta.same && self.work.lo[delta.relation] < self.work.hi[delta.relation]
+            };
+            if spec.aggregate.is_some() {
+                if spec.deltas.iter().any(|delta| news(&delta)) {
+                    self.recount(rule)?;
+                }
+                continue;
+            }
+            let deltas: Vec<&DeltaPlan> = spec.deltas.iter().filter(news).collect();
+            for delta in deltas {
+                let source =
+                    Source::Range(self.work.lo[delta.relation], self.work.hi[delta.relation]);
+                let caps = Caps::Around(delta.literal);
+                self.derive(rule, &delta.steps, Some(delta.literal), source, caps)?;
+            }
+        }
+        for &relation in &stratum.relations {
+            self.work.lo[relation] = self.work.hi[relation];
+        }
+        Ok(true)
+    }
+
+    /// Fail if a rule computes new values from those that it has computed before.
+    fn refuse_endless(&self, stratum: &StratumPlan) -> Run<()> {
+        let computes = |&&rule: &&usize| self.plan.rules[rule].full.computes;
+        match stratum.rules.iter().find(computes) {
+            Some(&rule) => Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rounds)),
+            None => Ok(()),
+        }
+    }
+
+    fn prepare(&mut self, steps: &Steps) {
+        for index in &steps.indexes {
+            self.relations[index.relation].ensure_index(index.slot, &index.columns);
+            if let Some(column) = index.order {
+                let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(0);
+                self.relations[index.relation].sort(index.slot, column, rank);
+            }
+        }
+    }
+
+    /// Return the limits on row ids for each step, or `None` if some step would see no rows.
+    fn caps(&self, steps: &Steps, caps: Caps) -> Option<Vec<u32>> {
+        if !steps.recursive {
+            return Some(Vec::new());
+        }
+        let mut bounds = Vec::with_capacity(steps.len());
+        for step in steps.iter() {
+            let mut bound = ALL;
+            if let Step::Rows(atom) = step {
+                if atom.same && atom.access != Access::Delta {
+                    bound = match caps {
+                        Caps::Around(literal) if atom.literal > literal => {
+                            self.work.hi[atom.relation]
+                        }
+                        _ => self.work.lo[atom.relation],
+                    };
+                    if bound == 0 {
+                        return None;
+                    }
+                }
+            }
+            bounds.push(bound);
+        }
+        Some(bounds)
+    }
+
+    fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
+        exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out)
+    }
+
+    /// Run a plan, and insert the derived rows into the head of the rule.
+    fn derive(
+        &mut self,
+        rule: usize,
+        steps: &Steps,
+        driver: Option<u16>,
+        source: Source<'_>,
+        caps: Caps,
+    ) -> Run<()> {
+        let Some(caps) = self.caps(steps, caps) else {
+            return Ok(());
+        };
+        self.prepare(steps);
+        let plan = self.plan;
+        let mut buffer = self.work.buffer();
+        let mut job = Job { driver, caps: &caps, ..Job::new(rule, &plan.rules[rule], steps) };
+        match source {
+            Source::All => {
+                self.exec(&job, &mut buffer)?;
+            }
+            Source::Ids(ids) => {
+                for chunk in ids.chunks(CHUNK as usize) {
+                    job.delta = Delta::Ids(chunk);
+                    self.exec(&job, &mut buffer)?;
+                    if buffer.len() > BATCH {
+                        self.flush(rule, &mut buffer)?;
+                    }
+                }
+            }
+            Source::Range(mut from, to) => {
+                while from < to {
+                    let next = to.min(from.saturating_add(CHUNK));
+                    job.delta = Delta::Range(from, next);
+                    from = next;
+                    self.exec(&job, &mut buffer)?;
+                    if buffer.len() > BATCH {
+                        self.flush(rule, &mut buffer)?;
+                    }
+                }
+            }
+        }
+        self.flush(rule, &mut buffer)?;
+        self.work.give_back(buffer);
+        Ok(())
+    }
+
+    /// Run a plan, and return the derived rows. Give the buffer back with `Work::give_back`.
+    pub fn collect(
+        &mut self,
+        rule: usize,
+        steps: &Steps,
+        driver: Option<u16>,
+        source: Source<'_>,
+        mode: Mode,
+        preset: (usize, &[Word]),
+    ) -> Run<Vec<Word>> {
+        self.prepare(steps);
+        let plan = self.plan;
+        let mut buffer = self.work.buffer();
+        let delta = match source {
+            Source::All => Delta::None,
+            Source::Ids(ids) => Delta::Ids(ids),
+            Source::Range(from, to) => Delta::Range(from, to),
+        };
+        let job = Job { driver, mode, delta, preset, ..Job::new(rule, &plan.rules[rule], steps) };
+        self.exec(&job, &mut buffer)?;
+        Ok(buffer)
+    }
+
+    fn flush(&mut self, rule: usize, buffer: &mut Vec<Word>) -> Run<()> {
+        if buffer.is_empty() {
+            return Ok(());
+        }
+        self.work.fired[rule] = true;
+        let head = self.plan.rules[rule].head;
+        let spec = &self.plan.relations[head];
+        if let ([], [(_, Lattice::Set(_))]) = (&spec.plain[..], &spec.merges[..]) {
+            gather_sets(&mut self.env, buffer, spec.arity);
+        }
+        let before = self.relations[head].len();
+        self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?;
+        self.env.derived += (self.relations[head].len() - before) as usize * spec.arity.max(2);
+        if !self.env.allows(self.env.derived, self.relations) {
+            return Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rows));
+        }
+        buffer.clear();
+        Ok(())
+    }
+
+    /// Insert or merge rows. Rows from id `fresh` on may change in place, because no other rule
+    /// has read them yet.
+    pub fn put_all(&mut self, head: usize, rows: &[Word], origin: u32, fresh: u32) -> Run<()> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let arity = self.relations[head].arity;
+        debug_assert_eq!(rows.len() % arity, 0, "a row is cut off");
+        for rows in rows.chunks(AT_ONCE * arity) {
+            let others = self.relations[head].insert_all(rows, self.round, origin);
+            for row in others.chunks_exact(arity) {
+                self.put_from(head, row, origin, fresh)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Insert or merge a row. Return whether that changed anything.
+    pub fn put(&mut self, head: usize, row: &[Word], origin: u32) -> Run<bool> {
+        self.put_from(head, row, origin, ALL)
+    }
+
+    fn put_from(&mut self, head: usize, row: &[Word], origin: u32, fresh: u32) -> Run<bool> {
+        let round = self.round;
+        match self.relations[head].insert(row, round) {
+            Ok(id) => {
+                self.relations[head].set_origin(id, origin);
+                Ok(true)
+            }
+            Err(there) => {
+                let Some(merged) = self.merged(head, there, row, origin)? else {
+                    return Ok(false);
+                };
+                if there >= fresh && self.relations[head].overwrite(there, &merged) {
+                    return Ok(true);
+                }
+                let id = self.relations[head].supersede(there, &merged, round);
+                self.relations[head].set_origin(id, origin);
+                Ok(true)
+            }
+        }
+    }
+
+    /// Merge a row into the one with the same key. Return `None` if nothing changes.
+    #[inline(never)]
+    fn merged(
+        &mut self,
+        head: usize,
+        there: u32,
+        row: &[Word],
+        origin: u32,
+    ) -> Run<Option<Vec<Word>>> {
+        let spec = &self.plan.relations[head];
+        let known = self.relations[head].row(there);
+        if same_words(known, row) {
+            return Ok(None);
+        }
+        if spec.plain.iter().any(|&place| known[place] != row[place]) {
+            let origin_there = self.relations[head].origin(there);
+            let old = spec.kind == Kind::Table && there < self.relations[head].start();
+            let first = if old { TABLE } else { self.source(origin_there, known) };
+            let second = self.source(origin, row);
+            return Err(self.conflict(head, first, second, known.to_vec(), row.to_vec()));
+        }
+        if let [(place, lattice)] = &spec.merges[..] {
+            // Most rows that are derived again are below the value that is there.
+            let (old, new) = (known[*place], row[*place]);
+            let value = self
+                .env
+                .merge(old, new, lattice)
+                .map_err(|reason| self.merge_failed(head, origin, row, &reason))?;
+            if value == old {
+                return Ok(None);
+            }
+            let mut result = row.to_vec();
+            result[*place] = value;
+            return Ok(Some(result));
+        }
+        let mut result = known.to_vec();
+        for (place, lattice) in &spec.merges {
+            result[*place] = self
+                .env
+                .merge(result[*place], row[*place], lattice)
+                .map_err(|reason| self.merge_failed(head, origin, row, &reason))?;
+        }
+        let same = self.relations[head].row(there) == result;
+        Ok((!same).then_some(result))
+    }
+
+    /// Return who first derived a row. Skip rules that only copy rows.
+    fn source(&self, origin: u32, row: &[Word]) -> u32 {
+        let rule = origin.checked_sub(RULES).map(|rule| &self.plan.rules[rule as usize]);
+        let Some(relation) = rule.and_then(|rule| rule.copies) else {
+            return origin;
+        };
+        let relation = &self.relations[relation];
+        relation.find_exact(row).map_or(origin, |id| self.source(relation.origin(id), row))
+    }
+
+    fn merge_failed(&self, head: usize, origin: u32, row: &[Word], reason: &str) -> Box<Fail> {
+        let name = &self.plan.relations[head].name;
+        Box::new(Fail {
+            origins: vec![origin],
+            rows: vec![(head, row.to_vec())],
+            message: format!("merging into {name}: {reason}"),
+        })
+    }
+
+    pub fn origin_name(&self, origin: u32) -> &str {
+        origin_name(self.plan, origin)
+    }
+
+    /// Report two rows that have the same key and different plain values.
+    pub fn conflict(
+        &self,
+        head: usize,
+        first: u32,
+        second: u32,
+        there: Vec<Word>,
+        new: Vec<Word>,
+    ) -> Box<Fail> {
+        let spec = &self.plan.relations[head];
+        let swap = first != TABLE && first > second;
+        let (first, second, there, new) =
+            if swap { (second, first, new, there) } else { (first, second, there, new) };
+        let key: Vec<String> = new[..spec.key].iter().map(|&w| self.env.repr(w)).collect();
+        let comma = if key.len() == 1 { "," } else { "" };
+        let message = format!(
+            "key conflict in {}: two rows have the key ({}{comma}) (one by {}, one by {})",
+            spec.name,
+            key.join(", "),
+            self.origin_name(first),
+            self.origin_name(second),
+        );
+        let origins =
+            if first == second || first == TABLE { vec![second] } else { vec![first, second] };
+        Box::new(Fail { origins, rows: vec![(head, there), (head, new)], message })
+    }
+
+    // -------------------------------------------------------------- deletion
+
+    /// Could the change of this relation cost the rule some rows?
+    fn loss(&self, delta: &DeltaPlan) -> bool {
+        let relation = &self.relations[delta.relation];
+        if delta.negated {
+            return relation.has_added();
+        }
+        let may = !delta.same || self.plan.relations[delta.relation].kind == Kind::Table;
+        may && relation.has_removed()
+    }
+
+    fn loses(&self, stratum: &StratumPlan) -> bool {
+        let plan = self.plan;
+        let table_lost = stratum.relations.iter().any(|&table| self.relations[table].has_removed());
+        table_lost
+            || stratum.rules.iter().any(|&rule| {
+                let rule = &plan.rules[rule];
+                plan.relations[rule.head].kind == Kind::View
+                    && rule.deltas.iter().any(|delta| self.loss(delta))
+            })
+    }
+
+    /// Clear a view if every derivation uses a new row. Checking its old rows one by one would be
+    /// wasted, because the rows that remain valid are derived again.
+    fn renew(&mut self, stratum: &StratumPlan) -> bool {
+        let [head] = stratum.relations[..] else {
+            return false;
+        };
+        let plan = self.plan;
+        let renewed = |&rule: &usize| {
+            plan.rules[rule].reads.iter().any(|&read| self.relations[read].is_new())
+        };
+        let all = plan.relations[head].kind == Kind::View && stratum.rules.iter().all(renewed);
+        if all {
+            self.relations[head].remove_all();
+        }
+        all
+    }
+
+    fn lose(&mut self, stratum: &StratumPlan) -> Run<()> {
+        let plan = self.plan;
+        let mut suspects: Vec<(usize, u32)> = Vec::new();
+        for &rule in &stratum.rules {
+            let spec = &plan.rules[rule];
+            let had_none = |&read: &usize| self.relations[read].was_empty();
+            if plan.relations[spec.head].kind != Kind::View || spec.reads.iter().any(had_none) {
+                continue;
+            }
+            for delta in &spec.deltas {
+                if !self.relations[spec.head].is_empty() && self.loss(delta) {
+                    let relation = &self.relations[delta.relation];
+                    let ids: Vec<u32> = if delta.negated {
+                        relation.added().collect()
+                    } else {
+                        relation.removed().collect()
+                    };
+                    self.suspect(rule, delta, &ids, &mut suspects)?;
+                }
+            }
+        }
+        while !suspects.is_empty() {
+            let mut gone: Vec<Vec<u32>> = vec![Vec::new(); stratum.relations.len()];
+            for (head, id) in std::mem::take(&mut suspects) {
+                if !self.relations[head].alive(id) {
+                    continue;
+                }
+                if !plan.relations[head].merges.is_empty() {
+                    self.relations[head].remove(id);
+                } else if !self.supported(stratum, head, id)? {
+                    self.relations[head].remove(id);
+                    if let Some(place) = stratum.relations.iter().position(|&r| r == head) {
+                        gone[place].push(id);
+                    }
+                }
+            }
+            for (place, ids) in gone.iter().enumerate().filter(|(_, ids)| !ids.is_empty()) {
+                for &rule in &stratum.rules {
+                    let spec = &plan.rules[rule];
+                    if plan.relations[spec.head].kind != Kind::View {
+                        continue;
+                    }
+                    for delta in &spec.deltas {
+                        if delta.relation == stratum.relations[place] {
+                            self.suspect(rule, delta, ids, &mut suspects)?;
+                        }
+                    }
+                }
+            }
+        }
+        self.bring_back(stratum)
+    }
+
+    /// Add the rows that may have depended on the changed rows to `suspects`.
+    fn suspect(
+        &mut self,
+        rule: usize,
+        delta: &DeltaPlan,
+        ids: &[u32],
+        suspects: &mut Vec<(usize, u32)>,
+    ) -> Run<()> {
+        let head = self.plan.rules[rule].head;
+        let spec = &self.plan.relations[head];
+        let driver = Some(delta.literal);
+        let rows =
+            self.collect(rule, &delta.steps, driver, Source::Ids(ids), Mode::Lost, (0, &[]))?;
+        let relation = &self.relations[head];
+        for row in rows.chunks_exact(spec.arity.max(1)) {
+            let found = match spec.merges.is_empty() {
+                true => relation.find_exact(row),
+                false => relation.find(row),
+            };
+            suspects.extend(found.map(|id| (head, id)));
+        }
+        self.work.give_back(rows);
+        Ok(())
+    }
+
+    /// Does the row still have a derivation? In a recursive stratum, only derivations from older
+    /// rows count.
+    fn supported(&mut self, stratum: &StratumPlan, head: usize, id: u32) -> Run<bool> {
+        let rank = match stratum.recursive {
+            true => self.relations[head].rank(id),
+            false => u64::MAX,
+        };
+        if stratum.rules.iter().all(|&rule| self.plan.rules[rule].bound.is_none()) {
+            return Ok(false);
+        }
+        let row = self.relations[head].row(id).to_vec();
+        self.derivable(&stratum.rules, head, &row, rank)
+    }
+
+    fn derivable(&mut self, rules: &[usize], head: usize, row: &[Word], rank: u64) -> Run<bool> {
+        let plan = self.plan;
+        for &rule in rules {
+            let spec = &plan.rules[rule];
+            let Some(bound) = spec.bound.as_ref().filter(|_| spec.head == head) else {
+                continue;
+            };
+            if !self.has_all(spec, None) {
+                continue;
+            }
+            self.prepare(&bound.steps);
+            let preset = (bound.register, &row[..bound.width]);
+            let job = Job { preset, rank, exists: true, ..Job::new(rule, spec, &bound.steps) };
+            if self.exec(&job, &mut Vec::new())? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Insert removed rows again that can still be derived.
+    fn bring_back(&mut self, stratum: &StratumPlan) -> Run<()> {
+        let plan = self.plan;
+        self.round += 1;
+        for &head in &stratum.relations {
+            let spec = &plan.relations[head];
+            if !matches!(spec.kind, Kind::View | Kind::Table) {
+                continue;
+            }
+            let lattice = !spec.merges.is_empty();
+            if spec.kind == Kind::View && !lattice && !stratum.recursive {
+                continue; // each was asked for any derivation before it left
+            }
+            let may_derive = |spec: &RulePlan| spec.bound.is_some() && self.has_all(spec, None);
+            if !stratum.rules.iter().any(|&rule| may_derive(&plan.rules[rule])) {
+                continue;
+            }
+            // A row that the tick began with must not change in place: a store would miss that.
+            self.work.hi[head] = self.relations[head].len();
+            for id in self.relations[head].removed_so_far().to_vec() {
+                let row = self.relations[head].row(id).to_vec();
+                if lattice {
+                    self.compute_key(&stratum.rules, head, &row)?;
+                } else if !self.relations[head].contains(&row)
+                    && self.derivable(&stratum.rules, head, &row, u64::MAX)?
+                {
+                    self.put(head, &row, RULES)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Derive all rows for the key of this row, and merge them.
+    fn compute_key(&mut self, rules: &[usize], head: usize, row: &[Word]) -> Run<()> {
+        let plan = self.plan;
+        for &rule in rules {
+            let spec = &plan.rules[rule];
+            let Some(bound) = spec.bound.as_ref().filter(|_| spec.head == head) else {
+                continue;
+            };
+            let preset = (bound.register, &row[..bound.width]);
+            let mut rows =
+                self.collect(rule, &bound.steps, None, Source::All, Mode::Now, preset)?;
+            self.flush(rule, &mut rows)?;
+            self.work.give_back(rows);
+        }
+        Ok(())
+    }
+}
+
+/// Merge the sets that a batch adds to the same key, because each merge with a table row copies
+/// that row. The set is the last column, and the others are the key.
+fn gather_sets(env: &mut Env, rows: &mut Vec<Word>, arity: usize) {
+    if rows.len() < 8 * arity {
+        return;
+    }
+    let key = arity - 1;
+    // Rows of one sender have different keys, and mostly the same set.
+    if rows.chunks_exact(arity).all(|row| row[key] == rows[key]) {
+        return;
+    }
+    let mut ordered: Vec<&[Word]> = rows.chunks_exact(arity).collect();
+    ordered.sort_by(|a, b| a[..key].cmp(&b[..key]));
+    let mut gathered = Vec::with_capacity(rows.len());
+    for group in ordered.chunk_by(|a, b| a[..key] == b[..key]) {
+        gathered.extend_from_slice(&group[0][..key]);
+        gathered.push(match group {
+            [row] => row[key],
+            _ => {
+                let sets = group.iter().map(|row| env.interner.set_items(row[key]));
+                let items = sets.flatten().copied().collect();
+                env.interner.set(items)
+            }
+        });
+    }
+    *rows = gathered;
+}

@@ -1,0 +1,239 @@
+//! Takes and restores snapshots, and computes fingerprints.
+//!
+//! Snapshots share relations until they change. So a snapshot costs only what has changed since the
+//! last one.
+
+use crate::maintenance::engine::Engine;
+use crate::maintenance::state::{Change, Snapshot};
+use crate::relations::relation::Relation;
+use crate::values::interner::Interner;
+use crate::values::word::{mix, Mixer, Value, Word};
+use hashbrown::HashMap;
+use std::sync::Arc;
+
+impl Engine {
+    pub fn snapshot(&mut self) -> Arc<Snapshot> {
+        let relations = self
+            .relations
+            .iter()
+            .zip(&mut self.frozen)
+            .map(|(relation, frozen)| match frozen {
+                Some(shared) if shared.version == relation.version => Arc::clone(shared),
+                _ => {
+                    let shared = Arc::new(relation.clone());
+                    *frozen = Some(Arc::clone(&shared));
+                    shared
+                }
+            })
+            .collect();
+        let snapshot = Arc::new(Snapshot {
+            relations,
+            queue: self.queue.clone(),
+            arrivals: self.arrivals.clone(),
+            pending: self.pending.clone(),
+            contested: self.contested.clone(),
+            staged: self.staged.clone(),
+            number: self.number,
+            round: self.round,
+            loaded: self.loaded,
+        });
+        if self.snapshots.len() == self.snapshots.capacity() {
+            self.snapshots.retain(|known| known.strong_count() > 0);
+        }
+        self.snapshots.push(Arc::downgrade(&snapshot));
+        snapshot
+    }
+
+    pub fn restore(&mut self, snapshot: &Snapshot) {
+        for (place, shared) in snapshot.relations.iter().enumerate() {
+            if self.relations[place].version != shared.version {
+                self.relations[place] = Relation::clone(shared);
+            }
+            self.frozen[place] = Some(Arc::clone(shared));
+        }
+        self.queue.clone_from(&snapshot.queue);
+        self.arrivals.clone_from(&snapshot.arrivals);
+        self.pending.clone_from(&snapshot.pending);
+        self.contested.clone_from(&snapshot.contested);
+        self.staged.clone_from(&snapshot.staged);
+        self.number = snapshot.number;
+        self.round = snapshot.round;
+        self.loaded = snapshot.loaded;
+        self.find_lapsing();
+    }
+
+    /// Adopt the state of another engine that runs the same plan. Its values are in `from`.
+    pub fn adopt(&mut self, snapshot: &Snapshot, from: &Interner) {
+        let mut known = HashMap::default();
+        let interner = &mut self.interner;
+        let mut words = |words: &[Word]| -> Vec<Word> {
+            words.iter().map(|&word| translate(from, interner, &mut known, word)).collect()
+        };
+        let mut relation = |relation: &Relation| relation.translated(&mut words);
+        self.relations = snapshot.relations.iter().map(|shared| relation(shared)).collect();
+        self.queue = snapshot.queue.iter().map(|rows| words(rows)).collect();
+        let mut change =
+            |change: &Change| Change { out: words(&change.out), new: words(&change.new) };
+        self.pending = snapshot.pending.iter().map(&mut change).collect();
+        let changes: Vec<Change> = snapshot.staged.iter().map(|(_, view)| change(view)).collect();
+        self.staged = snapshot
+            .staged
+            .iter()
+            .zip(changes)
+            .map(|((events, _), view)| (words(events), view))
+            .collect();
+        self.arrivals = snapshot.arrivals.iter().map(|rows| words(rows)).collect();
+        self.contested = snapshot.contested.iter().map(|keys| words(keys)).collect();
+        self.frozen.fill(None);
+        self.number = snapshot.number;
+        self.round = snapshot.round;
+        self.loaded = snapshot.loaded;
+        self.find_lapsing();
+    }
+
+    fn find_lapsing(&mut self) {
+        let relations = self.plan.relations.iter().zip(&self.relations).enumerate();
+        self.lapsing = relations
+            .filter(|(_, (spec, relation))| spec.ephemeral && !relation.is_clear())
+            .map(|(place, _)| place)
+            .collect();
+    }
+
+    pub fn mark_snapshots(&mut self) {
+        self.snapshots.retain(|known| known.strong_count() > 0);
+        for known in &self.snapshots {
+            if let Some(snapshot) = known.upgrade() {
+                for words in snapshot.lists() {
+                    self.interner.mark(words);
+                }
+            }
+        }
+    }
+
+    /// Return a hash of all state that the future depends on.
+    pub fn fingerprint(&self) -> [u8; 16] {
+        let plan = Arc::clone(&self.plan);
+        let mut digest = Digest::default();
+        for (place, (table, change)) in plan.tables.iter().zip(&self.pending).enumerate() {
+            let relation = &self.relations[table.relation];
+            let mut set = self.rows_hash(relation.rows());
+            let arity = relation.arity.max(1);
+            set.remove(self.rows_hash(change.out.chunks_exact(arity)));
+            set.add(self.rows_hash(change.new.chunks_exact(arity)));
+            digest.take(1, place, set);
+        }
+        for (place, (spec, (events, change))) in plan.staged.iter().zip(&self.staged).enumerate() {
+            let arity = plan.relations[spec.relation].arity.max(1);
+            digest.take(2, place, self.rows_hash(events.chunks_exact(arity)));
+            if let Some((source, base)) = spec.view {
+                debug_assert!(change.new.len() % arity == 0);
+                // The rows of the view are the base of the next tick.
+                digest.take(3, place, self.rows_hash(self.relations[source].rows()));
+                debug_assert!(self.relations[base].arity == arity);
+            }
+        }
+        for (place, send) in plan.sends.iter().enumerate() {
+            if let Some(standing) = send.standing {
+                digest.take(4, place, self.rows_hash(self.relations[standing].rows()));
+            }
+            digest.take(5, place, self.distinct_hash(send.channel, &self.queue[place]));
+        }
+        for (place, output) in plan.outputs.iter().enumerate() {
+            if let Some(view) = output.view {
+                digest.take(6, place, self.rows_hash(self.relations[view].rows()));
+            }
+        }
+        for (place, (spec, rows)) in plan.arrivals.iter().zip(&self.arrivals).enumerate() {
+            digest.take(7, place, self.distinct_hash(spec.relation, rows));
+        }
+        let number = self.number.min(plan.last_time.max(1)) as u64;
+        digest.take(8, usize::from(self.loaded), Sum(number, number));
+        digest.bytes()
+    }
+
+    /// Return the hash of rows of a relation. A repeated row is the same row.
+    fn distinct_hash(&self, relation: usize, words: &[Word]) -> Sum {
+        let mut rows: Vec<&[Word]> =
+            words.chunks(self.plan.relations[relation].arity.max(1)).collect();
+        rows.sort_unstable();
+        rows.dedup();
+        self.rows_hash(rows.into_iter())
+    }
+
+    fn rows_hash<'r>(&self, rows: impl Iterator<Item = &'r [Word]>) -> Sum {
+        let mut sum = Sum::default();
+        for row in rows {
+            let hash = row
+                .iter()
+                .fold(row.len() as u64, |hash, &word| mix(hash ^ self.interner.content_hash(word)));
+            sum.add(Sum(hash, mix(hash ^ 0x5851_F42D_4C95_7F2D)));
+        }
+        sum
+    }
+}
+
+/// The hash of a set: the sum of the hashes of its elements, computed twice.
+#[derive(Clone, Copy, Default)]
+struct Sum(u64, u64);
+
+impl Sum {
+    fn add(&mut self, other: Sum) {
+        self.0 = self.0.wrapping_add(other.0);
+        self.1 = self.1.wrapping_add(other.1);
+    }
+
+    fn remove(&mut self, other: Sum) {
+        self.0 = self.0.wrapping_sub(other.0);
+        self.1 = self.1.wrapping_sub(other.1);
+    }
+}
+
+#[derive(Default)]
+struct Digest(u64, u64);
+
+impl Digest {
+    fn take(&mut self, kind: u64, place: usize, set: Sum) {
+        let salt = kind << 32 | place as u64;
+        self.0 = mix(self.0 ^ mix(set.0 ^ salt));
+        self.1 = mix(self.1 ^ mix(set.1 ^ salt) ^ self.0);
+    }
+
+    fn bytes(&self) -> [u8; 16] {
+        let mut bytes = [0; 16];
+        bytes[..8].copy_from_slice(&self.0.to_le_bytes());
+        bytes[8..].copy_from_slice(&self.1.to_le_bytes());
+        bytes
+    }
+}
+
+fn translate(
+    from: &Interner,
+    into: &mut Interner,
+    known: &mut HashMap<Word, Word, Mixer>,
+    word: Word,
+) -> Word {
+    if let Some(&there) = known.get(&word) {
+        return there;
+    }
+    let mut each = |items: &[Word]| -> Vec<Word> {
+        items.iter().map(|&item| translate(from, into, known, item)).collect()
+    };
+    let new = match from.value(word) {
+        Value::None | Value::Bool(_) => word,
+        Value::Tuple(items) => {
+            let items = each(items);
+            into.tuple(&items)
+        }
+        Value::Set(items) => {
+            let items = each(items);
+            into.sorted_set(&items)
+        }
+        Value::Int(value) => into.int(value),
+        Value::Float(value) => into.float(value),
+        Value::Str(text) => into.str(text.read(&mut [0; 9])),
+        Value::Bytes(bytes) => into.bytes(bytes),
+        Value::Scalar(_) => into.scalar_word(from.scalar(word)),
+    };
+    known.insert(word, new);
+    new
+}

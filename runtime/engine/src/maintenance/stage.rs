@@ -1,0 +1,394 @@
+//! How a tick ends: what it stages for the next one, what it sends, and what it hands out.
+
+use crate::execution::exec::{Fail, Run};
+use crate::maintenance::maintain::Fixpoint;
+use crate::maintenance::state::{Change, Next, Outcome, Rows, Shown};
+use crate::plan::program::{Kind, TablePlan, RULES, TABLE};
+use crate::relations::relation::Relation;
+use crate::values::word::Word;
+
+/// The row that the next tick will hold for a key.
+#[derive(Default)]
+struct StagedRow {
+    is_there: bool,
+    row: Vec<Word>,
+    /// Who derived it first.
+    origin: u32,
+    /// Another row with the same key, while it is merged.
+    other: Vec<Word>,
+}
+
+impl StagedRow {
+    fn get(&self) -> Option<&[Word]> {
+        self.is_there.then_some(&self.row)
+    }
+}
+
+impl Fixpoint<'_, '_> {
+    pub fn next(
+        &mut self,
+        contested: &[Vec<Word>],
+        staged: &[(Vec<Word>, Change)],
+        next: &mut Next,
+        outcome: &mut Outcome,
+    ) -> Run<()> {
+        let plan = self.plan;
+        for (place, contested) in contested.iter().enumerate() {
+            if !contested.is_empty() || self.work.is_table_due(place) {
+                let (change, keys) = (&mut next.pending[place], &mut next.contested[place]);
+                self.stage_table(&plan.tables[place], contested, change, keys, outcome)?;
+                outcome.again |= !change.is_empty();
+            }
+        }
+        for place in 0..staged.len() {
+            self.stage_rows(place, outcome, &mut next.staged[place])?;
+        }
+        for (place, send) in plan.sends.iter().enumerate() {
+            if self.work.either_changed(send.events, send.standing) {
+                self.leaving(place, &mut next.leaving[place])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compute how the next tick changes a table: without the rows that are deleted or replaced,
+    /// and with those that are inserted. `keys` gets the keys that the next tick must check again.
+    fn stage_table(
+        &mut self,
+        table: &TablePlan,
+        contested: &[Word],
+        change: &mut Change,
+        keys: &mut Vec<Word>,
+        outcome: &mut Outcome,
+    ) -> Run<()> {
+        let filled: Vec<usize> =
+            table.sources().filter(|&source| !self.relations[source].is_empty()).collect();
+        let has = |kind| filled.iter().any(|&source| self.plan.relations[source].kind == kind);
+        let (standing, has_events) = (has(Kind::View), has(Kind::Event));
+        if filled.is_empty() || self.stage_apart(table, &filled, change) {
+            return Ok(());
+        }
+        change.clear();
+        let width = self.plan.relations[table.relation].key;
+        let touched = self.touched_keys(table, &filled, standing, contested);
+        for &(source, slot) in &table.plus {
+            if let Some(slot) = slot {
+                let columns = &self.plan.relations[source].indexes[slot];
+                self.relations[source].ensure_index(slot, columns);
+            }
+        }
+        let mut row = StagedRow::default();
+        for padded in touched.chunks_exact(width.max(1)) {
+            let key = &padded[..width];
+            let there = self.relations[table.relation].find(key);
+            let masked = self.staged_row(table, key, there, &mut row)?;
+            let old = there.map(|id| self.relations[table.relation].row(id));
+            if old != row.get() {
+                change.out.extend_from_slice(old.unwrap_or_default());
+                change.new.extend_from_slice(row.get().unwrap_or_default());
+            } else if old.is_some_and(|row| self.is_deleted(table, row)) {
+                // An event may have saved the row, and the next tick deletes it without the event.
+                outcome.again |= has_events;
+            }
+            if masked {
+                keys.extend_from_slice(padded);
+            }
+        }
+        self.work.give_back(touched);
+        Ok(())
+    }
+
+    /// Stage the usual case: all staged rows are new, have different keys, and merge with nothing.
+    /// Return false in any other case.
+    fn stage_apart(&mut self, table: &TablePlan, filled: &[usize], change: &mut Change) -> bool {
+        if !filled.iter().all(|&source| self.relations[source].is_new()) {
+            return false;
+        }
+        let (rows, seen) = (&self.relations[table.relation], &mut self.work.keys);
+        seen.recast(rows.key);
+        for source in filled {
+            let staged = &self.relations[*source];
+            let (deletes, replaces) =
+                (table.minus.contains(source), table.replace.contains(source));
+            let may_meet = filled.len() > 1 || staged.key > rows.key;
+            rows.read_ahead(&staged.words()[staged.start() as usize * rows.arity..]);
+            for row in staged.added().map(|id| staged.row(id)) {
+                if may_meet && seen.insert(&row[..rows.key], 0).is_err() {
+                    return false;
+                }
+                match (rows.find(row).map(|id| rows.row(id)), deletes) {
+                    (Some(old), true) if old == row => change.out.extend_from_slice(old),
+                    (None, false) => change.new.extend_from_slice(row),
+                    (Some(old), false) if old != row => {
+                        if !replaces {
+                            return false;
+                        }
+                        change.out.extend_from_slice(old);
+                        change.new.extend_from_slice(row);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        true
+    }
+
+    /// Return the keys of the rows that may change, each once.
+    fn touched_keys(
+        &mut self,
+        table: &TablePlan,
+        filled: &[usize],
+        standing: bool,
+        contested: &[Word],
+    ) -> Vec<Word> {
+        let width = self.plan.relations[table.relation].key;
+        let mut keys = self.work.buffer();
+        let touched = &mut self.work.keys;
+        touched.recast(width);
+        for key in contested.chunks_exact(width.max(1)) {
+            let _ = touched.insert(&key[..width], 0);
+        }
+        for &source in filled {
+            let relation = &self.relations[source];
+            for id in relation.added() {
+                let _ = touched.insert(&relation.row(id)[..width], 0);
+            }
+        }
+        if standing {
+            let relation = &self.relations[table.relation];
+            for id in relation.start()..relation.len() {
+                let _ = touched.insert(&relation.row(id)[..width], 0);
+            }
+        }
+        for key in touched.rows() {
+            keys.extend_from_slice(key);
+            if width == 0 {
+                keys.push(self.env.here);
+            }
+        }
+        keys
+    }
+
+    /// Find the row that the next tick holds for a key. Return whether one operator removes what
+    /// another one inserts. The key must then be checked again at the next tick.
+    fn staged_row(
+        &mut self,
+        table: &TablePlan,
+        key: &[Word],
+        there: Option<u32>,
+        row: &mut StagedRow,
+    ) -> Run<bool> {
+        row.is_there = false;
+        let mut masked = false;
+        for &replace in &table.replace {
+            if let Some(id) = self.relations[replace].find(key) {
+                masked |= row.is_there;
+                self.add(table.relation, row, replace, id)?;
+            }
+        }
+        let replaced = row.is_there;
+        if let Some(id) = there {
+            let deleted = self.is_deleted(table, self.relations[table.relation].row(id));
+            masked |= deleted;
+            if !deleted && !replaced {
+                self.add(table.relation, row, table.relation, id)?;
+            }
+        }
+        for &(plus, slot) in &table.plus {
+            let Some(slot) = slot else {
+                if let Some(id) = self.relations[plus].find(key) {
+                    self.add(table.relation, row, plus, id)?;
+                }
+                continue;
+            };
+            for at in 0..self.relations[plus].rows_of(slot, key).len() {
+                let id = self.relations[plus].rows_of(slot, key)[at];
+                if self.relations[plus].alive(id) {
+                    masked |= replaced;
+                    self.add(table.relation, row, plus, id)?;
+                }
+            }
+        }
+        Ok(masked)
+    }
+
+    /// Merge a row of `source` into the one that the next tick will hold in `head`.
+    fn add(&mut self, head: usize, staged: &mut StagedRow, source: usize, id: u32) -> Run<()> {
+        let relation = &self.relations[source];
+        let is_old = source == head && id < relation.start();
+        let origin = if is_old { TABLE } else { relation.origin(id) };
+        let place = if staged.is_there { &mut staged.other } else { &mut staged.row };
+        place.clear();
+        place.extend_from_slice(relation.row(id));
+        if staged.is_there {
+            return self.join(head, &mut staged.row, staged.origin, &staged.other, origin);
+        }
+        (staged.is_there, staged.origin) = (true, origin);
+        Ok(())
+    }
+
+    fn is_deleted(&self, table: &TablePlan, row: &[Word]) -> bool {
+        table.minus.iter().any(|&minus| self.relations[minus].contains(row))
+    }
+
+    /// Merge `new` into a row with the same key.
+    fn join(
+        &mut self,
+        head: usize,
+        row: &mut [Word],
+        first: u32,
+        new: &[Word],
+        origin: u32,
+    ) -> Run<()> {
+        let spec = &self.plan.relations[head];
+        if spec.plain.iter().any(|&place| row[place] != new[place]) {
+            return Err(self.conflict(head, first, origin, row.to_vec(), new.to_vec()));
+        }
+        for (place, lattice) in &spec.merges {
+            row[*place] = self.env.merge(row[*place], new[*place], lattice).map_err(|reason| {
+                Box::new(Fail {
+                    origins: vec![origin],
+                    rows: vec![(head, new.to_vec())],
+                    message: format!("merging into {}: {reason}", spec.name),
+                })
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Stage the `<+` rows of a collection that is empty at the start of each tick.
+    fn stage_rows(
+        &mut self,
+        place: usize,
+        outcome: &mut Outcome,
+        (events, view): &mut (Vec<Word>, Change),
+    ) -> Run<()> {
+        let spec = &self.plan.staged[place];
+        if !self.work.either_changed(spec.events.unzip().0, spec.view.unzip().0) {
+            return Ok(());
+        }
+        let bases: Vec<usize> =
+            [spec.events, spec.view].into_iter().flatten().map(|(_, base)| base).collect();
+        let had = |relations: &[Relation], row: &[Word]| {
+            bases.iter().any(|&base| relations[base].contains(row))
+        };
+        if let Some((source, _)) = spec.events {
+            for row in self.relations[source].rows() {
+                events.extend_from_slice(row);
+                outcome.again |= !had(self.relations, row);
+            }
+        }
+        if let Some((source, _)) = spec.view {
+            let relation = &self.relations[source];
+            for id in relation.removed() {
+                let row = relation.row(id);
+                view.out.extend_from_slice(row);
+                // An event that is over changes nothing, but a row that a view takes back does.
+                outcome.again |=
+                    !spec.events.is_some_and(|(source, _)| self.relations[source].contains(row));
+            }
+            for id in relation.added() {
+                view.new.extend_from_slice(relation.row(id));
+                outcome.again |= !had(self.relations, relation.row(id));
+            }
+        }
+        self.check_staged(place, events, view)
+    }
+
+    /// Check that the rows staged for one key agree.
+    fn check_staged(&mut self, place: usize, events: &[Word], view: &Change) -> Run<()> {
+        let spec = &self.plan.staged[place];
+        let head = &self.plan.relations[spec.relation];
+        if head.plain.is_empty() || events.is_empty() && view.new.is_empty() {
+            return Ok(());
+        }
+        let mut rows: Vec<(Vec<Word>, u32)> = Vec::new();
+        for (source, _) in [spec.events, spec.view].into_iter().flatten() {
+            let relation = &self.relations[source];
+            rows.extend(relation.ids().map(|id| (relation.row(id).to_vec(), relation.origin(id))));
+        }
+        let mut known = Relation::new(head.arity, head.key, false, true, 0);
+        for (row, origin) in rows {
+            match known.insert(&row, 0) {
+                Ok(id) => known.set_origin(id, origin),
+                Err(id) => {
+                    let mut there = known.row(id).to_vec();
+                    self.join(spec.relation, &mut there, known.origin(id), &row, origin)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Collect the rows of a channel that leave at this tick.
+    fn leaving(&mut self, place: usize, rows: &mut Vec<Word>) -> Run<()> {
+        let spec = &self.plan.sends[place];
+        if let Some(events) = spec.events {
+            for row in self.relations[events].rows() {
+                rows.extend_from_slice(row);
+            }
+        }
+        let Some(standing) = spec.standing else {
+            return Ok(());
+        };
+        let relation = &self.relations[standing];
+        let new: Vec<u32> = relation.added().collect();
+        if new.is_empty() {
+            return Ok(());
+        }
+        let both = !rows.is_empty();
+        for id in new {
+            let row = self.relations[standing].row(id);
+            let known =
+                both && spec.events.is_some_and(|events| self.relations[events].contains(row));
+            if !known {
+                rows.extend_from_slice(row);
+            }
+        }
+        let head = &self.plan.relations[spec.channel];
+        if both && !head.merges.is_empty() {
+            *rows = self.merge_leaving(spec.channel, rows)?;
+        }
+        Ok(())
+    }
+
+    /// Merge the lattice values that one tick sends under the same key.
+    fn merge_leaving(&mut self, channel: usize, rows: &[Word]) -> Run<Vec<Word>> {
+        let head = &self.plan.relations[channel];
+        let mut merged = Relation::new(head.arity, head.key, false, false, 0);
+        for row in rows.chunks_exact(head.arity) {
+            if let Err(id) = merged.insert(row, 0) {
+                let mut joined = merged.row(id).to_vec();
+                self.join(channel, &mut joined, RULES, row, RULES)?;
+                merged.remove(id);
+                let _ = merged.insert(&joined, 0);
+            }
+        }
+        Ok(merged.rows().flatten().copied().collect())
+    }
+
+    /// Note what the tick hands out. Of a hidden output, note only that it has changed.
+    pub fn outputs(&self, hidden: &[bool], outcome: &mut Outcome) {
+        for (place, output) in self.plan.outputs.iter().enumerate() {
+            if !self.work.either_changed(output.events, output.view) {
+                continue;
+            }
+            let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {
+                let mut ids = ids.peekable();
+                if ids.peek().is_some() {
+                    let listed = ids.take_while(|_| !hidden[place]);
+                    let mut rows: Rows = listed.map(|id| from.row(id).to_vec()).collect();
+                    rows.sort_unstable_by(|a, b| self.env.interner.cmp_rows(a, b));
+                    shown.push((place, rows));
+                }
+            };
+            if let Some(events) = output.events.map(|events| &self.relations[events]) {
+                show(events, &mut events.ids(), &mut outcome.events);
+            }
+            if let Some(view) = output.view.map(|view| &self.relations[view]) {
+                show(view, &mut view.added(), &mut outcome.added);
+                show(view, &mut view.removed(), &mut outcome.removed);
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! How a tick begins: staged rows, facts and arrivals enter their relations.
+
+use crate::execution::exec::{Run, ALL};
+use crate::maintenance::maintain::Fixpoint;
+use crate::maintenance::state::Change;
+use crate::plan::program::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
+use crate::relations::relation::Relation;
+use crate::values::word::Word;
+
+/// How far a table's relation had come when the rules began: (table plan, number of rows, number of
+/// removals).
+pub type Mark = (usize, u32, usize);
+
+impl Fixpoint<'_, '_> {
+    pub fn start(
+        &mut self,
+        pending: &[Change],
+        staged: &[(Vec<Word>, Change)],
+        arrivals: &[Vec<Word>],
+        loaded: bool,
+    ) -> Run<(usize, Vec<Mark>)> {
+        let plan = self.plan;
+        let mut marks = Vec::new();
+        for (place, change) in pending.iter().enumerate().filter(|(_, change)| !change.is_empty()) {
+            let table = plan.tables[place].relation;
+            self.apply(table, change, TABLE)?;
+            let relation = &self.relations[table];
+            marks.push((place, relation.len(), relation.removed_so_far().len()));
+            self.note(table);
+        }
+        for facts in &plan.facts {
+            if self.first || facts.at.is_some() || plan.relations[facts.relation].ephemeral {
+                self.facts(facts, loaded)?;
+                self.relations[facts.relation].settle();
+                self.note(facts.relation);
+            }
+        }
+        let mut rows_in = 0;
+        for (spec, rows) in plan.arrivals.iter().zip(arrivals) {
+            if !rows.is_empty() {
+                rows_in += self.arrive(spec.relation, rows)?;
+                self.note(spec.relation);
+            }
+        }
+        for (spec, (events, view)) in plan.staged.iter().zip(staged) {
+            if let (Some((_, base)), false) = (spec.events, events.is_empty()) {
+                self.put_all(base, events, STAGED, ALL)?;
+                self.note(base);
+            }
+            if let (Some((_, base)), false) = (spec.view, view.is_empty()) {
+                self.apply(base, view, STAGED)?;
+                self.note(base);
+            }
+        }
+        for &place in &self.work.changed {
+            // Rows that lapsed with the last tick may have come again.
+            if plan.relations[place].kind != Kind::Table {
+                self.relations[place].settle();
+            }
+        }
+        Ok((rows_in, marks))
+    }
+
+    fn apply(&mut self, head: usize, change: &Change, origin: u32) -> Run<()> {
+        let arity = self.plan.relations[head].arity.max(1);
+        for row in change.out.chunks_exact(arity) {
+            if let Some(id) = self.relations[head].find_exact(row) {
+                self.relations[head].remove(id);
+            }
+        }
+        self.put_all(head, &change.new, origin, ALL)
+    }
+
+    fn facts(&mut self, facts: &FactsPlan, loaded: bool) -> Run<()> {
+        let number = self.env.tick;
+        let arity = self.plan.relations[facts.relation].arity.max(1);
+        let origin = if facts.roster { ROSTER } else { FACT };
+        if self.plan.relations[facts.relation].ephemeral {
+            if facts.at.is_none_or(|at| at == number) {
+                for row in facts.rows.chunks_exact(arity) {
+                    self.put(facts.relation, row, origin)?;
+                }
+            }
+            return Ok(());
+        }
+        match facts.at {
+            None if facts.durable && loaded => return Ok(()),
+            Some(at) if at + 1 == number && !facts.table => {
+                // These facts held at one tick only. They have a relation of their own.
+                self.relations[facts.relation].remove_all();
+                return Ok(());
+            }
+            Some(at) if at != number => return Ok(()),
+            _ => {}
+        }
+        for row in facts.rows.chunks_exact(arity) {
+            self.put(facts.relation, row, origin)?;
+        }
+        Ok(())
+    }
+
+    /// Insert the arrivals of one collection. Return the number of distinct rows.
+    fn arrive(&mut self, head: usize, rows: &[Word]) -> Run<usize> {
+        let spec = &self.plan.relations[head];
+        let arity = spec.arity.max(1);
+        if spec.key == spec.arity {
+            let relation = &mut self.relations[head];
+            let before = relation.live();
+            relation.reserve(rows.len() / arity);
+            relation.insert_all(rows, 0, ARRIVAL);
+            return Ok(relation.live() - before);
+        }
+        let mut distinct = Relation::new(arity, arity, false, false, 0);
+        for row in rows.chunks_exact(arity) {
+            let _ = distinct.insert(row, 0);
+        }
+        let mut ids: Vec<u32> = distinct.ids().collect();
+        ids.sort_by(|&a, &b| self.env.interner.cmp_rows(distinct.row(a), distinct.row(b)));
+        for id in ids {
+            self.put(head, distinct.row(id), ARRIVAL)?;
+        }
+        Ok(distinct.live())
+    }
+}

@@ -1,0 +1,72 @@
+//! Expressions as data. `execution::eval` computes them.
+
+use crate::values::lattice::{Lattice, Type};
+use crate::values::operators::{Arith, Compare};
+use crate::values::word::Word;
+
+#[derive(Clone, Debug)]
+#[repr(u8)] // a plain tag is quicker to test
+pub enum Expr {
+    Reg(u16),
+    Const(Word),
+    Neg(Box<Expr>),
+    Not(Box<Expr>),
+    And(Box<Expr>, Box<Expr>),
+    Or(Box<Expr>, Box<Expr>),
+    /// The second expression if the first one holds, else the third.
+    When(Box<Expr>, Box<Expr>, Box<Expr>),
+    Arith(Arith, Box<Expr>, Box<Expr>),
+    Compare(Compare, Box<Expr>, Box<Expr>),
+    Merge(Option<Lattice>, Box<Expr>, Box<Expr>),
+    /// A call into Python, by number: user functions, lattice methods and random numbers.
+    Call(usize, Vec<Expr>),
+    Size(Box<Expr>),
+    /// Whether a set has an element, or a map has a key.
+    Contains(Box<Expr>, Box<Expr>),
+    /// The value of a map for a key, or else the third expression.
+    At(Box<Expr>, Box<Expr>, Box<Expr>),
+    /// The commands of a log, arranged in turns.
+    Batched(Box<Expr>, Box<Expr>),
+    Here,
+    Now,
+    TickNumber,
+    Tuple(Vec<Expr>),
+    Set(Vec<Expr>),
+    Map(Vec<(Expr, Expr)>),
+    /// One item of a tuple, in the form of a type.
+    Field(Box<Field>),
+    /// The value in the form of a column's type. The number identifies the message for a value that
+    /// does not fit.
+    Conform(Type, usize, Box<Expr>),
+}
+
+#[derive(Clone, Debug)]
+pub struct Field {
+    pub of: Expr,
+    pub place: usize,
+    pub type_: Type,
+    /// The number of the message for a value that does not fit.
+    pub misfit: usize,
+    /// Set if the value is a lattice's. `None` is then its bottom, which has no items yet.
+    pub lattice: bool,
+}
+
+impl Expr {
+    /// Add the registers that the expression reads.
+    pub fn reads(&self, regs: &mut Vec<u16>) {
+        let parts: Vec<&Expr> = match self {
+            Expr::Reg(reg) => return regs.push(*reg),
+            Expr::Const(_) | Expr::Here | Expr::Now | Expr::TickNumber => return,
+            Expr::Neg(a) | Expr::Not(a) | Expr::Size(a) | Expr::Conform(_, _, a) => vec![a],
+            Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b) => {
+                vec![a, b]
+            }
+            Expr::Arith(_, a, b) | Expr::Compare(_, a, b) | Expr::Merge(_, a, b) => vec![a, b],
+            Expr::At(a, b, c) | Expr::When(a, b, c) => vec![a, b, c],
+            Expr::Call(_, all) | Expr::Tuple(all) | Expr::Set(all) => all.iter().collect(),
+            Expr::Map(pairs) => pairs.iter().flat_map(|(key, value)| [key, value]).collect(),
+            Expr::Field(field) => vec![&field.of],
+        };
+        parts.into_iter().for_each(|part| part.reads(regs));
+    }
+}

@@ -1,0 +1,226 @@
+//! A program as the engine runs it: relations, strata, and a join plan for each rule.
+//!
+//! This file holds data only. `read` makes it from what Python hands over.
+
+use crate::plan::steps::{Head, Steps};
+use crate::values::lattice::{Lattice, Type};
+use crate::values::word::Word;
+use pyo3::FromPyObject;
+
+/// Who inserted a row: one of `ORIGINS`, or a rule, numbered from `RULES` on.
+pub const TABLE: u32 = 0;
+pub const ROSTER: u32 = 1;
+pub const FACT: u32 = 2;
+pub const ARRIVAL: u32 = 3;
+pub const STAGED: u32 = 4;
+pub const RULES: u32 = 5;
+pub const ORIGINS: [&str; 5] =
+    ["the table", "the roster", "a fact", "an arrival", "<+ of the last tick"];
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Kind {
+    /// Filled from outside the rules.
+    Base,
+    /// Rows that `<=` inserts stay.
+    Table,
+    /// Follows its rules from tick to tick.
+    View,
+    /// Empty at the start of each tick.
+    Event,
+}
+
+pub struct RelationPlan {
+    pub name: String,
+    pub arity: usize,
+    pub key: usize,
+    pub kind: Kind,
+    /// Set if the relation is emptied before each tick.
+    pub ephemeral: bool,
+    /// Set if other rules follow the changes of this ephemeral relation from tick to tick.
+    pub tracked: bool,
+    pub ranked: bool,
+    /// Set if each row remembers who inserted it.
+    pub sourced: bool,
+    /// Plain columns outside the key. Two rows with the same key must agree on them, or the tick
+    /// fails.
+    pub plain: Vec<usize>,
+    pub merges: Vec<(usize, Lattice)>,
+    pub indexes: Vec<Vec<u16>>,
+    pub types: Vec<Type>,
+}
+
+pub struct DeltaPlan {
+    pub literal: u16,
+    pub relation: usize,
+    pub negated: bool,
+    pub same: bool,
+    pub steps: Steps,
+}
+
+/// A backward query: can a given head row, or a row with a given key, be derived? The first columns
+/// of the head are given.
+pub struct BoundPlan {
+    pub width: usize,
+    pub register: usize,
+    pub steps: Steps,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum AggregateName {
+    Count,
+    CountDistinct,
+    Sum,
+    Min,
+    Max,
+    Avg,
+    ArgMax,
+    ArgMin,
+    Collect,
+    Choose,
+    Index,
+}
+
+/// One aggregate: the positions of its value and of `by` in a match.
+pub struct AggregateColumn {
+    pub name: AggregateName,
+    pub value: usize,
+    pub by: usize,
+    /// For `index`: the other plain columns.
+    pub others: Vec<usize>,
+}
+
+/// How to turn matches into rows. A match has the plain head columns, those of the group first, and
+/// then the values to aggregate. A row has the plain columns in the same order, and then the
+/// results.
+pub struct AggregatePlan {
+    pub group: usize,
+    /// The positions of the plain head columns in a match, in head order.
+    pub plain: Vec<usize>,
+    pub columns: Vec<AggregateColumn>,
+    pub ranks: bool,
+    pub rule: usize,
+    /// Set if results can be updated from changes alone. A last column then counts the matches of
+    /// the group.
+    pub running: bool,
+}
+
+pub struct RulePlan {
+    pub name: String,
+    pub head: usize,
+    pub registers: usize,
+    /// Set if the rule is evaluated at each tick, and not only when its inputs change.
+    pub each_tick: bool,
+    pub args: Head,
+    pub full: Steps,
+    pub deltas: Vec<DeltaPlan>,
+    pub bound: Option<BoundPlan>,
+    pub aggregate: Option<AggregatePlan>,
+    /// The relations of the positive literals. If one is empty, there is no match.
+    pub reads: Vec<usize>,
+    /// The relation whose rows this rule copies unchanged, if it does nothing else.
+    pub copies: Option<usize>,
+}
+
+#[derive(FromPyObject)]
+pub struct StratumPlan {
+    pub relations: Vec<usize>,
+    pub rules: Vec<usize>,
+    pub recursive: bool,
+}
+
+/// A table, and the relations that hold what is staged for it.
+#[derive(FromPyObject)]
+pub struct TablePlan {
+    pub relation: usize,
+    pub name: String,
+    pub durable: bool,
+    pub minus: Vec<usize>,
+    pub replace: Vec<usize>,
+    /// The inserted rows, with the index on the table's key columns. There is no index if the table
+    /// is a plain set of rows.
+    pub plus: Vec<(usize, Option<usize>)>,
+}
+
+impl TablePlan {
+    /// Return the relations that hold what is staged.
+    pub fn sources(&self) -> impl Iterator<Item = usize> + '_ {
+        let plus = self.plus.iter().map(|(relation, _)| relation);
+        self.minus.iter().chain(&self.replace).chain(plus).copied()
+    }
+}
+
+/// Rows that `<+` stages for a collection that is empty at the start of each tick.
+#[derive(FromPyObject)]
+pub struct StagedPlan {
+    pub events: Option<(usize, usize)>,
+    pub view: Option<(usize, usize)>,
+    /// The collection itself, whose key applies.
+    pub relation: usize,
+}
+
+#[derive(FromPyObject)]
+pub struct SendPlan {
+    pub wire: String,
+    pub channel: usize,
+    /// The rows that are sent when they are new, and again for as long as they stand.
+    pub standing: Option<usize>,
+    pub events: Option<usize>,
+    /// Set if the channel itself repeats each row until it has arrived.
+    #[pyo3(default)]
+    pub durable: bool,
+}
+
+impl SendPlan {
+    /// Return the relation whose rows the node has to send again.
+    pub fn repeated(&self) -> Option<usize> {
+        self.standing.filter(|_| !self.durable)
+    }
+}
+
+#[derive(FromPyObject)]
+pub struct OutputPlan {
+    pub name: String,
+    pub events: Option<usize>,
+    pub view: Option<usize>,
+}
+
+#[derive(FromPyObject)]
+pub struct ArrivalPlan {
+    pub name: String,
+    pub relation: usize,
+    /// The channel's name on the network.
+    pub wire: Option<String>,
+}
+
+pub struct FactsPlan {
+    pub relation: usize,
+    pub rows: Vec<Word>,
+    pub at: Option<i64>,
+    /// Set for facts of a table. They are inserted at the first tick only, and never into a durable
+    /// table that was loaded.
+    pub table: bool,
+    pub durable: bool,
+    pub roster: bool,
+}
+
+pub struct Plan {
+    pub relations: Vec<RelationPlan>,
+    pub rules: Vec<RulePlan>,
+    pub strata: Vec<StratumPlan>,
+    pub tables: Vec<TablePlan>,
+    pub staged: Vec<StagedPlan>,
+    pub sends: Vec<SendPlan>,
+    pub outputs: Vec<OutputPlan>,
+    pub arrivals: Vec<ArrivalPlan>,
+    pub facts: Vec<FactsPlan>,
+    pub contents: Vec<(String, usize)>,
+    /// The last tick number that a rule or fact names.
+    pub last_time: i64,
+}
+
+pub fn origin_name(plan: &Plan, origin: u32) -> &str {
+    match origin.checked_sub(RULES) {
+        Some(rule) => &plan.rules[rule as usize].name,
+        None => ORIGINS[origin as usize],
+    }
+}

@@ -1,0 +1,428 @@
+//! Reads the plan that `bloomish.runtime.plan.planner` makes: dataclasses and nested tuples.
+
+use crate::plan::expr::{Expr, Field};
+use crate::plan::program::{
+    AggregateColumn, AggregateName, AggregatePlan, BoundPlan, DeltaPlan, FactsPlan, Kind, Plan,
+    RelationPlan, RulePlan,
+};
+use crate::plan::steps::{Access, Atom, Each, Head, HeadArg, Operand, Order, Step, Steps};
+use crate::values::convert::from_python;
+use crate::values::interner::Interner;
+use crate::values::lattice::{Lattice, Type};
+use crate::values::operators::{Arith, Compare};
+use crate::values::word::Word;
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+
+type Any<'a, 'py> = &'a Bound<'py, PyAny>;
+
+fn bad(what: &str) -> PyErr {
+    PyValueError::new_err(format!("plan: {what}"))
+}
+
+fn parts<'py>(value: Any<'_, 'py>) -> PyResult<(String, Vec<Bound<'py, PyAny>>)> {
+    let tuple = value.cast::<PyTuple>().map_err(|_| bad("a tuple was expected"))?;
+    let mut items: Vec<Bound<'py, PyAny>> = tuple.iter().collect();
+    let tag = items.remove(0).extract()?;
+    Ok((tag, items))
+}
+
+fn list<'py>(value: Any<'_, 'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+    value.try_iter()?.collect()
+}
+
+pub fn read_type(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Type> {
+    let (tag, items) = parts(value)?;
+    Ok(match tag.as_str() {
+        "int" => Type::Int,
+        "float" => Type::Float,
+        "str" => Type::Str,
+        "bytes" => Type::Bytes,
+        "bool" => Type::Bool,
+        "any" => Type::Any,
+        "scalar" => Type::Scalar(items[0].extract()?),
+        "choices" => Type::Choices(
+            items.iter().map(|item| constant(item, interner)).collect::<PyResult<_>>()?,
+        ),
+        "Optional" => Type::Optional(Box::new(read_type(&items[0], interner)?)),
+        "List" => Type::List(Box::new(read_type(&items[0], interner)?)),
+        "tuple" => Type::Tuple(
+            items.iter().map(|item| read_type(item, interner)).collect::<PyResult<_>>()?,
+        ),
+        _ => Type::Lattice(Box::new(read_lattice(value, interner)?)),
+    })
+}
+
+pub fn read_lattice(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Lattice> {
+    let (tag, items) = parts(value)?;
+    let lattice =
+        |place: usize, interner: &mut Interner| read_lattice(&items[place], interner).map(Box::new);
+    Ok(match tag.as_str() {
+        "Max" => Lattice::Max(read_type(&items[0], interner)?),
+        "Min" => Lattice::Min(read_type(&items[0], interner)?),
+        "Bool" => Lattice::Bool,
+        "SetUnion" => Lattice::Set(read_type(&items[0], interner)?),
+        "MapUnion" => Lattice::Map(read_type(&items[0], interner)?, lattice(1, interner)?),
+        "Pair" => Lattice::Pair(lattice(0, interner)?, lattice(1, interner)?),
+        "Lex" => Lattice::Lex(lattice(0, interner)?, lattice(1, interner)?),
+        "Antichain" => Lattice::Antichain(lattice(0, interner)?, read_type(&items[1], interner)?),
+        "user" => {
+            let bottom = constant(&items[1], interner)?;
+            Lattice::User(items[0].extract()?, bottom, read_type(&items[2], interner)?)
+        }
+        _ => return Err(bad(&tag)),
+    })
+}
+
+fn constant(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Word> {
+    let word = from_python(interner, value).map_err(PyValueError::new_err)?;
+    interner.pin(word);
+    Ok(word)
+}
+
+fn optional_type(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Type>> {
+    if value.is_none() {
+        return Ok(None);
+    }
+    read_type(value, interner).map(Some)
+}
+
+fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
+    let (tag, items) = parts(value)?;
+    let sub =
+        |place: usize, interner: &mut Interner| read_expr(&items[place], interner).map(Box::new);
+    let exprs = |place: usize, interner: &mut Interner| -> PyResult<Vec<Expr>> {
+        list(&items[place])?.iter().map(|item| read_expr(item, interner)).collect()
+    };
+    Ok(match tag.as_str() {
+        "reg" => Expr::Reg(items[0].extract()?),
+        "const" => Expr::Const(constant(&items[0], interner)?),
+        "neg" => Expr::Neg(sub(0, interner)?),
+        "not" => Expr::Not(sub(0, interner)?),
+        "binary" => read_binary(&items, interner)?,
+        "merge" => {
+            let lattice = match items[0].is_none() {
+                true => None,
+                false => Some(read_lattice(&items[0], interner)?),
+            };
+            Expr::Merge(lattice, sub(1, interner)?, sub(2, interner)?)
+        }
+        "call" => Expr::Call(items[0].extract()?, exprs(1, interner)?),
+        "batched" => Expr::Batched(sub(0, interner)?, sub(1, interner)?),
+        "size" => Expr::Size(sub(0, interner)?),
+        "contains" => Expr::Contains(sub(0, interner)?, sub(1, interner)?),
+        "at" => Expr::At(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
+        "when" => Expr::When(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
+        "here" => Expr::Here,
+        "now" => Expr::Now,
+        "tick" => Expr::TickNumber,
+        "tuple" => Expr::Tuple(exprs(0, interner)?),
+        "set" => Expr::Set(exprs(0, interner)?),
+        "map" => {
+            let mut pairs = Vec::new();
+            for pair in list(&items[0])? {
+                let (key, value): (Bound<'_, PyAny>, Bound<'_, PyAny>) = pair.extract()?;
+                pairs.push((read_expr(&key, interner)?, read_expr(&value, interner)?));
+            }
+            Expr::Map(pairs)
+        }
+        "field" => Expr::Field(Box::new(Field {
+            place: items[0].extract()?,
+            type_: read_type(&items[1], interner)?,
+            misfit: items[2].extract()?,
+            lattice: items[3].extract()?,
+            of: read_expr(&items[4], interner)?,
+        })),
+        "conform" => {
+            Expr::Conform(read_type(&items[0], interner)?, items[1].extract()?, sub(2, interner)?)
+        }
+        _ => return Err(bad(&tag)),
+    })
+}
+
+fn read_binary(items: &[Bound<'_, PyAny>], interner: &mut Interner) -> PyResult<Expr> {
+    let op: String = items[0].extract()?;
+    let left = Box::new(read_expr(&items[1], interner)?);
+    let right = Box::new(read_expr(&items[2], interner)?);
+    let arith = match op.as_str() {
+        "and" => return Ok(Expr::And(left, right)),
+        "or" => return Ok(Expr::Or(left, right)),
+        "==" => return Ok(Expr::Compare(Compare::Eq, left, right)),
+        "!=" => return Ok(Expr::Compare(Compare::Ne, left, right)),
+        "<" => return Ok(Expr::Compare(Compare::Lt, left, right)),
+        "<=" => return Ok(Expr::Compare(Compare::Le, left, right)),
+        ">" => return Ok(Expr::Compare(Compare::Gt, left, right)),
+        ">=" => return Ok(Expr::Compare(Compare::Ge, left, right)),
+        "+" => Arith::Add,
+        "-" => Arith::Sub,
+        "*" => Arith::Mul,
+        "/" => Arith::Div,
+        "//" => Arith::Floor,
+        "%" => Arith::Mod,
+        "div" => Arith::Truncate,
+        _ => return Err(bad(&op)),
+    };
+    Ok(Expr::Arith(arith, left, right))
+}
+
+fn read_operand(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Operand> {
+    match read_expr(value, interner)? {
+        Expr::Reg(reg) => Ok(Operand::Reg(reg)),
+        Expr::Const(word) => Ok(Operand::Const(word)),
+        _ => Err(bad("an operand is a register or a constant")),
+    }
+}
+
+/// Read pairs of a place and an operand.
+fn read_operands(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Box<[(u16, Operand)]>> {
+    let pairs: Vec<(u16, Bound<'_, PyAny>)> = value.extract()?;
+    pairs.iter().map(|(place, operand)| Ok((*place, read_operand(operand, interner)?))).collect()
+}
+
+/// Read an attribute that is a list of numbers, or of pairs of them.
+fn numbers<'py, T: FromPyObjectOwned<'py>>(value: Any<'_, 'py>, name: &str) -> PyResult<Box<[T]>> {
+    value.getattr(name)?.extract::<Vec<T>>().map(Into::into)
+}
+
+fn read_atom(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Atom> {
+    let key = list(&value.getattr("key")?)?;
+    Ok(Atom {
+        literal: value.getattr("literal")?.extract()?,
+        relation: value.getattr("relation")?.extract()?,
+        same: value.getattr("same")?.extract()?,
+        ordered: value.getattr("ordered")?.extract()?,
+        access: match value.getattr("access")?.extract::<i64>()? {
+            -1 => Access::Scan,
+            -2 => Access::Primary,
+            -3 => Access::Delta,
+            slot => Access::Index(slot as usize),
+        },
+        columns: numbers(value, "columns")?,
+        key: key.iter().map(|operand| read_operand(operand, interner)).collect::<PyResult<_>>()?,
+        binds: numbers(value, "binds")?,
+        checks: read_operands(&value.getattr("checks")?, interner)?,
+        equal: numbers(value, "equal")?,
+        carried: Box::default(),
+        order: read_order(&value.getattr("order")?, interner)?,
+    })
+}
+
+fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Order>> {
+    if value.is_none() {
+        return Ok(None);
+    }
+    let mut bound = |name: &str| -> PyResult<Option<Operand>> {
+        let bound = value.getattr(name)?;
+        (!bound.is_none()).then(|| read_operand(&bound, interner)).transpose()
+    };
+    Ok(Some(Order {
+        column: value.getattr("column")?.extract()?,
+        descending: value.getattr("descending")?.extract()?,
+        first: value.getattr("first")?.extract()?,
+        least: bound("least")?,
+        most: bound("most")?,
+    }))
+}
+
+fn read_each(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Each> {
+    let constant = |&(place, operand): &(u16, Operand)| match operand {
+        Operand::Const(word) => Ok((place, word)),
+        Operand::Reg(_) => Err(bad("each: a constant was expected")),
+    };
+    let equal = read_operands(&value.getattr("equal")?, interner)?;
+    Ok(Each {
+        source: read_expr(&value.getattr("source")?, interner)?,
+        count: value.getattr("width")?.extract()?,
+        binds: numbers(value, "binds")?,
+        same: read_operands(&value.getattr("same")?, interner)?,
+        equal: equal.iter().map(constant).collect::<PyResult<_>>()?,
+        uses: numbers(value, "uses")?,
+        carried: Box::default(),
+    })
+}
+
+fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
+    let kind: String = step.getattr("kind")?.extract()?;
+    Ok(match kind.as_str() {
+        "rows" => Step::Rows(read_atom(step, interner)?),
+        "absent" => Step::Absent(read_atom(step, interner)?),
+        "each" => Step::Each(read_each(step, interner)?),
+        "test" => Step::Test {
+            test: read_expr(&step.getattr("test")?, interner)?,
+            uses: numbers(step, "uses")?,
+        },
+        "same" | "let" => {
+            let reg = step.getattr("register")?.extract()?;
+            let value = read_expr(&step.getattr("value")?, interner)?;
+            let type_ = optional_type(&step.getattr("type")?, interner)?;
+            let uses = numbers(step, "uses")?;
+            match kind == "let" {
+                true => Step::Let { reg, value, type_, uses },
+                false => Step::Same { reg, value, type_, uses },
+            }
+        }
+        _ => return Err(bad(&kind)),
+    })
+}
+
+fn read_steps(value: Any<'_, '_>, head: &[HeadArg], interner: &mut Interner) -> PyResult<Steps> {
+    let steps =
+        list(value)?.iter().map(|step| read_step(step, interner)).collect::<PyResult<_>>()?;
+    Ok(Steps::new(steps, head))
+}
+
+fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RelationPlan> {
+    let kind: String = value.getattr("kind")?.extract()?;
+    let mut merges = Vec::new();
+    for merge in list(&value.getattr("merges")?)? {
+        let (column, lattice): (usize, Bound<'_, PyAny>) = merge.extract()?;
+        merges.push((column, read_lattice(&lattice, interner)?));
+    }
+    let mut types = Vec::new();
+    for type_ in list(&value.getattr("types")?)? {
+        types.push(read_type(&type_, interner)?);
+    }
+    Ok(RelationPlan {
+        name: value.getattr("name")?.extract()?,
+        arity: value.getattr("arity")?.extract()?,
+        key: value.getattr("key")?.extract()?,
+        kind: match kind.as_str() {
+            "base" => Kind::Base,
+            "table" => Kind::Table,
+            "view" => Kind::View,
+            "event" => Kind::Event,
+            _ => return Err(bad(&kind)),
+        },
+        ephemeral: value.getattr("ephemeral")?.extract()?,
+        tracked: value.getattr("tracked")?.extract()?,
+        ranked: value.getattr("ranked")?.extract()?,
+        sourced: value.getattr("sourced")?.extract()?,
+        plain: value.getattr("plain")?.extract()?,
+        merges,
+        indexes: value.getattr("indexes")?.extract()?,
+        types,
+    })
+}
+
+fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
+    let mut columns = Vec::new();
+    for column in list(&value.getattr("columns")?)? {
+        let (name, at, by, others): (String, usize, usize, Vec<usize>) = column.extract()?;
+        let name = match name.as_str() {
+            "count" => AggregateName::Count,
+            "count distinct" => AggregateName::CountDistinct,
+            "sum" => AggregateName::Sum,
+            "min" => AggregateName::Min,
+            "max" => AggregateName::Max,
+            "avg" => AggregateName::Avg,
+            "argmax" => AggregateName::ArgMax,
+            "argmin" => AggregateName::ArgMin,
+            "collect" => AggregateName::Collect,
+            "choose" => AggregateName::Choose,
+            "index" => AggregateName::Index,
+            _ => return Err(bad(&name)),
+        };
+        columns.push(AggregateColumn { name, value: at, by, others });
+    }
+    Ok(AggregatePlan {
+        group: value.getattr("group")?.extract()?,
+        plain: value.getattr("plain")?.extract()?,
+        ranks: columns.iter().any(|c| c.name == AggregateName::Index),
+        columns,
+        rule: value.getattr("rule")?.extract()?,
+        running: value.getattr("running")?.extract()?,
+    })
+}
+
+fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> {
+    let mut args = Vec::new();
+    for arg in list(&value.getattr("args")?)? {
+        let (expr, known): (Bound<'_, PyAny>, bool) = arg.extract()?;
+        args.push(HeadArg { value: read_expr(&expr, interner)?, known });
+    }
+    let mut deltas = Vec::new();
+    for delta in list(&value.getattr("deltas")?)? {
+        deltas.push(DeltaPlan {
+            literal: delta.getattr("literal")?.extract()?,
+            relation: delta.getattr("relation")?.extract()?,
+            negated: delta.getattr("negated")?.extract()?,
+            same: delta.getattr("same")?.extract()?,
+            steps: read_steps(&delta.getattr("steps")?, &args, interner)?,
+        });
+    }
+    let bound = value.getattr("bound")?;
+    let aggregate = value.getattr("aggregate")?;
+    let registers: u16 = value.getattr("registers")?.extract()?;
+    let head = Head::new(&args, registers);
+    Ok(RulePlan {
+        name: value.getattr("name")?.extract()?,
+        head: value.getattr("head")?.extract()?,
+        registers: usize::from(registers) + head.computed.len(),
+        each_tick: value.getattr("each_tick")?.extract()?,
+        full: read_steps(&value.getattr("full")?, &args, interner)?,
+        deltas,
+        bound: match bound.is_none() {
+            true => None,
+            false => Some(BoundPlan {
+                width: bound.getattr("width")?.extract()?,
+                register: bound.getattr("register")?.extract()?,
+                steps: read_steps(&bound.getattr("steps")?, &args, interner)?,
+            }),
+        },
+        aggregate: match aggregate.is_none() {
+            true => None,
+            false => Some(read_aggregate(&aggregate)?),
+        },
+        reads: value.getattr("reads")?.extract()?,
+        copies: value.getattr("copies")?.extract()?,
+        args: head,
+    })
+}
+
+fn read_facts(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<FactsPlan> {
+    let mut rows = Vec::new();
+    for row in list(&value.getattr("rows")?)? {
+        for item in list(&row)? {
+            rows.push(constant(&item, interner)?);
+        }
+    }
+    Ok(FactsPlan {
+        relation: value.getattr("relation")?.extract()?,
+        rows,
+        at: value.getattr("at")?.extract()?,
+        table: value.getattr("table")?.extract()?,
+        durable: value.getattr("durable")?.extract()?,
+        roster: value.getattr("roster")?.extract()?,
+    })
+}
+
+/// Read a `bloomish.runtime.plan.planner.Plan`.
+pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> {
+    let each = |name: &str| list(&value.getattr(name)?);
+    let mut relations = Vec::new();
+    for relation in each("relations")? {
+        relations.push(read_relation(&relation, interner)?);
+    }
+    let mut rules = Vec::new();
+    for rule in each("rules")? {
+        rules.push(read_rule(&rule, interner)?);
+    }
+    let mut facts = Vec::new();
+    for fact in each("facts")? {
+        facts.push(read_facts(&fact, interner)?);
+    }
+    Ok(Plan {
+        relations,
+        rules,
+        facts,
+        strata: value.getattr("strata")?.extract()?,
+        tables: value.getattr("tables")?.extract()?,
+        staged: value.getattr("staged")?.extract()?,
+        sends: value.getattr("sends")?.extract()?,
+        outputs: value.getattr("outputs")?.extract()?,
+        arrivals: value.getattr("arrivals")?.extract()?,
+        contents: value.getattr("contents")?.extract()?,
+        last_time: value.getattr("last_time")?.extract()?,
+    })
+}

@@ -1,0 +1,254 @@
+//! A join plan: its steps, which indexes it reads, and which registers each step has to pass on.
+
+use crate::plan::expr::Expr;
+use crate::values::lattice::Type;
+use crate::values::word::Word;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Operand {
+    Reg(u16),
+    Const(Word),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Access {
+    Scan,
+    /// The changed rows that drive the run.
+    Delta,
+    /// Look up by the columns that identify a row.
+    Primary,
+    /// Look up in the index of this number.
+    Index(usize),
+}
+
+/// A positive or negated atom.
+#[derive(Clone, Debug)]
+pub struct Atom {
+    /// The atom's position in the body of the rule.
+    pub literal: u16,
+    pub relation: usize,
+    /// Set if the relation belongs to the stratum that is being computed.
+    pub same: bool,
+    /// Set if only rows older than the head may support it, as in recursive views.
+    pub ordered: bool,
+    pub access: Access,
+    pub columns: Box<[u16]>,
+    pub key: Box<[Operand]>,
+    pub binds: Box<[(u16, u16)]>,
+    pub checks: Box<[(u16, Operand)]>,
+    pub equal: Box<[(u16, u16)]>,
+    /// The registers of earlier steps that later steps or the head still read.
+    pub carried: Box<[u16]>,
+    pub order: Option<Order>,
+}
+
+/// Lets an atom read its index in the order of a column, and leave out rows.
+#[derive(Clone, Debug)]
+pub struct Order {
+    pub column: u16,
+    pub descending: bool,
+    /// Stop when the rows so far have derived this many head rows. 0 means never.
+    pub first: usize,
+    /// Later steps drop the rows whose column is below or above these.
+    pub least: Option<Operand>,
+    pub most: Option<Operand>,
+}
+
+#[derive(Clone, Debug)]
+#[repr(u8)] // a plain tag is quicker to test
+pub enum Step {
+    Rows(Atom),
+    Absent(Atom),
+    Test {
+        test: Expr,
+        uses: Box<[u16]>,
+    },
+    /// Compare a register with the value of an expression.
+    Same {
+        reg: u16,
+        value: Expr,
+        type_: Option<Type>,
+        uses: Box<[u16]>,
+    },
+    Let {
+        reg: u16,
+        value: Expr,
+        type_: Option<Type>,
+        uses: Box<[u16]>,
+    },
+    Each(Each),
+}
+
+/// The elements of a set or a tuple. Each of them has `count` parts.
+#[derive(Clone, Debug)]
+pub struct Each {
+    pub source: Expr,
+    pub count: usize,
+    pub binds: Box<[(u16, u16)]>,
+    pub same: Box<[(u16, Operand)]>,
+    pub equal: Box<[(u16, Word)]>,
+    pub uses: Box<[u16]>,
+    /// As for an atom.
+    pub carried: Box<[u16]>,
+}
+
+#[derive(Clone, Debug)]
+pub struct HeadArg {
+    pub value: Expr,
+    /// Set if a bottom in this column means that nothing is known yet. No row is then derived.
+    pub known: bool,
+}
+
+/// A column of a head that no step has a register for.
+pub struct Computed {
+    pub arg: HeadArg,
+    /// The register that takes the value.
+    pub reg: u16,
+    /// The register that the value depends on, if there is only one.
+    pub source: Option<u16>,
+}
+
+/// The columns of a head, as registers.
+pub struct Head {
+    pub regs: Vec<u16>,
+    pub computed: Vec<Computed>,
+}
+
+/// An index that a plan reads.
+pub struct UsedIndex {
+    pub relation: usize,
+    pub slot: usize,
+    pub columns: Box<[u16]>,
+    /// The column in whose order the plan reads it.
+    pub order: Option<u16>,
+}
+
+/// A join plan.
+pub struct Steps {
+    steps: Vec<Step>,
+    pub indexes: Vec<UsedIndex>,
+    /// Set if the plan reads relations of its own stratum.
+    pub recursive: bool,
+    /// Set if the head can have values that are in none of the rows.
+    pub computes: bool,
+}
+
+impl std::ops::Deref for Steps {
+    type Target = [Step];
+
+    fn deref(&self) -> &[Step] {
+        &self.steps
+    }
+}
+
+impl Steps {
+    pub fn new(mut steps: Vec<Step>, head: &[HeadArg]) -> Steps {
+        keep_needed_registers(&mut steps, head);
+        let mut indexes = Vec::new();
+        let mut recursive = false;
+        for step in &steps {
+            let (Step::Rows(atom) | Step::Absent(atom)) = step else {
+                continue;
+            };
+            if let Access::Index(slot) = atom.access {
+                let columns = atom.columns.clone();
+                let order = atom.order.as_ref().map(|order| order.column);
+                indexes.push(UsedIndex { relation: atom.relation, slot, columns, order });
+            }
+            let rows = matches!(step, Step::Rows(_));
+            recursive |= rows && atom.same && atom.access != Access::Delta;
+        }
+        let is_given =
+            |arg: &HeadArg| matches!(arg.value, Expr::Reg(_) | Expr::Here | Expr::Const(_));
+        let computes = !head.iter().all(is_given)
+            || steps.iter().any(|step| matches!(step, Step::Let { .. } | Step::Each(_)));
+        Steps { steps, indexes, recursive, computes }
+    }
+}
+
+/// Let each atom bind only what is read later, and note what must pass it.
+fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
+    let mut needed = Vec::new();
+    head.iter().for_each(|arg| arg.value.reads(&mut needed));
+    for step in steps.iter_mut().rev() {
+        if let Step::Rows(atom) = step {
+            atom.binds =
+                atom.binds.iter().filter(|bind| needed.contains(&bind.1)).copied().collect();
+        }
+        let binds = step.binds();
+        needed.retain(|reg| !binds.contains(reg));
+        needed.sort_unstable();
+        needed.dedup();
+        match step {
+            Step::Rows(atom) | Step::Absent(atom) => {
+                atom.carried = needed[..].into();
+                needed.extend(atom.operands().filter_map(Operand::register));
+                let bounds = atom.order.iter().flat_map(|order| [order.least, order.most]);
+                needed.extend(bounds.flatten().filter_map(Operand::register));
+            }
+            Step::Each(each) => {
+                each.carried = needed[..].into();
+                let same = each.same.iter().filter_map(|pair| pair.1.register());
+                needed.extend(same.filter(|reg| !binds.contains(reg)));
+                each.source.reads(&mut needed);
+            }
+            Step::Same { reg, value, .. } => {
+                needed.push(*reg);
+                value.reads(&mut needed);
+            }
+            Step::Test { test: value, .. } | Step::Let { value, .. } => value.reads(&mut needed),
+        }
+    }
+}
+
+impl Operand {
+    fn register(self) -> Option<u16> {
+        match self {
+            Operand::Reg(reg) => Some(reg),
+            Operand::Const(_) => None,
+        }
+    }
+}
+
+impl Atom {
+    /// Return the values that the atom's rows must have.
+    pub fn operands(&self) -> impl Iterator<Item = Operand> + '_ {
+        self.key.iter().copied().chain(self.checks.iter().map(|check| check.1))
+    }
+}
+
+impl Step {
+    /// Return the registers that the step gives values.
+    pub fn binds(&self) -> Vec<u16> {
+        match self {
+            Step::Rows(atom) => atom.binds.iter().map(|bind| bind.1).collect(),
+            Step::Each(each) => each.binds.iter().map(|bind| bind.1).collect(),
+            Step::Let { reg, .. } => vec![*reg],
+            Step::Absent(_) | Step::Test { .. } | Step::Same { .. } => Vec::new(),
+        }
+    }
+}
+
+impl Head {
+    /// Return the head with these columns. Registers from `free` on are not used by any step.
+    pub fn new(args: &[HeadArg], free: u16) -> Head {
+        let mut head = Head { regs: Vec::new(), computed: Vec::new() };
+        for arg in args {
+            if let Expr::Reg(reg) = arg.value {
+                head.regs.push(reg);
+            } else {
+                let reg = free + head.computed.len() as u16;
+                head.regs.push(reg);
+                let mut reads = Vec::new();
+                arg.value.reads(&mut reads);
+                let source = reads.first().copied().filter(|_| reads.len() == 1);
+                head.computed.push(Computed { arg: arg.clone(), reg, source });
+            }
+        }
+        head
+    }
+
+    pub fn len(&self) -> usize {
+        self.regs.len()
+    }
+}

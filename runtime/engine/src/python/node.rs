@@ -1,0 +1,723 @@
+//! The Python class: the state of one node behind the `Evaluator` interface.
+//!
+//! Unusual cases go to Python: values that must be converted, frames with anything irregular in
+//! them, and the exceptions.
+
+use crate::execution::env::Externals;
+use crate::execution::exec::Fail;
+use crate::execution::limits::Limits;
+use crate::maintenance::engine::{fault, Engine};
+use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
+use crate::plan::read::read_plan;
+use crate::python::questions::Taker;
+use crate::relations::relation::Relation;
+use crate::relations::select::{Selection, Test};
+use crate::values::convert::{from_python, quick, row_to_python, to_python};
+use crate::values::interner::Interner;
+use crate::values::lattice::Type;
+use crate::values::wire::{self, Frames, Reader, Writer};
+use crate::values::word::{same_words, Mixer, Word};
+use hashbrown::HashMap;
+use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
+use pyo3::prelude::*;
+use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyTuple};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A snapshot for Python. It keeps the node alive whose values it refers to.
+#[pyclass(frozen)]
+pub struct State {
+    snapshot: Arc<Snapshot>,
+    node: Py<Node>,
+}
+
+/// A selection for Python: an iterator of lists of rows, each of which takes about `patience`.
+#[pyclass]
+pub struct Selected {
+    selection: Selection,
+    patience: Duration,
+    node: Py<Node>,
+}
+
+#[pymethods]
+impl Selected {
+    fn __iter__(slf: PyRef<'_, Self>) -> PyRef<'_, Self> {
+        slf
+    }
+
+    fn __next__<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Rows<'py>>> {
+        if self.selection.is_done() {
+            return Ok(None);
+        }
+        let interner = &self.node.borrow(py).engine.interner;
+        let (rows, begun) = (PyList::empty(py), Instant::now());
+        for count in 1.. {
+            let row = self.selection.advance(interner);
+            let looks = row.is_some() || count % 256 == 0; // a single row may be very long
+            if let Some(row) = row {
+                rows.append(row_to_python(py, interner, row)?)?;
+            }
+            if self.selection.is_done() || looks && begun.elapsed() >= self.patience {
+                break;
+            }
+        }
+        Ok(Some(rows))
+    }
+}
+
+#[pyclass(subclass)]
+pub struct Node {
+    engine: Engine,
+    address: String,
+    here: Word,
+    /// `conform(collection, rows) -> rows`. It raises `RowRefused`.
+    conform: Py<PyAny>,
+    /// `odd_frame(node, bytes) -> Received`: the full decoder, for frames that the fast one does
+    /// not take.
+    odd_frame: Py<PyAny>,
+    /// Classes of `bloomish.runtime.evaluator`.
+    tick_class: Py<PyAny>,
+    series_class: Py<PyAny>,
+    received_class: Py<PyAny>,
+    /// `failed(rule, rows, message) -> TickFailed`.
+    failed: Py<PyAny>,
+    /// The send plans, sorted by the channel's name on the network.
+    wires: Vec<usize>,
+}
+
+type Rows<'py> = Bound<'py, PyList>;
+
+impl Node {
+    fn arrival(&self, collection: &str) -> Option<usize> {
+        let arrivals = &self.engine.plan.arrivals;
+        arrivals.iter().position(|spec| spec.name == collection)
+    }
+
+    fn rows_out<'py>(&self, py: Python<'py>, rows: &[Vec<Word>]) -> PyResult<Rows<'py>> {
+        let mut list = Vec::with_capacity(rows.len());
+        for row in rows {
+            list.push(row_to_python(py, &self.engine.interner, row)?);
+        }
+        PyList::new(py, list)
+    }
+
+    /// Return rows, by the name of their output.
+    fn shown<'py>(&self, py: Python<'py>, shown: &Shown) -> PyResult<Bound<'py, PyDict>> {
+        let dict = PyDict::new(py);
+        for (output, rows) in shown {
+            dict.set_item(&self.engine.plan.outputs[*output].name, self.rows_out(py, rows)?)?;
+        }
+        Ok(dict)
+    }
+
+    /// Return the changes of durable tables since the last call.
+    fn durable<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
+        let dict = PyDict::new(py);
+        for (table, removed, added) in self.engine.take_durable() {
+            let pair = (self.rows_out(py, &removed)?, self.rows_out(py, &added)?);
+            dict.set_item(&self.engine.plan.tables[table].name, pair)?;
+        }
+        Ok(dict)
+    }
+
+    /// Return the same changes as bytes, which a store can write unread.
+    fn packed<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
+        let dict = PyDict::new(py);
+        for (table, removed, added) in self.engine.take_durable() {
+            let mut pair = Vec::new();
+            wire::put_array(&mut pair, 2);
+            for rows in [removed, added] {
+                wire::put_array(&mut pair, rows.len());
+                for row in rows {
+                    wire::put_exact_row(&mut pair, &self.engine.interner, &row);
+                }
+            }
+            dict.set_item(&self.engine.plan.tables[table].name, PyBytes::new(py, &pair))?;
+        }
+        Ok(dict)
+    }
+
+    fn show<'py>(
+        &self,
+        py: Python<'py>,
+        outcome: &Outcome,
+        durable: Bound<'py, PyDict>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        self.tick_class.bind(py).call1((
+            outcome.number,
+            outcome.again,
+            self.shown(py, &outcome.events)?,
+            self.shown(py, &outcome.added)?,
+            self.shown(py, &outcome.removed)?,
+            durable,
+            outcome.rows_in,
+            outcome.rows_out,
+        ))
+    }
+
+    fn failure<'py>(&self, py: Python<'py>, fail: &Fail) -> PyResult<Bound<'py, PyAny>> {
+        let plan = &self.engine.plan;
+        let mut rows = Vec::new();
+        for (relation, row) in &fail.rows {
+            let row = row_to_python(py, &self.engine.interner, row)?;
+            rows.push((plan.relations[*relation].name.clone(), row));
+        }
+        let rule = fault(plan, &fail.origins);
+        self.failed.bind(py).call1((rule, rows, &fail.message))
+    }
+
+    /// Convert rows that have the right types already. Return `None` if some value must be
+    /// converted.
+    fn quick_rows(
+        engine: &mut Engine,
+        place: usize,
+        rows: &Bound<'_, PyAny>,
+    ) -> PyResult<Option<Vec<Word>>> {
+        let plan = Arc::clone(&engine.plan);
+        let types = &plan.relations[plan.arrivals[place].relation].types;
+        let mut words = Vec::new();
+        if let Ok(list) = rows.cast::<PyList>() {
+            words.reserve(list.len() * types.len());
+            for row in list {
+                if !quick_row(&mut engine.interner, &row, types, &mut words) {
+                    return Ok(None);
+                }
+            }
+        } else {
+            for row in rows.try_iter()? {
+                if !quick_row(&mut engine.interner, &row?, types, &mut words) {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(words))
+    }
+
+    fn words_of(&mut self, rows: &Bound<'_, PyAny>, arity: usize) -> PyResult<Vec<Word>> {
+        let mut words = Vec::new();
+        for row in rows.try_iter()? {
+            let before = words.len();
+            for item in row?.try_iter()? {
+                let word = from_python(&mut self.engine.interner, &item?);
+                words.push(word.map_err(PyValueError::new_err)?);
+            }
+            if words.len() - before != arity {
+                return Err(PyValueError::new_err("a row has the wrong number of columns"));
+            }
+        }
+        Ok(words)
+    }
+
+    /// Convert arrivals, given as (collection, row), to words for each arrival plan.
+    fn given(&mut self, arrivals: &Bound<'_, PyAny>) -> PyResult<Vec<Vec<Word>>> {
+        let py = arrivals.py();
+        let mut all = vec![Vec::new(); self.engine.arrivals.len()];
+        for arrival in arrivals.try_iter()? {
+            let (collection, row): (String, Bound<'_, PyAny>) = arrival?.extract()?;
+            let rows = self.conform.bind(py).call1((&collection, (row,)))?;
+            let place =
+                self.arrival(&collection).ok_or_else(|| PyKeyError::new_err(collection.clone()))?;
+            let arity = self.engine.plan.relations[self.engine.plan.arrivals[place].relation].arity;
+            all[place].extend(self.words_of(&rows, arity)?);
+        }
+        Ok(all)
+    }
+
+    fn sorted(&self, relation: &Relation, mut ids: Vec<u32>) -> Vec<u32> {
+        ids.sort_by(|&a, &b| self.engine.interner.cmp_rows(relation.row(a), relation.row(b)));
+        ids
+    }
+
+    /// Return the queue grouped by destination: (destination, send plan, sorted rows).
+    fn runs(&self) -> Vec<(Word, usize, Vec<&[Word]>)> {
+        let Engine { plan, interner, queue, .. } = &self.engine;
+        let mut runs = Vec::new();
+        for &place in self.wires.iter().filter(|&&place| !queue[place].is_empty()) {
+            let arity = plan.relations[plan.sends[place].channel].arity;
+            let mut by_peer: HashMap<Word, Vec<&[Word]>, Mixer> = HashMap::default();
+            for row in queue[place].chunks_exact(arity) {
+                by_peer.entry(row[0]).or_default().push(row);
+            }
+            for (to, mut rows) in by_peer {
+                let order = |a: &&[Word], b: &&[Word]| interner.cmp_rows(&a[1..], &b[1..]);
+                if !rows.is_sorted_by(|a, b| order(a, b).is_lt()) {
+                    rows.sort_unstable_by(order);
+                    rows.dedup_by(|a, b| same_words(a, b));
+                }
+                runs.push((to, place, rows));
+            }
+        }
+        runs.sort_by(|a, b| interner.cmp(a.0, b.0));
+        runs
+    }
+
+    fn clear_queue(&mut self) {
+        self.engine.queue.iter_mut().for_each(recycle);
+    }
+
+    /// Read a frame that is regular throughout. Return the number of rows and the sender, or
+    /// `None`.
+    fn take_frame(&mut self, frame: &[u8]) -> Option<(usize, String)> {
+        if frame.len() > wire::LARGEST {
+            return None;
+        }
+        let plan = Arc::clone(&self.engine.plan);
+        let engine = &mut self.engine;
+        let marks: Vec<usize> = engine.arrivals.iter().map(Vec::len).collect();
+        let mut reader = Reader::new(frame);
+        let mut read = || -> Result<(usize, String), wire::Odd> {
+            if reader.array()? != 3 || reader.int()? != i64::from(wire::VERSION) {
+                return Err(wire::Odd);
+            }
+            let sender = reader.str()?.to_string();
+            let mut count = 0;
+            for _ in 0..reader.map()? {
+                let name = reader.str()?;
+                let place = plan
+                    .arrivals
+                    .iter()
+                    .position(|spec| spec.wire.as_deref() == Some(name))
+                    .ok_or(wire::Odd)?;
+                let types = &plan.relations[plan.arrivals[place].relation].types;
+                let rows = reader.array()?;
+                let mut last_row = vec![None; types.len()];
+                for _ in 0..rows {
+                    if reader.array()? != types.len() {
+                        return Err(wire::Odd);
+                    }
+                    let start = engine.arrivals[place].len();
+                    for (type_, last) in types.iter().zip(&mut last_row) {
+                        let word = reader.unless_repeated(last, |reader| {
+                            let word = reader.value(&mut engine.interner, type_)?;
+                            engine.normal(word, type_).ok_or(wire::Odd)
+                        })?;
+                        engine.arrivals[place].push(word);
+                    }
+                    if engine.arrivals[place][start] != self.here {
+                        return Err(wire::Odd);
+                    }
+                }
+                count += rows;
+            }
+            if !reader.at_end() {
+                return Err(wire::Odd);
+            }
+            Ok((count, sender))
+        };
+        let taken = read().ok();
+        if taken.is_none() {
+            for (rows, mark) in engine.arrivals.iter_mut().zip(marks) {
+                rows.truncate(mark);
+            }
+        }
+        taken
+    }
+}
+
+/// Append a row that has the right types already. Return false if some value must be converted.
+fn quick_row(
+    interner: &mut Interner,
+    row: &Bound<'_, PyAny>,
+    types: &[Type],
+    words: &mut Vec<Word>,
+) -> bool {
+    let Ok(row) = row.cast::<PyTuple>() else {
+        return false;
+    };
+    row.len() == types.len()
+        && row.iter_borrowed().zip(types).all(|(item, type_)| {
+            let word = quick(interner, &item, type_);
+            words.extend(word);
+            word.is_some()
+        })
+}
+
+#[pymethods]
+impl Node {
+    #[new]
+    #[allow(clippy::too_many_arguments)]
+    fn new(
+        plan: &Bound<'_, PyAny>,
+        address: String,
+        functions: Vec<Py<PyAny>>,
+        merges: Vec<Py<PyAny>>,
+        misfit: Py<PyAny>,
+        priority: Py<PyAny>,
+        conform: Py<PyAny>,
+        odd_frame: Py<PyAny>,
+        tick_class: Py<PyAny>,
+        series_class: Py<PyAny>,
+        received_class: Py<PyAny>,
+        failed: Py<PyAny>,
+    ) -> PyResult<Node> {
+        let limits = Limits::read(plan.py())?;
+        let mut interner = Interner::default();
+        let plan = read_plan(plan, &mut interner)?;
+        let here = interner.str(&address);
+        interner.pin(here);
+        let mut wires: Vec<usize> = (0..plan.sends.len()).collect();
+        wires.sort_by(|&a, &b| plan.sends[a].wire.cmp(&plan.sends[b].wire));
+        let externals = Externals { functions, merges, misfit, priority, limits };
+        Ok(Node {
+            engine: Engine::new(plan, interner, externals, here),
+            address,
+            here,
+            conform,
+            odd_frame,
+            tick_class,
+            series_class,
+            received_class,
+            failed,
+            wires,
+        })
+    }
+
+    fn insert(&mut self, collection: &str, rows: &Bound<'_, PyAny>) -> PyResult<()> {
+        let Some(place) = self.arrival(collection) else {
+            self.conform.bind(rows.py()).call1((collection, rows))?;
+            return Err(PyKeyError::new_err(collection.to_string()));
+        };
+        if let Some(words) = Node::quick_rows(&mut self.engine, place, rows)? {
+            self.engine.arrivals[place].extend_from_slice(&words);
+            return Ok(());
+        }
+        let rows = self.conform.bind(rows.py()).call1((collection, rows))?;
+        self.insert_conformed(collection, &rows)
+    }
+
+    /// Insert rows that are in the form of their columns already.
+    fn insert_conformed(&mut self, collection: &str, rows: &Bound<'_, PyAny>) -> PyResult<()> {
+        let place =
+            self.arrival(collection).ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
+        let arity = self.engine.plan.relations[self.engine.plan.arrivals[place].relation].arity;
+        let words = self.words_of(rows, arity)?;
+        self.engine.arrivals[place].extend_from_slice(&words);
+        Ok(())
+    }
+
+    /// Insert the rows of a file of ints, one row per line. Return how many there are.
+    fn insert_file(&mut self, collection: &str, path: &str, separator: &str) -> PyResult<usize> {
+        let place =
+            self.arrival(collection).ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
+        let text = std::fs::read_to_string(path)?;
+        let arity = self.engine.plan.relations[self.engine.plan.arrivals[place].relation].arity;
+        let mut words = Vec::new();
+        let mut count = 0;
+        for line in text.lines() {
+            let before = words.len();
+            for field in line.split(separator) {
+                let int: i64 = field
+                    .trim()
+                    .parse()
+                    .map_err(|_| PyValueError::new_err(format!("{path}: {line:?} is not ints")))?;
+                words.push(self.engine.interner.int(int));
+            }
+            if words.len() - before != arity {
+                let message = format!("{path}: {line:?} has not {arity} fields");
+                return Err(PyValueError::new_err(message));
+            }
+            count += 1;
+        }
+        self.engine.arrivals[place].extend_from_slice(&words);
+        Ok(count)
+    }
+
+    fn receive<'py>(slf: Bound<'py, Node>, frame: &[u8]) -> PyResult<Bound<'py, PyAny>> {
+        let py = slf.py();
+        let taken = slf.borrow_mut().take_frame(frame);
+        match taken {
+            Some((rows, sender)) => {
+                let class = slf.borrow().received_class.clone_ref(py);
+                class.bind(py).call1((rows, PyTuple::empty(py), sender))
+            }
+            None => {
+                let odd_frame = slf.borrow().odd_frame.clone_ref(py);
+                odd_frame.bind(py).call1((slf, PyBytes::new(py, frame)))
+            }
+        }
+    }
+
+    #[pyo3(signature = (now = 0.0))]
+    fn tick<'py>(&mut self, py: Python<'py>, now: f64) -> PyResult<Bound<'py, PyAny>> {
+        self.engine.sweep();
+        match self.engine.tick(py, now) {
+            Ok(outcome) => {
+                let durable = self.durable(py)?;
+                self.show(py, &outcome, durable)
+            }
+            Err(fail) => Err(PyErr::from_value(self.failure(py, &fail)?)),
+        }
+    }
+
+    #[pyo3(signature = (now, limit, patience))]
+    fn series<'py>(
+        &mut self,
+        py: Python<'py>,
+        now: f64,
+        limit: usize,
+        patience: f64,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
+        self.engine.sweep();
+        match self.engine.run(py, now, limit, patience) {
+            Ok(series) => {
+                let mut shown = Vec::with_capacity(series.shown.len());
+                for outcome in &series.shown {
+                    shown.push(self.show(py, outcome, PyDict::new(py))?);
+                }
+                let packed = self.packed(py)?;
+                self.series_class.bind(py).call1((
+                    self.engine.number,
+                    series.again,
+                    series.rows_in,
+                    series.rows_out,
+                    series.ticks,
+                    shown,
+                    packed,
+                ))
+            }
+            Err(fail) => Err(PyErr::from_value(self.failure(py, &fail)?)),
+        }
+    }
+
+    fn probe<'py>(
+        &mut self,
+        py: Python<'py>,
+        now: f64,
+        arrivals: &Bound<'py, PyAny>,
+    ) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let given = self.given(arrivals)?;
+        match self.engine.probe(py, now, &given) {
+            Some(fail) => self.failure(py, &fail).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Return the arrivals as (collection, row), sorted.
+    fn arrivals<'py>(&self, py: Python<'py>) -> PyResult<Vec<(String, Bound<'py, PyTuple>)>> {
+        let plan = &self.engine.plan;
+        let interner = &self.engine.interner;
+        let mut order: Vec<usize> = (0..plan.arrivals.len()).collect();
+        order.sort_by(|&a, &b| plan.arrivals[a].name.cmp(&plan.arrivals[b].name));
+        let mut found = Vec::new();
+        for place in order {
+            let spec = &plan.arrivals[place];
+            let arity = plan.relations[spec.relation].arity.max(1);
+            let mut rows: Vec<&[Word]> = self.engine.arrivals[place].chunks_exact(arity).collect();
+            rows.sort_unstable_by(|a, b| interner.cmp_rows(a, b));
+            rows.dedup();
+            for row in rows {
+                found.push((spec.name.clone(), row_to_python(py, interner, row)?));
+            }
+        }
+        Ok(found)
+    }
+
+    fn set_arrivals(&mut self, arrivals: &Bound<'_, PyAny>) -> PyResult<()> {
+        self.engine.arrivals = self.given(arrivals)?;
+        Ok(())
+    }
+
+    #[pyo3(signature = (limit = 1 << 20))]
+    fn frames<'py>(
+        &mut self,
+        py: Python<'py>,
+        limit: usize,
+    ) -> PyResult<Vec<(Bound<'py, PyAny>, Bound<'py, PyBytes>)>> {
+        let mut found = Vec::new();
+        if self.engine.queue.iter().all(|queue| queue.is_empty()) {
+            return Ok(found);
+        }
+        let mut writer = Writer::new(&self.engine.interner);
+        for peer in self.runs().chunk_by(|a, b| a.0 == b.0) {
+            let mut frames = Frames::new(&self.address, limit);
+            for (_, place, rows) in peer {
+                let wire = &self.engine.plan.sends[*place].wire;
+                for (nth, row) in rows.iter().enumerate() {
+                    frames.row(wire, nth == 0, writer.row(row));
+                }
+            }
+            frames.flush();
+            let name = to_python(py, &self.engine.interner, peer[0].0)?;
+            for frame in frames.done {
+                found.push((name.clone(), PyBytes::new(py, &frame)));
+            }
+        }
+        self.clear_queue();
+        Ok(found)
+    }
+
+    #[allow(clippy::type_complexity)]
+    fn sends<'py>(
+        &mut self,
+        py: Python<'py>,
+    ) -> PyResult<Vec<(Bound<'py, PyAny>, String, Bound<'py, PyTuple>)>> {
+        let mut found = Vec::new();
+        for (peer, place, rows) in self.runs() {
+            let peer = to_python(py, &self.engine.interner, peer)?;
+            for row in rows {
+                let row = row_to_python(py, &self.engine.interner, row)?;
+                let wire = self.engine.plan.sends[place].wire.clone();
+                found.push((peer.clone(), wire, row));
+            }
+        }
+        self.clear_queue();
+        Ok(found)
+    }
+
+    fn resend(&mut self) -> usize {
+        self.engine.resend()
+    }
+
+    fn resend_stood(&mut self) -> (usize, usize) {
+        self.engine.resend_stood()
+    }
+
+    /// Let a tick ask for another one if one of these collections has rows.
+    fn wake_after(&mut self, collections: Vec<String>) {
+        let contents = self.engine.plan.contents.iter();
+        let named = contents.filter(|(name, _)| collections.contains(name));
+        self.engine.waking = named.map(|(_, relation)| *relation).collect();
+    }
+
+    /// Take the questions with which these frames of a client begin: see `Taker`.
+    fn take_questions(
+        &mut self,
+        buffer: &Bound<'_, PyByteArray>,
+        span: (usize, usize),
+        taker: Taker<'_>,
+    ) -> PyResult<(usize, i64)> {
+        // SAFETY: the buffer belongs to one connection, which reads nothing until this returns.
+        let frames = unsafe { buffer.as_bytes() }.get(span.0..span.1).unwrap_or_default();
+        taker.take(&mut self.engine, frames)
+    }
+
+    fn keep_to_itself(&mut self) {
+        self.engine.keep_to_itself();
+    }
+
+    fn hide(&mut self, outputs: &Bound<'_, PyAny>) -> PyResult<()> {
+        let names = self.engine.plan.outputs.iter().map(|output| &output.name);
+        self.engine.hidden = names.map(|name| outputs.contains(name)).collect::<PyResult<_>>()?;
+        Ok(())
+    }
+
+    fn contents<'py>(&self, py: Python<'py>, collection: &str) -> PyResult<Rows<'py>> {
+        let contents = &self.engine.plan.contents;
+        let Some((_, relation)) = contents.iter().find(|(name, _)| name == collection) else {
+            let message = format!("no collection {collection:?}");
+            return Err(PyKeyError::new_err(message));
+        };
+        let relation = &self.engine.relations[*relation];
+        let mut rows = Vec::with_capacity(relation.live());
+        for id in self.sorted(relation, relation.ids().collect()) {
+            rows.push(row_to_python(py, &self.engine.interner, relation.row(id))?);
+        }
+        PyList::new(py, rows)
+    }
+
+    /// Begin a selection, unless that is more than `work`. Also return the work that is left.
+    fn select(
+        slf: Bound<'_, Node>,
+        collection: &str,
+        tests: Vec<(usize, [bool; 3], Bound<'_, PyAny>)>,
+        limit: Option<usize>,
+        mut work: isize,
+        patience: f64,
+    ) -> PyResult<Option<(Selected, isize)>> {
+        let engine = &mut slf.borrow_mut().engine;
+        let found = engine.plan.contents.iter().find(|(name, _)| name == collection);
+        let (_, place) = found.ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
+        let mut known = Vec::new();
+        for (column, holds, value) in tests {
+            let value = from_python(&mut engine.interner, &value).map_err(PyValueError::new_err)?;
+            known.push(Test { column, holds, value });
+        }
+        Ok(Selection::new(&engine.relations[*place], known, limit, &mut work).map(|selection| {
+            engine.selections.retain(|words| words.strong_count() > 0);
+            engine.selections.push(Arc::downgrade(&selection.words));
+            let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
+            (Selected { selection, patience, node: slf.clone().unbind() }, work)
+        }))
+    }
+
+    /// Return the number of rows of a collection.
+    fn count(&self, collection: &str) -> PyResult<usize> {
+        let contents = &self.engine.plan.contents;
+        let found = contents.iter().find(|(name, _)| name == collection);
+        found
+            .map(|(_, relation)| self.engine.relations[*relation].live())
+            .ok_or_else(|| PyKeyError::new_err(collection.to_string()))
+    }
+
+    /// Return the names of the rules that have derived something since this node was made.
+    fn fired(&self) -> Vec<&str> {
+        self.engine.fired().collect()
+    }
+
+    fn fingerprint<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+        PyBytes::new(py, &self.engine.fingerprint())
+    }
+
+    fn snapshot(slf: Bound<'_, Node>) -> State {
+        let snapshot = slf.borrow_mut().engine.snapshot();
+        State { snapshot, node: slf.unbind() }
+    }
+
+    fn restore(slf: Bound<'_, Node>, snapshot: &Bound<'_, State>) -> PyResult<()> {
+        let state = snapshot.get();
+        if state.node.is(&slf) {
+            slf.borrow_mut().engine.restore(&state.snapshot);
+            return Ok(());
+        }
+        let from = state.node.bind(slf.py()).borrow();
+        let mut node = slf.borrow_mut();
+        if from.engine.plan.relations.len() != node.engine.plan.relations.len() {
+            return Err(PyValueError::new_err("a snapshot of another program"));
+        }
+        node.engine.adopt(&state.snapshot, &from.engine.interner);
+        Ok(())
+    }
+
+    /// Load the rows of durable tables. `convert(table, rows)` gives rows the form of
+    /// their columns.
+    fn load(&mut self, tables: &Bound<'_, PyDict>, convert: &Bound<'_, PyAny>) -> PyResult<()> {
+        if self.engine.number > 0 {
+            return Err(PyRuntimeError::new_err("load comes before the first tick"));
+        }
+        let plan = Arc::clone(&self.engine.plan);
+        for (name, rows) in tables {
+            let name: String = name.extract()?;
+            let table = plan.tables.iter().find(|table| table.name == name);
+            let place = table.ok_or_else(|| PyKeyError::new_err(name.clone()))?.relation;
+            let types = &plan.relations[place].types;
+            let mut words = Vec::with_capacity(types.len());
+            for row in rows.try_iter()? {
+                let row = row?;
+                words.clear();
+                if !quick_row(&mut self.engine.interner, &row, types, &mut words) {
+                    words = self.words_of(&convert.call1((&name, (row,)))?, types.len())?;
+                }
+                let relation = &mut self.engine.relations[place];
+                if relation.insert(&words, 0).is_err_and(|there| relation.row(there) != words) {
+                    return Err(PyValueError::new_err(format!("two rows of {name} have one key")));
+                }
+            }
+            self.engine.relations[place].commit();
+        }
+        self.engine.loaded = true;
+        Ok(())
+    }
+
+    /// Return the number of the last tick.
+    #[getter]
+    fn number(&self) -> i64 {
+        self.engine.number
+    }
+
+    /// Return the number of interned values, for tests.
+    #[getter]
+    fn interned(&self) -> usize {
+        self.engine.interner.len()
+    }
+}

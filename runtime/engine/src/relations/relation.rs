@@ -1,0 +1,754 @@
+//! A relation: its rows in the order in which they came, a hash table that finds a row by its key,
+//! and indexes on the columns that plans ask for.
+//!
+//! Removing a row only marks it (`GONE`) until the tick is over, so that joins can still find what
+//! depended on it. [`Relation::commit`] then drops the marked rows. [`Relation::undo`] restores
+//! them instead, and drops the rows that came. Ids grow with time, which gives the rows of
+//! recursive views their age (see `maintain`).
+
+use crate::relations::index::Index;
+use crate::relations::lanes::{Lanes, LANES};
+use crate::relations::sorted::Sorted;
+use crate::relations::table::Table;
+use crate::values::word::{hash_words, same_words, unrolled, Word};
+use std::borrow::Cow;
+use std::hint::black_box;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Version numbers are unique in a process.
+static VERSIONS: AtomicU64 = AtomicU64::new(1);
+
+fn next_version() -> u64 {
+    VERSIONS.fetch_add(1, Ordering::Relaxed)
+}
+
+/// The row is not in the relation now.
+const GONE: u8 = 1;
+/// The row is also out of the hash table and the indexes, and only takes room.
+const DEAD: u8 = 2;
+/// The row left and came back within the tick, so nothing changed for others.
+const BACK: u8 = 4;
+
+/// How many rows are read ahead, before the first of them is used.
+const AHEAD: usize = LANES;
+/// A relation with fewer rows is probably in the processor's cache, which other processes use too.
+const CACHED: usize = 1 << 9;
+/// A list of about this size keeps its memory for the next tick.
+const KEPT_ROOM: usize = 1024;
+
+#[derive(Clone)]
+pub struct Relation {
+    pub arity: usize,
+    /// How many columns identify a row. Without a key, all of them do.
+    pub key: usize,
+    data: Vec<Word>,
+    state: Vec<u8>,
+    rank: Vec<u64>,
+    ranked: bool,
+    /// Who inserted each row, for the message about a key conflict.
+    origin: Vec<u32>,
+    sourced: bool,
+    table: Table,
+    indexes: Vec<Option<Index>>,
+    live: usize,
+    /// How many of the live rows came in this tick.
+    came: usize,
+    /// All rows below this id are dropped, as at the front of a queue.
+    first: u32,
+    /// Rows from this id on came in this tick.
+    start: u32,
+    removed: Vec<u32>,
+    backs: Vec<u32>,
+    /// Changes whenever the content does, so that snapshots can share copies.
+    pub version: u64,
+}
+
+impl Relation {
+    pub fn new(arity: usize, key: usize, ranked: bool, sourced: bool, indexes: usize) -> Relation {
+        Relation {
+            arity,
+            key,
+            data: Vec::new(),
+            state: Vec::new(),
+            rank: Vec::new(),
+            ranked,
+            origin: Vec::new(),
+            sourced,
+            table: Table::default(),
+            indexes: vec![None; indexes],
+            live: 0,
+            came: 0,
+            first: 0,
+            start: 0,
+            removed: Vec::new(),
+            backs: Vec::new(),
+            version: next_version(),
+        }
+    }
+
+    /// Return a copy of the live rows, with the words of another interner.
+    pub fn translated(&self, words: &mut dyn FnMut(&[Word]) -> Vec<Word>) -> Relation {
+        let indexes = self.indexes.len();
+        let mut other = Relation::new(self.arity, self.key, self.ranked, self.sourced, indexes);
+        for id in self.ids() {
+            let row = words(self.row(id));
+            if let (Ok(new), true) = (other.insert(&row, self.rank(id)), self.sourced) {
+                other.set_origin(new, self.origin(id));
+            }
+        }
+        other.commit();
+        other
+    }
+
+    #[inline(always)]
+    pub fn row(&self, id: u32) -> &[Word] {
+        &self.data[id as usize * self.arity..][..self.arity]
+    }
+
+    #[inline(always)]
+    pub fn len(&self) -> u32 {
+        self.state.len() as u32
+    }
+
+    pub fn live(&self) -> usize {
+        self.live
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.live == 0
+    }
+
+    /// Was it empty at the start of the tick?
+    pub fn was_empty(&self) -> bool {
+        self.live == self.came && self.removed.is_empty()
+    }
+
+    /// Is it in the state that `clear` leaves?
+    pub fn is_clear(&self) -> bool {
+        self.state.is_empty()
+    }
+
+    pub fn start(&self) -> u32 {
+        self.start
+    }
+
+    #[inline(always)]
+    pub fn alive(&self, id: u32) -> bool {
+        self.state[id as usize] & GONE == 0
+    }
+
+    /// Are all rows alive that an index leads to?
+    #[inline(always)]
+    pub fn whole(&self) -> bool {
+        self.removed.is_empty()
+    }
+
+    /// Is the row alive, or was it there at the start of the tick?
+    #[inline(always)]
+    pub fn known(&self, id: u32) -> bool {
+        self.state[id as usize] & DEAD == 0
+    }
+
+    /// Is the row there now, and was it there at the start of the tick?
+    pub fn kept(&self, id: u32) -> bool {
+        let state = self.state[id as usize];
+        state & GONE == 0 && (id < self.start || state & BACK != 0)
+    }
+
+    #[inline(always)]
+    pub fn rank(&self, id: u32) -> u64 {
+        if self.ranked {
+            self.rank[id as usize]
+        } else {
+            u64::from(id)
+        }
+    }
+
+    /// Return who inserted the row.
+    pub fn origin(&self, id: u32) -> u32 {
+        self.origin.get(id as usize).copied().unwrap_or(0)
+    }
+
+    pub fn set_origin(&mut self, id: u32, origin: u32) {
+        if self.sourced {
+            self.origin[id as usize] = origin;
+        }
+    }
+
+    /// Return a range that has the ids of all rows.
+    pub fn span(&self) -> Range<u32> {
+        self.first..self.len()
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = u32> + '_ {
+        self.span().filter(|&id| self.alive(id))
+    }
+
+    pub fn rows(&self) -> impl Iterator<Item = &[Word]> + '_ {
+        self.ids().map(|id| self.row(id))
+    }
+
+    /// Has this tick changed anything so far?
+    pub fn touched(&self) -> bool {
+        self.len() > self.start || !self.removed.is_empty()
+    }
+
+    /// Did all live rows come in this tick?
+    pub fn is_new(&self) -> bool {
+        self.live == self.came && self.backs.is_empty()
+    }
+
+    /// Return the ids of rows that this tick added. Rows that left and came back do not count.
+    pub fn added(&self) -> impl Iterator<Item = u32> + '_ {
+        (self.start..self.len()).filter(|&id| self.state[id as usize] == 0)
+    }
+
+    /// Return the ids of rows that this tick removed. Rows that came back do not count.
+    pub fn removed(&self) -> impl Iterator<Item = u32> + '_ {
+        self.removed.iter().copied().filter(|&id| self.state[id as usize] & BACK == 0)
+    }
+
+    pub fn has_added(&self) -> bool {
+        self.len() > self.start && self.added().next().is_some()
+    }
+
+    pub fn has_removed(&self) -> bool {
+        self.removed().next().is_some()
+    }
+
+    /// Return the ids of all rows that were removed, including those that came back.
+    pub fn removed_so_far(&self) -> &[u32] {
+        &self.removed
+    }
+
+    fn hash_of(&self, row: &[Word]) -> u64 {
+        hash_words(&row[..self.key])
+    }
+
+    /// Return the live row with this key. `key` may have further columns.
+    #[inline(always)]
+    pub fn find(&self, key: &[Word]) -> Option<u32> {
+        if self.is_empty() {
+            return None;
+        }
+        self.find_any_width(key)
+    }
+
+    fn find_any_width(&self, key: &[Word]) -> Option<u32> {
+        unrolled!(width = self.key, self.look_up(&key[..width]))
+    }
+
+    /// Return the live row with exactly this key.
+    #[inline(always)]
+    pub fn look_up(&self, key: &[Word]) -> Option<u32> {
+        self.table.find(hash_words(key), |id| {
+            same_words(&self.data[id as usize * self.arity..][..key.len()], key)
+                && (self.whole() || self.alive(id))
+        })
+    }
+
+    #[inline(always)]
+    pub fn find_exact(&self, row: &[Word]) -> Option<u32> {
+        self.find(row).filter(|&id| self.key == self.arity || same_words(self.row(id), row))
+    }
+
+    /// Return the rows with this key: the live one, and the one from the start of the tick.
+    pub fn find_known(&self, key: &[Word]) -> [Option<u32>; 2] {
+        let mut ids = [None; 2];
+        self.table.find(hash_words(key), |id| {
+            if same_words(&self.row(id)[..self.key], key) {
+                ids[usize::from(self.alive(id))] = Some(id);
+            }
+            false
+        });
+        ids
+    }
+
+    #[inline(always)]
+    pub fn contains(&self, row: &[Word]) -> bool {
+        self.find_exact(row).is_some()
+    }
+
+    pub fn reserve(&mut self, rows: usize) {
+        self.table.reserve(rows);
+    }
+
+    /// Insert a row. If one with the same key is there, return that one's id as the error.
+    pub fn insert(&mut self, row: &[Word], rank: u64) -> Result<u32, u32> {
+        debug_assert_eq!(row.len(), self.arity);
+        unrolled!(width = self.key, self.insert_by(&row[..width], row, rank))
+    }
+
+    /// Insert the rows whose keys are new. Return the others, unless they are there already.
+    pub fn insert_all(&mut self, rows: &[Word], rank: u64, origin: u32) -> Vec<Word> {
+        let (before, mut others) = (self.len(), Vec::new());
+        for rows in rows.chunks(AHEAD * self.arity) {
+            self.table.reserve(rows.len() / self.arity);
+            match (self.key, self.arity) {
+                (1, 1) => self.append(rows, 1, 1, &mut others),
+                (1, 2) => self.append(rows, 1, 2, &mut others),
+                (2, 2) => self.append(rows, 2, 2, &mut others),
+                (3, 3) => self.append(rows, 3, 3, &mut others),
+                (key, arity) => self.append(rows, key, arity, &mut others),
+            }
+        }
+        self.register(before, rank, origin);
+        others
+    }
+
+    /// Add rows to the words and the hash table. The compiler unrolls this for constant widths.
+    #[inline(always)]
+    fn append(&mut self, rows: &[Word], key: usize, arity: usize, others: &mut Vec<Word>) {
+        let count = rows.len() / arity;
+        let mut open = Lanes::first(count);
+        if self.is_large(None) {
+            open = open.without(self.there_at_sight(rows, key, arity));
+        }
+        let Relation { data, state, table, removed, .. } = self;
+        let mut next = (data.len() / arity) as u32;
+        for row in open.map(|nth| &rows[nth * arity..][..arity]) {
+            let known = |id: u32| &data[id as usize * arity..][..arity];
+            let is_gone = |id: u32| state.get(id as usize).is_some_and(|state| state & GONE != 0);
+            let has_key = |id| {
+                same_words(&known(id)[..key], &row[..key]) && (removed.is_empty() || !is_gone(id))
+            };
+            match table.find_or_insert(hash_words(&row[..key]), next, has_key) {
+                None => {
+                    data.extend_from_slice(row);
+                    next += 1;
+                }
+                Some(id) if same_words(&known(id)[key..], &row[key..]) => {}
+                Some(_) => others.extend_from_slice(row),
+            }
+        }
+    }
+
+    /// Return most of those rows that are there already. This reads ahead for the others, too.
+    #[inline(always)]
+    fn there_at_sight(&self, rows: &[Word], key: usize, arity: usize) -> Lanes {
+        let mut room = [0; AHEAD];
+        let ids = &mut room[..rows.len() / arity];
+        for (nth, id) in ids.iter_mut().enumerate() {
+            *id = hash_words(&rows[nth * arity..][..key]);
+        }
+        self.read_hashes_ahead(None, ids);
+        let mut there = Lanes::default();
+        for (nth, &id) in ids.iter().enumerate() {
+            let known = &self.data[id as usize * arity..][..arity];
+            let row = &rows[nth * arity..][..arity];
+            let difference = (0..arity).fold(0, |all, place| all | known[place] ^ row[place]);
+            // 0 may mean that nothing was found.
+            there.add_if((id != 0) & (difference == 0), nth);
+        }
+        // A row that was removed in this tick is still in the table.
+        match self.whole() {
+            true => there,
+            false => Lanes::default(),
+        }
+    }
+
+    /// Finish the insertion of the rows from this id on, which are in `data` already.
+    fn register(&mut self, from: u32, rank: u64, origin: u32) {
+        let rows = self.data.len() / self.arity;
+        self.state.resize(rows, 0);
+        if self.ranked {
+            self.rank.resize(rows, rank);
+        }
+        if self.sourced {
+            self.origin.resize(rows, origin);
+        }
+        self.live += rows - from as usize;
+        self.came += rows - from as usize;
+        for index in self.indexes.iter_mut().flatten() {
+            index.link_all(&self.data, self.arity, from..rows as u32);
+        }
+    }
+
+    /// Is it worthwhile to read rows ahead of their use, so that their cache misses overlap?
+    ///
+    /// The rows are found by their keys, or in an index.
+    pub fn is_large(&self, index: Option<usize>) -> bool {
+        match index {
+            Some(slot) => self.indexes[slot].as_ref().is_some_and(Index::is_large),
+            None => self.live >= CACHED,
+        }
+    }
+
+    /// Read ahead the rows that have the same keys as these.
+    pub fn read_ahead(&self, rows: &[Word]) {
+        if !self.is_large(None) {
+            return;
+        }
+        let mut hashes = [0; AHEAD];
+        for rows in rows.chunks(AHEAD * self.arity) {
+            unrolled!(width = self.key, {
+                for (hash, row) in hashes.iter_mut().zip(rows.chunks_exact(self.arity)) {
+                    *hash = hash_words(&row[..width]);
+                }
+            });
+            self.read_hashes_ahead(None, &mut hashes[..rows.len() / self.arity]);
+        }
+    }
+
+    /// Read ahead the rows with these hashes of their keys, or of the columns of an index.
+    ///
+    /// Each pass follows one pointer, and replaces the hashes by what it has found.
+    pub fn read_hashes_ahead(&self, index: Option<usize>, found: &mut [u64]) {
+        match index.and_then(|slot| self.indexes[slot].as_ref()) {
+            Some(index) => index.guess(found),
+            None => self.table.guess(found),
+        }
+        let word = |id: u64| self.data.get(id as usize * self.arity).unwrap_or(&0);
+        black_box(found.iter().fold(0, |seen, &id| seen ^ word(id)));
+    }
+
+    #[inline(always)]
+    fn insert_by(&mut self, key: &[Word], row: &[Word], rank: u64) -> Result<u32, u32> {
+        self.table.reserve(1);
+        let id = self.len();
+        let (data, state, arity, whole) = (&self.data, &self.state, self.arity, self.whole());
+        let known = self.table.find_or_insert(hash_words(key), id, |other| {
+            (whole || state[other as usize] & GONE == 0)
+                && same_words(&data[other as usize * arity..][..key.len()], key)
+        });
+        if let Some(known) = known {
+            return Err(known);
+        }
+        self.data.extend_from_slice(row);
+        self.state.push(0);
+        if self.ranked {
+            self.rank.push(rank);
+        }
+        if self.sourced {
+            self.origin.push(0);
+        }
+        self.live += 1;
+        self.came += 1;
+        for index in self.indexes.iter_mut().flatten() {
+            index.link(&self.data, self.arity, id);
+        }
+        Ok(id)
+    }
+
+    /// Remove a live row.
+    pub fn remove(&mut self, id: u32) {
+        debug_assert!(self.alive(id), "a row is removed twice");
+        self.live -= 1;
+        if id < self.start {
+            self.state[id as usize] |= GONE;
+            self.removed.push(id);
+        } else {
+            self.came -= 1;
+            self.drop_row(id);
+        }
+    }
+
+    /// Overwrite a row with one of the same key. Return false if an index has another column.
+    pub fn overwrite(&mut self, id: u32, row: &[Word]) -> bool {
+        let mut indexes = self.indexes.iter().flatten();
+        if indexes.any(|index| index.columns.iter().any(|&column| usize::from(column) >= self.key))
+        {
+            return false;
+        }
+        self.data[id as usize * self.arity..][..self.arity].copy_from_slice(row);
+        true
+    }
+
+    /// Replace a row by one of the same key. This is fast if the old row came in this tick, as with
+    /// a lattice value that grows again and again.
+    pub fn supersede(&mut self, old: u32, row: &[Word], rank: u64) -> u32 {
+        if old < self.start {
+            self.remove(old);
+            return self.insert(row, rank).unwrap_or_else(|known| known);
+        }
+        let id = self.len();
+        self.data.extend_from_slice(row);
+        self.state.push(0);
+        if self.ranked {
+            self.rank.push(rank);
+        }
+        if self.sourced {
+            self.origin.push(0);
+        }
+        self.table.replace(self.hash_of(row), old, id);
+        for index in self.indexes.iter_mut().flatten() {
+            index.unlink(&self.data, self.arity, old);
+            index.link(&self.data, self.arity, id);
+        }
+        self.state[old as usize] = GONE | DEAD;
+        id
+    }
+
+    fn drop_row(&mut self, id: u32) {
+        let hash = self.hash_of(self.row(id));
+        self.table.remove(hash, id);
+        for index in self.indexes.iter_mut().flatten() {
+            index.unlink(&self.data, self.arity, id);
+        }
+        self.state[id as usize] = GONE | DEAD;
+    }
+
+    /// Pair removed rows with equal rows that came, because together they change nothing.
+    pub fn settle(&mut self) {
+        if self.removed.is_empty() || self.len() == self.start {
+            return;
+        }
+        for at in 0..self.removed.len() {
+            let id = self.removed[at];
+            if self.state[id as usize] & BACK != 0 {
+                continue;
+            }
+            if let Some(other) = self.find_exact(self.row(id)) {
+                self.state[id as usize] |= BACK;
+                self.state[other as usize] |= BACK;
+                self.backs.push(other);
+            }
+        }
+    }
+
+    /// End the tick: drop the rows that left.
+    pub fn commit(&mut self) {
+        if !self.touched() {
+            return;
+        }
+        self.version = next_version();
+        for id in self.backs.drain(..) {
+            self.state[id as usize] &= !BACK;
+        }
+        if self.len() as usize >= 2 * self.live {
+            self.compact();
+        } else {
+            for at in 0..self.removed.len() {
+                self.drop_row(self.removed[at]);
+            }
+            while !self.alive(self.first) {
+                self.first += 1;
+            }
+        }
+        if self.removed.len() <= KEPT_ROOM {
+            self.removed.clear();
+        } else {
+            self.removed = Vec::new();
+        }
+        self.start = self.len();
+        self.came = 0;
+        debug_assert!(self.is_sound());
+    }
+
+    /// Do the counts, the hash table and the indexes agree with the rows? Large relations pass.
+    fn is_sound(&self) -> bool {
+        let is_found = |id: u32| {
+            let row = self.row(id);
+            let is_linked = |index: &Index| {
+                let key: Vec<Word> = index.columns.iter().map(|&at| row[usize::from(at)]).collect();
+                index.rows(&self.data, self.arity, &key).contains(&id)
+            };
+            self.find(row) == Some(id) && self.indexes.iter().flatten().all(is_linked)
+        };
+        self.data.len() == self.state.len() * self.arity
+            && (self.state.len() > CACHED
+                || self.state.iter().all(|&state| state == 0 || state & DEAD != 0)
+                    && self.ids().count() == self.live
+                    && self.ids().all(is_found))
+    }
+
+    /// Undo the tick: restore everything as it was at its start.
+    pub fn undo(&mut self) {
+        if !self.touched() {
+            return;
+        }
+        for id in (self.start..self.len()).rev() {
+            if self.state[id as usize] & DEAD == 0 {
+                self.drop_row(id);
+                self.live -= 1;
+            }
+        }
+        let kept = self.start as usize;
+        self.data.truncate(kept * self.arity);
+        self.state.truncate(kept);
+        self.rank.truncate(kept);
+        self.origin.truncate(kept);
+        for id in std::mem::take(&mut self.removed) {
+            self.state[id as usize] = 0;
+            self.live += 1;
+        }
+        self.backs.clear();
+        self.came = 0;
+        debug_assert!(self.is_sound());
+    }
+
+    /// Remove all live rows.
+    pub fn remove_all(&mut self) {
+        for id in 0..self.len() {
+            if self.alive(id) {
+                self.remove(id);
+            }
+        }
+    }
+
+    /// Empty an ephemeral relation before a tick.
+    pub fn clear(&mut self) {
+        if self.state.is_empty() {
+            return;
+        }
+        self.version = next_version();
+        let rows = self.state.len();
+        self.data.clear();
+        self.state.clear();
+        self.rank.clear();
+        self.origin.clear();
+        if self.data.capacity() > 1 << 16 && self.data.capacity() / 16 > rows * self.arity {
+            self.data = Vec::new();
+            self.state = Vec::new();
+        }
+        self.table.clear();
+        self.indexes.iter_mut().flatten().for_each(Index::clear);
+        self.removed.clear();
+        self.backs.clear();
+        (self.live, self.came, self.first, self.start) = (0, 0, 0, 0);
+    }
+
+    /// Turn this relation into an empty set of rows of another width. Its memory is reused.
+    pub fn recast(&mut self, arity: usize) {
+        self.clear();
+        (self.arity, self.key) = (arity, arity);
+    }
+
+    /// Close the gaps between the live rows.
+    fn compact(&mut self) {
+        let (mut from, mut rows) = (0, 0);
+        for run in self.state.chunk_by(|a, b| a & GONE == b & GONE) {
+            let to = from + run.len();
+            if run[0] & GONE == 0 {
+                self.data.copy_within(from * self.arity..to * self.arity, rows * self.arity);
+                if self.ranked {
+                    self.rank.copy_within(from..to, rows);
+                }
+                if self.sourced {
+                    self.origin.copy_within(from..to, rows);
+                }
+                rows += run.len();
+            }
+            from = to;
+        }
+        self.data.truncate(rows * self.arity);
+        self.state.truncate(rows);
+        self.state.fill(0);
+        self.first = 0;
+        self.rank.truncate(rows);
+        self.origin.truncate(rows);
+        self.table.clear();
+        let rows = rows as u32;
+        unrolled!(width = self.key, {
+            (0..rows).for_each(|id| self.table.insert(hash_words(&self.row(id)[..width]), id))
+        });
+        if self.data.capacity() > 4 * self.data.len().max(KEPT_ROOM) {
+            self.data.shrink_to(2 * self.data.len());
+        }
+        for index in self.indexes.iter_mut().flatten() {
+            index.clear();
+            index.link_all(&self.data, self.arity, 0..rows);
+        }
+    }
+
+    /// Build the index in `slot`, if it does not exist yet.
+    pub fn ensure_index(&mut self, slot: usize, columns: &[u16]) {
+        if self.indexes[slot].is_some() {
+            return;
+        }
+        let mut index = Index::new(columns.into());
+        index.link_all(&self.data, self.arity, self.span().filter(|&id| self.known(id)));
+        self.indexes[slot] = Some(index);
+    }
+
+    /// Return the rows whose indexed columns have these values. They are alive, or were there at
+    /// the start of the tick.
+    #[inline(always)]
+    pub fn rows_of(&self, slot: usize, key: &[Word]) -> &[u32] {
+        match &self.indexes[slot] {
+            Some(index) => index.rows(&self.data, self.arity, key),
+            None => &[],
+        }
+    }
+
+    /// Return few ids among which are all rows with the given values, if the key or an index helps.
+    pub fn narrowed(&self, given: impl Fn(usize) -> Option<Word>) -> Option<Cow<'_, [u32]>> {
+        if let Some(key) = (0..self.key).map(&given).collect::<Option<Vec<Word>>>() {
+            return Some(self.find(&key).into_iter().collect());
+        }
+        let buckets = self.indexes.iter().flatten().filter_map(|index| {
+            let key = index.columns.iter().map(|&column| given(column.into()));
+            Some(index.rows(&self.data, self.arity, &key.collect::<Option<Vec<Word>>>()?))
+        });
+        buckets.min_by_key(|ids| ids.len()).map(Cow::from)
+    }
+
+    /// Bring the order of an index by a column up to date.
+    pub fn sort(&mut self, slot: usize, column: u16, rank: impl Fn(Word) -> u64) {
+        if let Some(index) = &mut self.indexes[slot] {
+            index.sort(&self.data, self.arity, column, rank);
+        }
+    }
+
+    /// Return the order of an index by a column, and the bucket that has these values.
+    pub fn sorted(&self, slot: usize, key: &[Word], column: u16) -> Option<(&Sorted, u32)> {
+        let index = self.indexes[slot].as_ref()?;
+        index.order(column).zip(index.bucket(&self.data, self.arity, key))
+    }
+
+    /// Return every word of the rows that are not dropped yet.
+    pub fn words(&self) -> &[Word] {
+        &self.data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rows(relation: &Relation) -> Vec<Vec<Word>> {
+        let mut rows: Vec<Vec<Word>> = relation.rows().map(<[Word]>::to_vec).collect();
+        rows.sort_unstable();
+        rows
+    }
+
+    #[test]
+    fn undo_brings_back_what_left_and_forgets_what_came() {
+        let mut relation = Relation::new(2, 2, false, false, 1);
+        relation.ensure_index(0, &[0]);
+        for at in 0..50 {
+            let _ = relation.insert(&[at % 5, at], 0);
+        }
+        relation.commit();
+        let before = rows(&relation);
+        let gone: Vec<u32> = relation.ids().filter(|id| id % 3 == 0).collect();
+        for id in gone {
+            relation.remove(id);
+        }
+        let _ = relation.insert(&[1, 100], 0);
+        let _ = relation.insert(&[0, 0], 0);
+        relation.settle();
+        assert_eq!(relation.added().count(), 1);
+        assert_eq!(relation.removed().count(), 16);
+        relation.undo();
+        assert_eq!(rows(&relation), before);
+        assert_eq!(relation.rows_of(0, &[1]).len(), 10);
+        assert!(relation.contains(&[0, 0]) && !relation.contains(&[1, 100]));
+    }
+
+    #[test]
+    fn overwriting_one_key_for_long_takes_no_room() {
+        let mut relation = Relation::new(2, 1, false, false, 1);
+        relation.ensure_index(0, &[1]);
+        for at in 0..20_000 {
+            if let Err(old) = relation.insert(&[7, at], 0) {
+                relation.supersede(old, &[7, at], 0);
+            }
+            relation.commit();
+        }
+        assert_eq!(rows(&relation), [[7, 19_999]]);
+        assert!(relation.len() < 2000);
+        assert_eq!(relation.rows_of(0, &[19_999]).len(), 1);
+    }
+}

@@ -1,0 +1,149 @@
+//! The rows of a relation that pass some tests, for a client. `runtime/selection.py` defines them.
+//!
+//! A selection first copies the words of all rows that may pass. That is quick, and later ticks do
+//! not change the copy. What takes longer happens in short steps, between which the node goes on.
+
+use crate::relations::relation::Relation;
+use crate::values::interner::Interner;
+use crate::values::word::{cmp_at_sight, Word, NONE};
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+/// A selection with a limit sorts out its candidates when it has this many beyond twice the limit.
+const SPARE: usize = 256;
+/// The work of copying a word. Reading one counts 1.
+const COPY: isize = 4;
+
+/// A comparison of a column with a value.
+pub struct Test {
+    pub column: usize,
+    /// Does it hold if the column is less, equal, greater?
+    pub holds: [bool; 3],
+    pub value: Word,
+}
+
+impl Test {
+    fn is_equality(&self) -> bool {
+        self.holds == [false, true, false]
+    }
+
+    /// Return whether a row passes, or `None` if `compare` cannot tell.
+    #[inline(always)]
+    fn judge(
+        &self,
+        row: &[Word],
+        compare: impl Fn(Word, Word) -> Option<Ordering>,
+    ) -> Option<bool> {
+        let (word, [less, equal, greater]) = (row[self.column], self.holds);
+        if less == greater {
+            return Some((word == self.value) == equal);
+        }
+        if word == NONE || self.value == NONE {
+            return Some(false);
+        }
+        compare(word, self.value).map(|order| self.holds[(order as i8 + 1) as usize])
+    }
+}
+
+pub struct Selection {
+    /// The rows, and then the values of the tests. A sweep must keep these words.
+    pub words: Arc<Vec<Word>>,
+    arity: usize,
+    rows: usize,
+    tests: Vec<Test>,
+    limit: Option<usize>,
+    /// How many rows have been tested.
+    seen: usize,
+    /// With a limit: rows among which the least ones so far are.
+    least: Vec<usize>,
+    /// With a limit: a row that is not among the least ones.
+    beyond: Option<usize>,
+}
+
+impl Selection {
+    /// Copy the rows, and take that from the `work` that is left. Return `None` if it runs out.
+    pub fn new(
+        relation: &Relation,
+        tests: Vec<Test>,
+        limit: Option<usize>,
+        work: &mut isize,
+    ) -> Option<Selection> {
+        let given = |column: usize| {
+            let test = tests.iter().find(|test| test.column == column && test.is_equality());
+            test.map(|test| test.value)
+        };
+        let looking = (relation.arity.min(8) + tests.len()) as isize;
+        let copying = COPY * relation.arity as isize;
+        // Memory that is never written costs nothing, whereas a growing list is copied.
+        let room = relation.words().len().min((*work / COPY).max(0) as usize) + tests.len();
+        let (mut words, mut passed, mut left) = (Vec::new(), 0, *work);
+        let mut look = |id: u32| {
+            let (row, mut certain) = (relation.row(id), true);
+            left -= looking;
+            for test in &tests {
+                match test.judge(row, cmp_at_sight) {
+                    Some(false) => return left >= 0,
+                    Some(true) => {}
+                    None => certain = false,
+                }
+            }
+            left -= copying;
+            if left >= 0 {
+                if words.len() > 1 << 12 {
+                    words.reserve(room - words.len());
+                }
+                row.iter().for_each(|&word| words.push(word));
+                passed += usize::from(certain);
+            }
+            left >= 0
+        };
+        let whole = match relation.narrowed(given) {
+            Some(ids) => ids.iter().copied().filter(|&id| relation.alive(id)).all(&mut look),
+            None => relation.ids().all(&mut look),
+        };
+        *work = left;
+        if !whole && limit.is_none_or(|limit| passed < limit) {
+            return None;
+        }
+        let (arity, rows) = (relation.arity, words.len() / relation.arity);
+        words.extend(tests.iter().map(|test| test.value));
+        let words = Arc::new(words);
+        Some(Selection { words, arity, rows, tests, limit, seen: 0, least: vec![], beyond: None })
+    }
+
+    fn row(&self, nth: usize) -> &[Word] {
+        &self.words[nth * self.arity..][..self.arity]
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.seen == self.rows && self.least.is_empty()
+    }
+
+    /// Do a little of the work, and return a row of the result if that has found one.
+    pub fn advance(&mut self, interner: &Interner) -> Option<&[Word]> {
+        if self.seen == self.rows {
+            return self.least.pop().map(|nth| self.row(nth));
+        }
+        let nth = self.seen;
+        self.seen += 1;
+        let (row, compare) = (self.row(nth), |a, b| Some(interner.cmp(a, b)));
+        let passes = self.tests.iter().all(|test| test.judge(row, compare) == Some(true));
+        let Some(limit) = self.limit else {
+            return passes.then(|| self.row(nth));
+        };
+        if passes && self.beyond.is_none_or(|far| interner.cmp_rows(row, self.row(far)).is_lt()) {
+            self.least.push(nth);
+        }
+        let room = if self.seen == self.rows { limit } else { 2 * limit + SPARE };
+        if self.least.len() > room {
+            let mut least = std::mem::take(&mut self.least);
+            least.select_nth_unstable_by(limit, |&a, &b| {
+                interner.cmp_rows(self.row(a), self.row(b))
+            });
+            self.beyond = Some(least[limit]);
+            least.truncate(limit);
+            self.least = least;
+        }
+        None
+    }
+}

@@ -1,0 +1,114 @@
+//! An ordered index: the rows of each bucket of an index, in the order of one more column.
+//!
+//! Most floats and strings are in the interner, which a relation does not know. So a new row waits
+//! until a plan is about to read the index, and gets its place then.
+
+use crate::values::interner::Interner;
+use crate::values::word::{Value, Word};
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+/// Return a number that never falls when a value rises. Different values may have the same one.
+pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
+    let of_float = |float: f64| {
+        let bits = (float + 0.0).to_bits(); // -0.0 equals 0.0
+        Some(if bits >> 63 == 0 { bits | 1 << 63 } else { !bits })
+    };
+    match interner.value(word) {
+        Value::Int(int) => of_float(int as f64),
+        Value::Float(float) => of_float(float),
+        Value::Scalar(_) => of_float(interner.scalar(word).float()),
+        Value::Str(text) => {
+            let (mut first, mut room) = ([0; 8], [0; 9]);
+            first.iter_mut().zip(text.bytes(&mut room)).for_each(|(to, &byte)| *to = byte);
+            Some(u64::from_be_bytes(first))
+        }
+        _ => None,
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+enum Place {
+    #[default]
+    Absent,
+    Waiting(u32),
+    At(u32, u64),
+}
+
+#[derive(Clone, Default)]
+pub struct Sorted {
+    pub column: u16,
+    /// Bucket, rank and id of each row.
+    tree: BTreeSet<(u32, u64, u32)>,
+    places: Vec<Place>,
+    waiting: Vec<u32>,
+}
+
+impl Sorted {
+    pub fn new(column: u16) -> Sorted {
+        Sorted { column, ..Sorted::default() }
+    }
+
+    pub fn link(&mut self, bucket: u32, id: u32) {
+        if self.places.len() <= id as usize {
+            self.places.resize(id as usize + 1, Place::Absent);
+        }
+        self.places[id as usize] = Place::Waiting(bucket);
+        self.waiting.push(id);
+    }
+
+    pub fn unlink(&mut self, id: u32) {
+        if let Place::At(bucket, rank) = std::mem::take(&mut self.places[id as usize]) {
+            self.tree.remove(&(bucket, rank, id));
+        }
+    }
+
+    /// Give the new rows their places.
+    pub fn catch_up(&mut self, data: &[Word], arity: usize, rank: impl Fn(Word) -> u64) {
+        for id in std::mem::take(&mut self.waiting) {
+            if let Place::Waiting(bucket) = self.places[id as usize] {
+                let rank = rank(data[id as usize * arity + usize::from(self.column)]);
+                self.places[id as usize] = Place::At(bucket, rank);
+                self.tree.insert((bucket, rank, id));
+            }
+        }
+    }
+
+    /// Return rank and id of the rows of a bucket that have one of these ranks, the least first.
+    pub fn rows(
+        &self,
+        bucket: u32,
+        ranks: RangeInclusive<u64>,
+    ) -> impl DoubleEndedIterator<Item = (u64, u32)> + '_ {
+        debug_assert!(self.waiting.is_empty());
+        let range = (bucket, *ranks.start(), 0)..=(bucket, *ranks.end(), u32::MAX);
+        let rows = (!ranks.is_empty()).then(|| self.tree.range(range));
+        rows.into_iter().flatten().map(|&(_, rank, id)| (rank, id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranks_follow_the_numbers() {
+        let floats = [f64::NEG_INFINITY, -2.5, -0.0, 0.5, 1.0, f64::INFINITY];
+        let mut interner = Interner::default();
+        let ranks = floats.map(|float| interner.float(float)).map(|word| rank(&interner, word));
+        assert!(ranks.windows(2).all(|pair| pair[0] < pair[1]));
+        let zero = interner.int(0);
+        assert_eq!(rank(&interner, zero), ranks[2]);
+    }
+
+    #[test]
+    fn a_row_may_go_before_it_has_a_place() {
+        let (mut sorted, data) = (Sorted::new(0), [30, 10, 20, 5]);
+        (0..4).for_each(|id| sorted.link(u32::from(id == 3), id));
+        sorted.unlink(2);
+        sorted.catch_up(&data, 1, |word| word);
+        assert_eq!(sorted.rows(0, 0..=u64::MAX).collect::<Vec<_>>(), [(10, 1), (30, 0)]);
+        sorted.unlink(1);
+        assert_eq!(sorted.rows(0, 0..=29).count(), 0);
+    }
+}

@@ -1,0 +1,218 @@
+//! Finds what is left of the changes of many commits, without unpacking their rows.
+//!
+//! `NetChanges` in `runtime/store/changes.py` defines this, and the form of the changes.
+
+use crate::values::wire::{put_array, put_str, SET};
+use crate::values::word::Mixer;
+use hashbrown::HashMap;
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
+use pyo3::types::PyBytes;
+use std::ops::Range;
+
+/// A part ends after this many bytes, even if it has few rows.
+const LONG: usize = 1 << 16;
+
+/// Where a row is: the number of its commit, and its bytes there.
+type Place = (usize, Range<usize>);
+
+#[derive(Default)]
+struct Table {
+    name: String,
+    key: Vec<usize>,
+    /// For each key: its place in `rows`.
+    known: HashMap<Box<[u8]>, usize, Mixer>,
+    /// The row that was there at first, and the row that is there now.
+    rows: Vec<[Option<Place>; 2]>,
+}
+
+#[pyclass]
+pub struct Net {
+    commits: Vec<PyBackedBytes>,
+    tables: Vec<Table>,
+    /// The table and the row with which the next part begins.
+    next: (usize, usize),
+}
+
+#[pymethods]
+impl Net {
+    /// `keys` has the name of each table, and the places of its key columns.
+    #[new]
+    fn new(keys: Vec<(String, Vec<usize>)>) -> Net {
+        let tables = keys.into_iter().map(|(name, key)| Table { name, key, ..Table::default() });
+        Net { commits: Vec::new(), tables: tables.collect(), next: (0, 0) }
+    }
+
+    /// Take the changes of the next commit.
+    fn add(&mut self, joined: PyBackedBytes) -> PyResult<()> {
+        self.commits.push(joined);
+        self.read_last().ok_or_else(|| PyValueError::new_err("these are no changes of the tables"))
+    }
+
+    /// Return how many keys have rows to remove or to add.
+    fn __len__(&self) -> usize {
+        let rows = self.tables.iter().flat_map(|table| &table.rows);
+        rows.filter(|rows| rows.iter().any(Option::is_some)).count()
+    }
+
+    /// Return the changes of the next few keys of one table, or nothing at the end.
+    fn part<'py>(&mut self, py: Python<'py>, few: usize) -> Bound<'py, PyBytes> {
+        let mut out = Vec::new();
+        while let (Some(table), true) = (self.tables.get(self.next.0), out.is_empty()) {
+            let (mut found, mut keys, mut size) = ([Vec::new(), Vec::new()], 0, 0);
+            while let Some(rows) = table.rows.get(self.next.1).filter(|_| keys < few && size < LONG)
+            {
+                let bytes = |(commit, span): Place| &self.commits[commit][span];
+                let [before, after] = rows.clone().map(|row| row.map(bytes));
+                if before != after {
+                    found[0].extend(before);
+                    found[1].extend(after);
+                    size += before.map_or(0, <[u8]>::len) + after.map_or(0, <[u8]>::len);
+                    keys += 1;
+                }
+                self.next.1 += 1;
+            }
+            if keys == 0 {
+                self.next = (self.next.0 + 1, 0);
+                continue;
+            }
+            out.reserve(size + table.name.len() + 16);
+            put_str(&mut out, table.name.as_bytes());
+            put_array(&mut out, 2);
+            for rows in found {
+                put_array(&mut out, rows.len());
+                rows.into_iter().for_each(|row| out.extend_from_slice(row));
+            }
+        }
+        PyBytes::new(py, &out)
+    }
+}
+
+impl Net {
+    fn read_last(&mut self) -> Option<()> {
+        let (commit, all) = (self.commits.len() - 1, &self.commits.last()?[..]);
+        let (mut rest, mut key) = (all, Vec::new());
+        while !rest.is_empty() {
+            let Item::Text(name) = item(&mut rest)? else {
+                return None;
+            };
+            let table = self.tables.iter_mut().find(|table| table.name.as_bytes() == name)?;
+            (array(&mut rest)? == 2).then_some(())?;
+            for is_added in [false, true] {
+                for _ in 0..array(&mut rest)? {
+                    let start = all.len() - rest.len();
+                    key.clear();
+                    for column in 0..array(&mut rest)? {
+                        match table.key.contains(&column) {
+                            true => canonical(&mut rest, &mut key)?,
+                            false => skip(&mut rest)?,
+                        }
+                    }
+                    let row = Some((commit, start..all.len() - rest.len()));
+                    match table.known.get(&key[..]) {
+                        Some(&place) => table.rows[place][1] = row.filter(|_| is_added),
+                        None => {
+                            table.known.insert(key[..].into(), table.rows.len());
+                            table.rows.push(if is_added { [None, row] } else { [row, None] });
+                        }
+                    }
+                }
+            }
+        }
+        Some(())
+    }
+}
+
+/// The beginning of a value in MessagePack.
+enum Item<'b> {
+    /// So many values follow.
+    Array(usize),
+    Text(&'b [u8]),
+    /// An array of the elements.
+    Set(&'b [u8]),
+    Other,
+}
+
+fn take<'b>(rest: &mut &'b [u8], count: usize) -> Option<&'b [u8]> {
+    let (head, tail) = rest.split_at_checked(count)?;
+    *rest = tail;
+    Some(head)
+}
+
+fn length(rest: &mut &[u8], width: usize) -> Option<usize> {
+    Some(take(rest, width)?.iter().fold(0, |number, &byte| number << 8 | usize::from(byte)))
+}
+
+#[inline(always)]
+fn item<'b>(rest: &mut &'b [u8]) -> Option<Item<'b>> {
+    let code = take(rest, 1)?[0];
+    let size = match code {
+        0x00..=0x7F | 0xE0..=0xFF | 0xC0 | 0xC2 | 0xC3 => 0,
+        0x90..=0x9F => return Some(Item::Array(usize::from(code & 15))),
+        0xDC | 0xDD => return length(rest, 2 << (code - 0xDC)).map(Item::Array),
+        0xA0..=0xBF => return take(rest, usize::from(code & 31)).map(Item::Text),
+        0xD9..=0xDB => {
+            let size = length(rest, 1 << (code - 0xD9))?;
+            return take(rest, size).map(Item::Text);
+        }
+        0xC7..=0xC9 | 0xD4..=0xD8 => {
+            let size = match code {
+                0xC7..=0xC9 => length(rest, 1 << (code - 0xC7))?,
+                _ => 1 << (code - 0xD4),
+            };
+            let (&mark, content) = take(rest, size + 1)?.split_first()?;
+            return Some(if mark == SET { Item::Set(content) } else { Item::Other });
+        }
+        0xC4..=0xC6 => length(rest, 1 << (code - 0xC4))?,
+        0xCB => 8,
+        0xCC..=0xD3 => 1 << (code & 3),
+        _ => return None,
+    };
+    take(rest, size).map(|_| Item::Other)
+}
+
+fn array(rest: &mut &[u8]) -> Option<usize> {
+    match item(rest)? {
+        Item::Array(count) => Some(count),
+        _ => None,
+    }
+}
+
+fn skip(rest: &mut &[u8]) -> Option<()> {
+    let mut left = 1;
+    while left > 0 {
+        left -= 1;
+        if let Item::Array(count) = item(rest)? {
+            left += count;
+        }
+    }
+    Some(())
+}
+
+/// Append bytes that are the same for equal values. Python writes a set in any order.
+fn canonical(rest: &mut &[u8], key: &mut Vec<u8>) -> Option<()> {
+    let before = *rest;
+    let found = item(rest)?;
+    let head = &before[..before.len() - rest.len()];
+    match found {
+        Item::Set(mut content) => {
+            let mut elements = Vec::new();
+            for _ in 0..array(&mut content)? {
+                elements.push(Vec::new());
+                canonical(&mut content, elements.last_mut()?)?;
+            }
+            elements.sort_unstable();
+            key.push(0xC1); // no value begins with this byte
+            put_array(key, elements.len());
+            key.extend(elements.concat());
+        }
+        Item::Array(count) => {
+            key.extend_from_slice(head);
+            (0..count).try_for_each(|_| canonical(rest, key))?;
+        }
+        _ if head == b"\xcb\x80\0\0\0\0\0\0\0" => key.extend(b"\xcb\0\0\0\0\0\0\0\0"), // -0.0
+        _ => key.extend_from_slice(head),
+    }
+    Some(())
+}

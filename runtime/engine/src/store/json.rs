@@ -1,0 +1,165 @@
+//! Writes and reads the JSON text of stored values, as `runtime/store/tables.py` does.
+//!
+//! Both functions leave whatever is unusual, such as a set, to a function of that file.
+
+use crate::store::digest::{hex, usual};
+use pyo3::prelude::*;
+use pyo3::types::{PyBool, PyBytes, PyFloat, PyInt, PyString, PyTuple};
+use std::io::Write;
+
+/// Python decides about values that nest deeper.
+const DEEPEST: usize = 16;
+const BYTES: &str = "{\"bytes\":\"";
+/// The characters that have a short escape, and the letter of each.
+const ESCAPES: [(u8, u8); 7] = [
+    (b'"', b'"'),
+    (b'\\', b'\\'),
+    (b'\n', b'n'),
+    (b'\r', b'r'),
+    (b'\t', b't'),
+    (8, b'b'),
+    (12, b'f'),
+];
+
+type Any<'py> = Bound<'py, PyAny>;
+
+/// Return the text of a value.
+#[pyfunction]
+pub fn to_json<'py>(otherwise: &Any<'py>, value: &Any<'py>) -> PyResult<Any<'py>> {
+    let mut text = Vec::new();
+    match put(&mut text, value, DEEPEST) {
+        Some(()) => Ok(PyString::from_bytes(value.py(), &text)?.into_any()),
+        None => otherwise.call1((value,)),
+    }
+}
+
+fn put(text: &mut Vec<u8>, value: &Any, depth: usize) -> Option<()> {
+    if let Ok(string) = value.cast_exact::<PyString>() {
+        put_string(text, string.to_str().ok()?.as_bytes());
+    } else if let Ok(items) = value.cast_exact::<PyTuple>() {
+        text.push(b'[');
+        for (place, item) in items.iter_borrowed().enumerate() {
+            text.extend((place > 0).then_some(b','));
+            put(text, &item, depth.checked_sub(1)?)?;
+        }
+        text.push(b']');
+    } else if value.is_exact_instance_of::<PyInt>() {
+        write!(text, "{}", value.extract::<i64>().ok()?).ok()?;
+    } else if let Ok(truth) = value.cast_exact::<PyBool>() {
+        write!(text, "{}", truth.is_true()).ok()?;
+    } else if value.is_none() {
+        text.extend(b"null");
+    } else if let Ok(bytes) = value.cast_exact::<PyBytes>() {
+        text.extend(BYTES.bytes());
+        text.extend(bytes.as_bytes().iter().flat_map(|&byte| hex(byte)));
+        text.extend(b"\"}");
+    } else {
+        value.cast_exact::<PyFloat>().ok().filter(|float| float.value().is_finite())?;
+        text.extend(value.repr().ok()?.to_str().ok()?.bytes());
+    }
+    Some(())
+}
+
+fn is_special(byte: u8) -> bool {
+    (byte < b' ') | (byte == b'"') | (byte == b'\\')
+}
+
+fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
+    text.reserve(rest.len() + 16);
+    text.push(b'"');
+    loop {
+        let (plain, after) = rest.split_at(usual(rest, is_special));
+        text.extend_from_slice(plain);
+        let Some((&byte, after)) = after.split_first() else {
+            return text.push(b'"');
+        };
+        match ESCAPES.iter().find(|escape| escape.0 == byte) {
+            Some(escape) => text.extend([b'\\', escape.1]),
+            None => text.extend(b"\\u00".iter().chain(&hex(byte))),
+        }
+        rest = after;
+    }
+}
+
+/// Return the value of a text, if it has this shape: a class, a tuple of shapes, or None for any.
+#[pyfunction]
+pub fn from_json<'py>(
+    shape: &Any<'py>,
+    otherwise: &Any<'py>,
+    text: &Any<'py>,
+) -> PyResult<Any<'py>> {
+    let whole = |mut rest: &str| read(text.py(), &mut rest, DEEPEST).filter(|_| rest.is_empty());
+    match text.extract::<&str>().ok().and_then(whole).filter(|value| has_shape(value, shape)) {
+        Some(value) => Ok(value),
+        None => otherwise.call1((text,)),
+    }
+}
+
+fn has_shape(value: &Any, shape: &Any) -> bool {
+    match (value.cast_exact::<PyTuple>(), shape.cast_exact::<PyTuple>()) {
+        (Ok(items), Ok(shapes)) => {
+            items.len() == shapes.len()
+                && items.iter().zip(shapes).all(|(item, shape)| has_shape(&item, &shape))
+        }
+        _ => shape.is_none() || value.get_type_ptr().cast() == shape.as_ptr(),
+    }
+}
+
+/// Skip this text if it comes next.
+fn skips(rest: &mut &str, text: &str) -> bool {
+    rest.strip_prefix(text).map(|after| *rest = after).is_some()
+}
+
+fn read<'py>(py: Python<'py>, rest: &mut &str, depth: usize) -> Option<Any<'py>> {
+    if skips(rest, "\"") {
+        return read_string(py, rest);
+    }
+    if skips(rest, "[") {
+        let mut items = Vec::new();
+        while !skips(rest, "]") {
+            (items.is_empty() || skips(rest, ",")).then_some(())?;
+            items.push(read(py, rest, depth.checked_sub(1)?)?);
+        }
+        return Some(PyTuple::new(py, items).ok()?.into_any());
+    }
+    if skips(rest, BYTES) {
+        let (digits, after) = rest.split_at(rest.find('"')?);
+        *rest = after.strip_prefix("\"}")?;
+        let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte_of).collect();
+        return Some(PyBytes::new(py, &bytes?).into_any());
+    }
+    let (word, after) = rest.split_at(rest.find([',', ']']).unwrap_or(rest.len()));
+    *rest = after;
+    Some(match word {
+        "null" => py.None().into_bound(py),
+        "true" | "false" => PyBool::new(py, word == "true").to_owned().into_any(),
+        _ if word.contains(['.', 'e']) => PyFloat::new(py, word.parse().ok()?).into_any(),
+        _ => PyInt::new(py, word.parse::<i64>().ok()?).into_any(),
+    })
+}
+
+fn byte_of(digits: &[u8]) -> Option<u8> {
+    let half = |place: usize| char::from(*digits.get(place)?).to_digit(16);
+    Some((half(0)? << 4 | half(1)?) as u8)
+}
+
+/// Read a string, after its opening quote.
+fn read_string<'py>(py: Python<'py>, rest: &mut &str) -> Option<Any<'py>> {
+    let mut string = String::new();
+    loop {
+        let (plain, after) = rest.split_at(usual(rest.as_bytes(), is_special));
+        *rest = after;
+        if skips(rest, "\"") {
+            let whole = if string.is_empty() { plain } else { &(string + plain) };
+            return Some(PyString::new(py, whole).into_any());
+        }
+        string.push_str(plain);
+        let (byte, length) = match after.as_bytes() {
+            [b'\\', b'u', b'0', b'0', digits @ ..] => (byte_of(digits)?, 6),
+            [b'\\', letter, ..] => (ESCAPES.iter().find(|escape| escape.1 == *letter)?.0, 2),
+            _ => return None,
+        };
+        string.push(byte.into());
+        *rest = &after[length..];
+    }
+}

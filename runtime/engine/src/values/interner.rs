@@ -1,0 +1,466 @@
+//! The interner holds each value that does not fit into a word exactly once.
+//!
+//! Entries have no reference counts. A sweep frees them: the engine marks the values that its rows
+//! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
+//! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
+//! rows cost nothing. Each tick frees a part, because ten million values take a second.
+
+use crate::values::scalar::Scalar;
+use crate::values::word::{
+    cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str, small_float,
+    small_int, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG, TRUE,
+};
+use hashbrown::HashTable;
+use std::cmp::Ordering;
+use std::hint::black_box;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Obj {
+    Free,
+    Int(i64),
+    Float(f64),
+    Str(Box<str>),
+    Bytes(Box<[u8]>),
+    /// The items, and how deeply tuples and sets are nested in it, counting itself.
+    Tuple(Box<[Word]>, u8),
+    /// The elements in value order, each once, and the depth.
+    Set(Box<[Word]>, u8),
+    Scalar(Box<Scalar>),
+}
+
+impl Obj {
+    /// Return how many small values take about as much memory as this one.
+    fn weight(&self) -> usize {
+        1 + match self {
+            Obj::Tuple(items, _) | Obj::Set(items, _) => items.len() / WORDS_PER_VALUE,
+            Obj::Str(text) => text.len() / (8 * WORDS_PER_VALUE),
+            Obj::Bytes(bytes) => bytes.len() / (8 * WORDS_PER_VALUE),
+            _ => 0,
+        }
+    }
+}
+
+/// `hash` depends on the content only, and is the same in every run.
+#[derive(Clone)]
+struct Entry {
+    obj: Obj,
+    hash: u64,
+}
+
+/// About how many words a small value takes.
+const WORDS_PER_VALUE: usize = 16;
+/// Do not sweep below this many new values.
+const SWEEP_FLOOR: usize = 1 << 14;
+/// Look at no less than this many values in each tick of a sweep.
+const SWEEP_STEP: usize = 1 << 12;
+
+#[derive(Clone, Default)]
+pub struct Interner {
+    entries: Vec<Entry>,
+    free: Vec<u32>,
+    /// Most values are new. This kind of table finds that out with the fewest cache misses.
+    table: HashTable<u32>,
+    /// A bit for each value that a sweep must keep. There are no marks between sweeps.
+    marks: Vec<u64>,
+    /// How many values the current sweep has looked at.
+    swept: usize,
+    pinned: Vec<Word>,
+    /// The weight of the values that were added since the last sweep began.
+    fresh: usize,
+    /// The weight of the values and rows that the last sweep kept.
+    kept: usize,
+}
+
+fn has_bit(bits: &[u64], place: usize) -> bool {
+    bits[place / 64] & (1 << (place % 64)) != 0
+}
+
+fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
+    let mut hash = mix(seed ^ bytes.len() as u64);
+    let mut chunks = bytes.chunks_exact(8);
+    for chunk in &mut chunks {
+        let mut word = [0u8; 8];
+        word.copy_from_slice(chunk);
+        hash = mix(hash ^ u64::from_le_bytes(word));
+    }
+    let mut word = [0u8; 8];
+    let rest = chunks.remainder();
+    word[..rest.len()].copy_from_slice(rest);
+    mix(hash ^ u64::from_le_bytes(word))
+}
+
+impl Interner {
+    pub fn object(&self, handle: u32) -> &Obj {
+        let obj = &self.entries[handle as usize].obj;
+        debug_assert!(!matches!(obj, Obj::Free), "a sweep has freed a value that is in use");
+        obj
+    }
+
+    pub fn len(&self) -> usize {
+        self.entries.len() - self.free.len()
+    }
+
+    /// Return a hash of the value itself. It is the same in every run and engine.
+    pub fn content_hash(&self, word: Word) -> u64 {
+        match handle_of(word) {
+            Some(handle) => self.entries[handle as usize].hash,
+            None => mix(word),
+        }
+    }
+
+    /// Return how deeply tuples and sets are nested in a value.
+    pub fn depth(&self, word: Word) -> u8 {
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Tuple(_, depth) | Obj::Set(_, depth)) => *depth,
+            _ => 0,
+        }
+    }
+
+    fn depth_around(&self, items: &[Word]) -> u8 {
+        items.iter().map(|&item| self.depth(item)).max().unwrap_or(0).saturating_add(1)
+    }
+
+    fn hash_tuple(&self, items: &[Word]) -> u64 {
+        let add = |hash, &item: &Word| mix(hash ^ self.content_hash(item));
+        items.iter().fold(mix(5 ^ items.len() as u64), add)
+    }
+
+    #[inline(never)]
+    fn intern(
+        &mut self,
+        hash: u64,
+        same: impl Fn(&Obj) -> bool,
+        make: impl FnOnce(&Interner) -> Obj,
+    ) -> Word {
+        let entries = &self.entries;
+        if let Some(&handle) = self.table.find(hash, |&handle| {
+            let entry = &entries[handle as usize];
+            entry.hash == hash && same(&entry.obj)
+        }) {
+            return handle_word(handle);
+        }
+        let handle = self.free.pop().unwrap_or_else(|| {
+            self.entries.push(Entry { obj: Obj::Free, hash });
+            (self.entries.len() - 1) as u32
+        });
+        let obj = make(self);
+        let entry = &mut self.entries[handle as usize];
+        entry.hash = hash;
+        // A free entry owns nothing, so skip its drop. That saves a copy of the new value.
+        std::mem::forget(std::mem::replace(&mut entry.obj, obj));
+        self.fresh += entry.obj.weight();
+        self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
+        // A sweep that is under way must keep it.
+        if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
+            *marks |= 1 << (handle % 64);
+        }
+        handle_word(handle)
+    }
+
+    #[inline(always)]
+    pub fn int(&mut self, value: i64) -> Word {
+        small_int(value).unwrap_or_else(|| {
+            let hash = mix(mix(value as u64) ^ 1);
+            self.intern(hash, |obj| *obj == Obj::Int(value), |_| Obj::Int(value))
+        })
+    }
+
+    /// Intern a float. The caller rejects NaN. Negative zero becomes zero.
+    pub fn float(&mut self, value: f64) -> Word {
+        let value = value + 0.0;
+        small_float(value).unwrap_or_else(|| {
+            let hash = mix(mix(value.to_bits()) ^ 2);
+            self.intern(hash, |obj| *obj == Obj::Float(value), |_| Obj::Float(value))
+        })
+    }
+
+    pub fn str(&mut self, value: &str) -> Word {
+        short_str(value.as_bytes()).unwrap_or_else(|| {
+            let hash = hash_bytes(3, value.as_bytes());
+            self.intern(
+                hash,
+                |obj| matches!(obj, Obj::Str(text) if **text == *value),
+                |_| Obj::Str(value.into()),
+            )
+        })
+    }
+
+    /// Return the word of a string that may not be valid UTF-8.
+    #[inline(always)]
+    pub fn text(&mut self, value: &[u8]) -> Option<Word> {
+        match short_str(value) {
+            // Short strings of eight or nine bytes are always ASCII.
+            Some(word) if value.len() > 7 || word & 0x8080_8080_8080_8000 == 0 => Some(word),
+            _ => std::str::from_utf8(value).ok().map(|text| self.str(text)),
+        }
+    }
+
+    pub fn bytes(&mut self, value: &[u8]) -> Word {
+        let hash = hash_bytes(4, value);
+        self.intern(
+            hash,
+            |obj| matches!(obj, Obj::Bytes(bytes) if **bytes == *value),
+            |_| Obj::Bytes(value.into()),
+        )
+    }
+
+    /// Return the word of a scalar that its type has.
+    #[inline(always)]
+    pub fn scalar_word(&mut self, value: Scalar) -> Word {
+        value.word().unwrap_or_else(|| {
+            let value = value.shortest();
+            let seed = 7 ^ u64::from(value.code) << 8 ^ (value.exponent as u64) << 16;
+            self.intern(
+                hash_bytes(seed, &value.number.to_le_bytes()),
+                |obj| matches!(obj, Obj::Scalar(known) if **known == value),
+                |_| Obj::Scalar(Box::new(value)),
+            )
+        })
+    }
+
+    pub fn tuple(&mut self, items: &[Word]) -> Word {
+        self.intern_tuple(self.hash_tuple(items), items)
+    }
+
+    /// Intern many tuples. This first touches their places in the table, so that the waits overlap.
+    pub fn tuples<'i>(&mut self, all: impl Iterator<Item = &'i [Word]> + Clone) -> Vec<Word> {
+        let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
+        for &hash in &words {
+            black_box(self.table.find(hash, |_| true));
+        }
+        for (word, items) in words.iter_mut().zip(all) {
+            *word = self.intern_tuple(*word, items);
+        }
+        words
+    }
+
+    fn intern_tuple(&mut self, hash: u64, items: &[Word]) -> Word {
+        self.intern(
+            hash,
+            |obj| matches!(obj, Obj::Tuple(known, _) if same_words(known, items)),
+            |all| Obj::Tuple(items.into(), all.depth_around(items)),
+        )
+    }
+
+    /// Intern a set. The elements may be in any order, and may repeat.
+    pub fn set(&mut self, mut items: Vec<Word>) -> Word {
+        items.sort_unstable_by(|&a, &b| self.cmp(a, b));
+        items.dedup();
+        self.sorted_set(&items)
+    }
+
+    /// The hash of a set is the sum over its elements, so that adding one element costs one
+    /// addition.
+    fn hash_element(&self, item: Word) -> u64 {
+        mix(self.content_hash(item) ^ 6)
+    }
+
+    pub fn sorted_set(&mut self, items: &[Word]) -> Word {
+        debug_assert!(items.is_sorted_by(|&a, &b| self.cmp(a, b).is_lt()));
+        let hash =
+            items.iter().fold(mix(6), |hash, &item| hash.wrapping_add(self.hash_element(item)));
+        self.intern_set(hash, items, self.depth_around(items))
+    }
+
+    /// Intern a set with more elements. `places` says where each new element belongs among the old
+    /// ones.
+    pub fn grown_set(&mut self, set: Word, more: &[Word], places: &[usize]) -> Word {
+        let items = self.set_items(set);
+        let mut grown = Vec::with_capacity(items.len() + more.len());
+        let mut taken = 0;
+        for (&item, &place) in more.iter().zip(places) {
+            grown.extend_from_slice(&items[taken..place]);
+            grown.push(item);
+            taken = place;
+        }
+        grown.extend_from_slice(&items[taken..]);
+        let hash = more
+            .iter()
+            .fold(self.content_hash(set), |hash, &item| hash.wrapping_add(self.hash_element(item)));
+        self.intern_set(hash, &grown, self.depth(set).max(self.depth_around(more)))
+    }
+
+    fn intern_set(&mut self, hash: u64, items: &[Word], depth: u8) -> Word {
+        self.intern(
+            hash,
+            |obj| matches!(obj, Obj::Set(known, _) if **known == *items),
+            |_| Obj::Set(items.into(), depth),
+        )
+    }
+
+    /// Keep a value forever, such as a constant of the plan.
+    pub fn pin(&mut self, word: Word) {
+        if handle_of(word).is_some() {
+            self.pinned.push(word);
+        }
+    }
+
+    pub fn wants_sweep(&self) -> bool {
+        self.marks.is_empty() && self.fresh > self.kept.max(SWEEP_FLOOR)
+    }
+
+    /// Begin a sweep. Then call [`Interner::mark`] for everything that is in use.
+    pub fn begin_sweep(&mut self) {
+        self.marks.resize(self.entries.len().div_ceil(64), 0);
+        (self.swept, self.fresh, self.kept) = (0, 0, 0);
+        let pinned = std::mem::take(&mut self.pinned);
+        self.mark(&pinned);
+        self.pinned = pinned;
+    }
+
+    pub fn mark(&mut self, words: &[Word]) {
+        self.kept += words.len() / WORDS_PER_VALUE;
+        let mut open = Vec::new();
+        for &word in words {
+            open.extend(handle_of(word));
+            while let Some(handle) = open.pop() {
+                let bit = 1u64 << (handle % 64);
+                match self.marks.get_mut(handle as usize / 64) {
+                    Some(marks) if *marks & bit == 0 => *marks |= bit,
+                    _ => continue, // it is marked, or newer than the sweep
+                }
+                let obj = &self.entries[handle as usize].obj;
+                self.kept += obj.weight();
+                if let Obj::Tuple(items, _) | Obj::Set(items, _) = obj {
+                    open.extend(items.iter().filter_map(|&item| handle_of(item)));
+                }
+            }
+        }
+    }
+
+    /// Will the current sweep keep this value?
+    pub fn is_marked(&self, word: Word) -> bool {
+        handle_of(word).is_none_or(|handle| has_bit(&self.marks, handle as usize))
+    }
+
+    /// End the marking. Values without a mark can no longer be found, and `sweep` frees them.
+    pub fn forget_unmarked(&mut self) {
+        let marks = &self.marks;
+        self.table.retain(|&mut handle| has_bit(marks, handle as usize));
+    }
+
+    /// Go on with the sweep, faster if values come faster.
+    pub fn sweep(&mut self) {
+        let end = self.entries.len().min(self.marks.len() * 64);
+        let next = end.min(self.swept + SWEEP_STEP + self.fresh / 8);
+        for handle in self.swept..next {
+            if has_bit(&self.marks, handle) {
+                continue;
+            }
+            let entry = &mut self.entries[handle];
+            if matches!(entry.obj, Obj::Free) {
+                continue;
+            }
+            entry.obj = Obj::Free;
+            self.free.push(handle as u32);
+        }
+        self.swept = next;
+        if next == end {
+            self.marks = Vec::new();
+        }
+    }
+}
+
+impl Interner {
+    #[inline(always)]
+    pub fn value(&self, word: Word) -> Value<'_> {
+        match word & TAG {
+            INT => Value::Int((word as i64) >> 3),
+            FLOAT => Value::Float(f64::from_bits(word & !TAG)),
+            SHORT => Value::Str(Text::Short(word)),
+            SCALAR => Value::Scalar(word),
+            OBJ => match self.object((word >> 3) as u32) {
+                Obj::Int(value) => Value::Int(*value),
+                Obj::Float(value) => Value::Float(*value),
+                Obj::Str(text) => Value::Str(Text::Long(text)),
+                Obj::Bytes(bytes) => Value::Bytes(bytes),
+                Obj::Tuple(items, _) => Value::Tuple(items),
+                Obj::Set(items, _) => Value::Set(items),
+                Obj::Scalar(_) => Value::Scalar(word),
+                Obj::Free => Value::None,
+            },
+            _ => match word {
+                FALSE => Value::Bool(false),
+                TRUE => Value::Bool(true),
+                _ => Value::None,
+            },
+        }
+    }
+
+    /// Return the content of a `Value::Scalar`.
+    #[inline(always)]
+    pub fn scalar(&self, word: Word) -> Scalar {
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Scalar(value)) => **value,
+            _ => Scalar::of_word(word),
+        }
+    }
+
+    #[inline(always)]
+    pub fn tuple_items(&self, word: Word) -> &[Word] {
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Tuple(items, _)) => items,
+            _ => &[],
+        }
+    }
+
+    pub fn set_items(&self, word: Word) -> &[Word] {
+        match self.value(word) {
+            Value::Set(items) => items,
+            _ => &[],
+        }
+    }
+
+    /// Compare two values in the order of `bloomish.ir.order`: None, bools, numbers, str, bytes,
+    /// tuples, sets, scalars.
+    #[inline(always)]
+    pub fn cmp(&self, a: Word, b: Word) -> Ordering {
+        if a == b {
+            return Ordering::Equal;
+        }
+        cmp_at_sight(a, b).unwrap_or_else(|| self.cmp_values(a, b))
+    }
+
+    fn cmp_values(&self, a: Word, b: Word) -> Ordering {
+        let (left, right) = (self.value(a), self.value(b));
+        match (&left, &right) {
+            (Value::Bool(x), Value::Bool(y)) => x.cmp(y),
+            (Value::Int(x), Value::Int(y)) => x.cmp(y),
+            (Value::Float(x), Value::Float(y)) => x.total_cmp(y),
+            (Value::Int(x), Value::Float(y)) => cmp_int_float(*x, *y).then(Ordering::Less),
+            (Value::Float(x), Value::Int(y)) => {
+                cmp_int_float(*y, *x).reverse().then(Ordering::Greater)
+            }
+            (Value::Str(x), Value::Str(y)) => x.bytes(&mut [0; 9]).cmp(y.bytes(&mut [0; 9])),
+            (Value::Bytes(x), Value::Bytes(y)) => x.cmp(y),
+            (Value::Tuple(x), Value::Tuple(y)) | (Value::Set(x), Value::Set(y)) => {
+                self.cmp_rows(x, y)
+            }
+            (Value::Scalar(_), Value::Scalar(_)) => self.scalar(a).order(self.scalar(b)),
+            _ => rank(&left).cmp(&rank(&right)),
+        }
+    }
+
+    pub fn cmp_rows(&self, a: &[Word], b: &[Word]) -> Ordering {
+        for (&x, &y) in a.iter().zip(b) {
+            match self.cmp(x, y) {
+                Ordering::Equal => {}
+                different => return different,
+            }
+        }
+        a.len().cmp(&b.len())
+    }
+}
+
+fn rank(value: &Value<'_>) -> u8 {
+    match value {
+        Value::None => 0,
+        Value::Bool(_) => 1,
+        Value::Int(_) | Value::Float(_) => 2,
+        Value::Str(_) => 3,
+        Value::Bytes(_) => 4,
+        Value::Tuple(_) => 5,
+        Value::Set(_) => 6,
+        Value::Scalar(_) => 7,
+    }
+}

@@ -1,0 +1,278 @@
+//! Values as 64-bit words. The last three bits say what kind of value it is.
+//!
+//! Small ints, most floats, `None`, bools, short strings and most scalars fit into the word. For
+//! everything else, the word is a handle of the interner. Each value has exactly one word, so two
+//! values are equal if their words are.
+
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+
+pub type Word = u64;
+
+pub const TAG: u64 = 7;
+pub const INT: u64 = 0;
+pub const OBJ: u64 = 1;
+pub const FLOAT: u64 = 2;
+const CONST: u64 = 3;
+pub const SHORT: u64 = 4;
+pub const SCALAR: u64 = 5;
+
+/// The word of a scalar has the tag, three bits of the code, and the number.
+pub const SHIFT: u32 = 6;
+pub const HEAD: u64 = (1 << SHIFT) - 1;
+
+pub const NONE: Word = CONST;
+pub const FALSE: Word = CONST | 8;
+pub const TRUE: Word = CONST | 16;
+const INT_LIMIT: i64 = 1 << 60;
+
+pub fn bool_word(value: bool) -> Word {
+    if value {
+        TRUE
+    } else {
+        FALSE
+    }
+}
+
+/// Return a small int as a word. Larger ones are interned.
+pub fn small_int(value: i64) -> Option<Word> {
+    (-INT_LIMIT..INT_LIMIT).contains(&value).then_some((value << 3) as u64)
+}
+
+/// Return a float as a word if its last three bits are zero. Others are interned.
+pub fn small_float(value: f64) -> Option<Word> {
+    let bits = value.to_bits();
+    (bits & TAG == 0).then_some(bits | FLOAT)
+}
+
+/// The characters of names, such as `replica-0`. Six bits tell them apart.
+const NAMES: &[u8; 64] = b"-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz";
+
+/// For each byte: its place in `NAMES`, or 64 if it is not there.
+const PLACES: [u8; 256] = {
+    let mut places = [64; 256];
+    let mut at = 0;
+    while at < NAMES.len() {
+        places[NAMES[at] as usize] = at as u8;
+        at += 1;
+    }
+    places
+};
+
+/// Return a short string as a word: any seven bytes, eight characters of ASCII, or nine of a name.
+///
+/// The first character is in the highest bits, so that most words are in the order of their strings.
+#[inline(always)]
+pub fn short_str(bytes: &[u8]) -> Option<Word> {
+    let packed = match bytes.len() {
+        length @ 0..=7 => {
+            let packed = bytes.iter().fold(0, |word, &byte| word << 8 | u64::from(byte));
+            packed << (8 * (7 - length))
+        }
+        8 if bytes.is_ascii() => bytes.iter().fold(0, |word, &byte| word << 7 | u64::from(byte)),
+        9 => {
+            let places = || bytes.iter().map(|&byte| u64::from(PLACES[usize::from(byte)]));
+            if places().fold(0, |all, place| all | place) >= 64 {
+                return None;
+            }
+            places().fold(0, |word, place| word << 6 | place)
+        }
+        _ => return None,
+    };
+    Some(packed << 8 | (bytes.len() as u64) << 3 | SHORT)
+}
+
+pub fn handle_word(handle: u32) -> Word {
+    u64::from(handle) << 3 | OBJ
+}
+
+pub fn is_small_int(word: Word) -> bool {
+    word & TAG == INT
+}
+
+pub fn handle_of(word: Word) -> Option<u32> {
+    (word & TAG == OBJ).then_some((word >> 3) as u32)
+}
+
+/// The value of a word.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Value<'a> {
+    None,
+    Bool(bool),
+    Int(i64),
+    Float(f64),
+    Str(Text<'a>),
+    Bytes(&'a [u8]),
+    Tuple(&'a [Word]),
+    Set(&'a [Word]),
+    /// `Interner::scalar` reads it. Its number would make all values larger.
+    Scalar(Word),
+}
+
+/// A string, inside the word or in the interner.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Text<'a> {
+    Short(Word),
+    Long(&'a str),
+}
+
+impl Text<'_> {
+    /// Return the string. A short one is written into `room`.
+    pub fn read<'t>(&'t self, room: &'t mut [u8; 9]) -> &'t str {
+        std::str::from_utf8(self.bytes(room)).unwrap_or("")
+    }
+
+    /// Return the bytes of the string. Those of a short one are written into `room`.
+    #[inline(always)]
+    pub fn bytes<'t>(&'t self, room: &'t mut [u8; 9]) -> &'t [u8] {
+        let word = match self {
+            Text::Short(word) => word,
+            Text::Long(text) => return text.as_bytes(),
+        };
+        let (length, packed) = ((word >> 3 & 31) as usize, word >> 8);
+        match length {
+            0..=7 => room[..8].copy_from_slice(&word.to_be_bytes()),
+            8 => (0..8).for_each(|at| room[at] = (packed >> (49 - 7 * at)) as u8 & 127),
+            _ => (0..9).for_each(|at| room[at] = NAMES[(packed >> (48 - 6 * at)) as usize & 63]),
+        }
+        &room[..length]
+    }
+}
+
+/// Are both words scalars of one type? They are then in the order of their values.
+#[inline(always)]
+pub fn alike(a: Word, b: Word) -> bool {
+    a & TAG == SCALAR && (a ^ b) & HEAD == 0
+}
+
+/// Compare two small ints, short strings or scalars, if their words are in the order of the values.
+#[inline(always)]
+pub fn cmp_at_sight(a: Word, b: Word) -> Option<Ordering> {
+    if is_small_int(a | b) {
+        return Some((a as i64).cmp(&(b as i64)));
+    }
+    let length = |word: Word| (word >> 3 & 31).max(7);
+    if ((a ^ SHORT) | (b ^ SHORT)) & TAG == 0 {
+        return (length(a) == length(b)).then(|| a.cmp(&b));
+    }
+    alike(a, b).then(|| (a as i64).cmp(&(b as i64)))
+}
+
+/// Compare short rows. Calling memcmp would take longer than the comparison.
+#[inline(always)]
+pub fn same_words(a: &[Word], b: &[Word]) -> bool {
+    for (x, y) in a.iter().zip(b) {
+        if x != y {
+            return false;
+        }
+    }
+    a.len() == b.len()
+}
+
+/// Mix the bits of a word well enough for tables whose size is a power of two.
+#[inline(always)]
+pub fn mix(word: u64) -> u64 {
+    let wide = u128::from(word ^ 0x9E37_79B9_7F4A_7C15) * 0xD6E8_FEB8_6659_FD93_u128;
+    (wide as u64) ^ ((wide >> 64) as u64)
+}
+
+/// Hash a row or a key. No multiplication waits for another one.
+#[inline(always)]
+pub fn hash_words(words: impl IntoIterator<Item = impl Borrow<Word>>) -> u64 {
+    let add = |hash: u64, word: Word| hash.rotate_left(23).wrapping_add(mix(word));
+    words.into_iter().map(|word| *word.borrow()).fold(0, add)
+}
+
+/// Hashes rows of words in the same way as relations do.
+#[derive(Clone, Default)]
+pub struct Mixer;
+
+pub struct MixerState(u64);
+
+impl std::hash::BuildHasher for Mixer {
+    type Hasher = MixerState;
+
+    fn build_hasher(&self) -> MixerState {
+        MixerState(0)
+    }
+}
+
+impl std::hash::Hasher for MixerState {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        // Rust hands over a whole row at once, as bytes.
+        for part in bytes.chunks(8) {
+            let mut word = [0; 8];
+            word[..part.len()].copy_from_slice(part);
+            self.0 = mix(self.0 ^ u64::from_le_bytes(word));
+        }
+    }
+}
+
+/// Evaluate an expression with a constant in the place of a small width. The compiler then unrolls
+/// the loops over the words of a row.
+macro_rules! unrolled {
+    ($width:ident = $value:expr, $body:expr) => {
+        match $value {
+            1 => {
+                let $width = 1;
+                $body
+            }
+            2 => {
+                let $width = 2;
+                $body
+            }
+            3 => {
+                let $width = 3;
+                $body
+            }
+            $width => $body,
+        }
+    };
+}
+pub(crate) use unrolled;
+
+/// Compare exactly: the int is never rounded to a float.
+pub fn cmp_int_float(int: i64, float: f64) -> Ordering {
+    if float >= 9_223_372_036_854_775_808.0 {
+        return Ordering::Less;
+    }
+    if float < -9_223_372_036_854_775_808.0 {
+        return Ordering::Greater;
+    }
+    let floor = float.floor();
+    int.cmp(&(floor as i64)).then(if float > floor { Ordering::Less } else { Ordering::Equal })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::HashMap;
+
+    #[test]
+    fn short_strings_come_back_and_have_words_of_their_own() {
+        let mut known: HashMap<Word, String> = HashMap::new();
+        for part in ["a", "Z", "-", "_", "0", " ", "\0", "\x7f", "é", "€", "🦀"] {
+            for length in 0..12 {
+                for start in ["", "replica-", "12345678"] {
+                    let text = start.to_string() + &part.repeat(length);
+                    let Some(word) = short_str(text.as_bytes()) else {
+                        assert!(text.len() > 7, "{text:?}");
+                        continue;
+                    };
+                    assert_eq!(Text::Short(word).read(&mut [0; 9]), text);
+                    assert_eq!(known.entry(word).or_insert_with(|| text.clone()), &text);
+                }
+            }
+        }
+        for (&a, left) in &known {
+            for (&b, right) in &known {
+                assert_eq!(cmp_at_sight(a, b).unwrap_or(left.cmp(right)), left.cmp(right));
+            }
+        }
+        assert!(short_str(b"client-0").is_some() && short_str(b"replica-0").is_some());
+    }
+}
