@@ -9,10 +9,8 @@ reference evaluator, so both evaluators accept the same rows and report the same
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
-from functools import partial
 
 from bloomish import _engine, ir
-from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import (
@@ -28,15 +26,7 @@ from bloomish.runtime.plan.planner import ARRIVING
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.reference.expressions import keyed
 from bloomish.runtime.reference.relation import CollectionSchema
-from bloomish.runtime.reference.series import series
 from bloomish.runtime.selection import HOLDS, STEP, WORK, Selection, TooBig
-
-
-def _tick_and_wake(engine: _engine.Node, waking: Sequence[str], now: float = 0.0) -> Tick:
-    """Take a tick, and ask for another if a rule waits for the end of one of its events."""
-    tick: Tick = engine.tick(now)
-    tick.again = tick.again or any(map(engine.count, waking))
-    return tick
 
 
 class Hooks:
@@ -117,6 +107,7 @@ class NativeEvaluator:
     count: Callable[[str], int]
     fingerprint: Callable[[], bytes]
     snapshot: Callable[[], object]
+    take_questions: Callable[..., tuple[int, int]]
 
     def __init__(
         self,
@@ -131,8 +122,8 @@ class NativeEvaluator:
         self.node = node
         self.program = program
         plans = plans or SharedPlans(rosters or {})
-        self.plan, callbacks = plans.plan(program, externals or Externals(), node, seed)
-        self._schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
+        planned = plans.plan(program, externals or Externals(), node, seed)
+        self.plan, callbacks, self._schemas, waking = planned
         hooks = Hooks(program, self._schemas, node, seed)
         hooks.misfits = callbacks.misfits
         self._engine = _engine.Node(
@@ -152,12 +143,10 @@ class NativeEvaluator:
         for method in (
             "insert", "insert_file", "receive", "tick", "series", "probe", "arrivals",
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
-            "hide", "contents", "count", "fingerprint", "snapshot",
+            "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
         ):  # fmt: skip
             setattr(self, method, getattr(self._engine, method))
-        if waking := waking_events(program):
-            self.tick = partial(_tick_and_wake, self._engine, waking)
-            self.series = partial(series, self.tick)
+        self._engine.wake_after(waking)
 
     def select(self, selections: Sequence[Selection]) -> list[Iterator[list[Row]]]:
         """Return the steps of each selection, or raise TooBig."""

@@ -16,6 +16,8 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.network.tls import wrong_name
 
+_REPLY = int(Kind.REPLY)  # a member of an Enum takes long to look up
+
 
 class Receiver(Protocol):
     """Handles what a node sends."""
@@ -96,12 +98,12 @@ class NodeConnection(FramedConnection):
         try:
             message = unpack(body)
             kind = message[0]
-            if kind == Kind.WELCOME and not self.welcome.done():
+            if kind == _REPLY:
+                self._receiver.replied(*message[1:])
+            elif kind == Kind.WELCOME and not self.welcome.done():
                 self.welcome.set_result(message[1])
             elif kind == Kind.UPDATE:
                 self._receiver.updated(*message[1:])
-            elif kind == Kind.REPLY:
-                self._receiver.replied(*message[1:])
             elif kind == Kind.REFUSED:
                 early = "" if self.welcome.done() else "the node refuses this client: "
                 self.reason, self.lagged = f"{early}{message[1]}", message[2:] == (TOO_SLOW,)

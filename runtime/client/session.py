@@ -20,6 +20,7 @@ import asyncio
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from math import inf
 from secrets import token_hex
 from typing import Any
 
@@ -36,10 +37,13 @@ QUESTION_MAXIMUM = MIB
 """How many bytes a question may have.  Much longer ones would hold up a log for all others."""
 WHY = 0.1
 """For this part of its time-out, a question without an answer also waits for the cause."""
+LATE = 0.005
+"""A time-out may come so many seconds late, so that many share one look at all requests."""
 FIRST_WAIT, LAST_WAIT = 0.05, 0.5
 """Seconds between two attempts to connect again."""
 INHERITED: list[object] = []
 """What a fork has of its parent's sessions.  Collecting it would disturb the parent's sockets."""
+_REQUEST = int(Kind.REQUEST)
 
 Dial = Callable[[Receiver], Awaitable[NodeConnection]]
 """Opens a connection.  Returns it when the node has welcomed it, or raises NodeUnavailable."""
@@ -55,6 +59,8 @@ class _Request:
     read_only: bool = False
     """Whether it changes nothing."""
     sent: bool = False
+    deadline: float = inf
+    """When the caller stops waiting."""
 
     @property
     def outcome_unknown(self) -> bool:
@@ -97,6 +103,9 @@ class Session:
         self._reconnecting: asyncio.Task[None] | None = None
         self._problem = ""
         """Why requests fail at once."""
+        self._timer: asyncio.TimerHandle | None = None
+        self._deadline = inf
+        """When the timer fires.  A timer for each question would take longer than sending it."""
 
     def _after_fork(self) -> None:
         """Leave the connection to the parent process, and open another one."""
@@ -271,9 +280,10 @@ class Session:
         """Insert a question, and return the output that answers it, with the row."""
         number = self._next_number()
         request = self._request(number, "ask", (collection, row, False), repeatable, read_only)
-        timer = None
-        if timeout is not None:  # a block with `asyncio.timeout` would take three times as long
-            timer = asyncio.get_running_loop().call_later(timeout, _time_out, request)
+        if timeout is not None:
+            request.deadline = request.answer.get_loop().time() + timeout
+            if request.deadline < self._deadline:
+                self._set_timer(request.deadline)
         try:
             return await request.answer  # type: ignore[no-any-return]
         except TimeoutError:
@@ -287,11 +297,30 @@ class Session:
             fault = _unavailable(request, reason)
             fault.cause = cause
             raise fault from None
-        finally:
-            if timer is not None:
-                timer.cancel()
+        except asyncio.CancelledError:
             if request.answer.cancelled() and request.sent:
                 self.request("give_up", number)
+            raise
+
+    def _set_timer(self, deadline: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._deadline = deadline
+        self._timer = asyncio.get_running_loop().call_at(deadline, self._time_out)
+
+    def _time_out(self) -> None:
+        """End the questions whose time is over."""
+        now, self._deadline = max(self._deadline, asyncio.get_running_loop().time()), inf
+        first = inf
+        for request in self._requests.values():
+            if request.answer.done():
+                continue
+            if request.deadline <= now:
+                request.answer.set_exception(TimeoutError())
+            else:
+                first = min(first, request.deadline)
+        if first < inf:
+            self._set_timer(max(first, now + LATE))
 
     async def _why_no_answer(self, patience: float) -> str:
         """Return why questions get no answers, if anybody knows."""
@@ -379,6 +408,8 @@ class Session:
         self._closed, self._ready, self._problem = True, False, reason
         if self._watching is not None:
             self._watching.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
         self._fail_requests()
         watches, self._watches = self._watches, {}
         for watch in watches.values():
@@ -416,7 +447,7 @@ def _send(connection: NodeConnection, number: int, request: _Request) -> None:
 def _packed(number: int, request: _Request) -> bytes:
     """Return the message of a request.  Raise RequestFailed if no node would take it."""
     try:
-        body = pack([Kind.REQUEST, number, request.verb, request.arguments])
+        body = pack((_REQUEST, number, request.verb, request.arguments))
     except (TypeError, ValueError, OverflowError, RecursionError) as fault:
         raise unsendable(fault) from None
     limit = QUESTION_MAXIMUM if request.verb == "ask" else FRAME_MAXIMUM
@@ -442,11 +473,6 @@ def _fail(request: _Request, reason: str) -> None:
     if not request.answer.done():
         request.answer.set_exception(_unavailable(request, reason))
         request.answer.exception()  # or asyncio complains if nobody waits for it
-
-
-def _time_out(request: _Request) -> None:
-    if not request.answer.done():
-        request.answer.set_exception(TimeoutError())
 
 
 def _unavailable(request: _Request, reason: str) -> NodeUnavailable:

@@ -10,7 +10,7 @@ reads nothing more from a node that answers somebody who has left.  So late answ
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import Any
 
@@ -108,6 +108,11 @@ class MaelstromClients:
                 self._refuse(request, MALFORMED, error)
             elif outcome[0]:
                 self._refuse(request, ABORTED, outcome[1][0][1])
+
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Handle several messages."""
+        for body in bodies:
+            self.send(body)
 
     def hold(self, reason: str) -> None:
         """Do nothing: a client of Maelstrom waits for its answer before it asks again."""

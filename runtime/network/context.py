@@ -6,13 +6,16 @@ A node has one `Context`, which `transport.py` passes to all connections.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sized
+from collections.abc import Mapping, Sequence, Sized
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.tls import Credentials
+
+Span = tuple[int, int]
+"""Where some bytes begin in a buffer, and where they end."""
 
 
 @dataclass(frozen=True)
@@ -51,6 +54,9 @@ class ClientConnection(Protocol):
     def send(self, body: bytes) -> None:
         """Send one frame."""
 
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Send several frames."""
+
     def hold(self, reason: str) -> None:
         """Handle no more requests of this client until `release` is called with this reason."""
 
@@ -87,6 +93,9 @@ class NodeCallbacks(Protocol):
 
     def client_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Answer a request of a client, now or after a tick."""
+
+    def client_frames(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
+        """Take the questions with which some frames begin.  Return how many bytes they have."""
 
     def client_disconnected(self, client: ClientConnection) -> None:
         """Forget a client."""

@@ -11,7 +11,10 @@ protocol for other languages.
 from __future__ import annotations
 
 import asyncio
+import threading
+from collections.abc import Callable, Sequence
 from enum import IntEnum
+from itertools import chain
 from struct import Struct
 from typing import Any, cast
 
@@ -19,7 +22,7 @@ import msgpack
 
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import from_extension, to_extension
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB
 
 PROTOCOL = 1
 """Version of the protocol.  Both sides of a connection must use the same one."""
@@ -61,17 +64,35 @@ class Malformed(ValueError):
     """These bytes are not a valid message."""
 
 
-def pack(message: object) -> bytes:
-    """Pack a message into the body of a frame.  Sets become sorted arrays."""
-    return bytes(msgpack.packb(message, default=_packable, use_bin_type=True))
-
-
 def _packable(value: object) -> object:
     if isinstance(value, (frozenset, set)):
         return sorted(value, key=order_key)
     if (inside := bare(value)) is not value:
         return inside if isinstance(inside, (tuple, str, int)) else _packable(inside)
     return msgpack.ExtType(*to_extension(value))
+
+
+def packer() -> Callable[[object], bytes]:
+    """Return a function like `pack` for one thread.  It keeps room for its longest message."""
+    return msgpack.Packer(default=_packable, use_bin_type=True).pack  # type: ignore[no-any-return]
+
+
+class _Packer(threading.local):
+    """Making a packer takes longer than packing a message."""
+
+    def __init__(self) -> None:
+        self.pack = packer()
+
+
+_PACKER = _Packer()
+
+
+def pack(message: object) -> bytes:
+    """Pack a message into the body of a frame.  Sets become sorted arrays."""
+    body = _PACKER.pack(message)
+    if len(body) > MIB:
+        _PACKER.pack = packer()
+    return body
 
 
 def _extension(code: int, data: bytes) -> object:
@@ -164,7 +185,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     It reads straight into one buffer, because asyncio's plain Protocol allocates a new
     buffer for every read.  Subclasses implement `frame_received` and `protocol_error`,
-    and may implement `frame_announced` and `batch_done`.
+    and may implement `frame_announced`, `take_frames` and `batch_done`.
     """
 
     transport: asyncio.Transport
@@ -186,6 +207,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Why no frames are handled now."""
         self.gathers = False
         """Whether all frames of a turn of the event loop are written together."""
+        self.takes_frames = False
+        """Whether `take_frames` sees each complete frame first."""
         self._gathered: list[bytes] = []
         self._gathered_bytes = 0
 
@@ -202,6 +225,10 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def frame_announced(self, size: int) -> None:
         """Handle that a part of a frame has arrived.  This may happen many times for a frame."""
+
+    def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
+        """Handle the first frames together, if possible.  Return how many bytes they have."""
+        raise NotImplementedError
 
     def batch_done(self) -> None:
         """Handle the end of a batch: all frames of one read have been passed on."""
@@ -243,10 +270,9 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def send(self, body: bytes) -> None:
         """Write one frame, or drop it if the connection is closed or has failed."""
-        if not self.works():
-            return
         if not self.gathers:
-            self.transport.write(framed(body))
+            if self.works():
+                self.transport.write(framed(body))
             return
         if not self._gathered:
             asyncio.get_running_loop().call_soon(self._write_gathered)
@@ -255,9 +281,16 @@ class FramedConnection(asyncio.BufferedProtocol):
         if self._gathered_bytes > BUFFER:
             self._write_gathered()
 
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Write several frames now."""
+        self._gathered += chain.from_iterable(
+            zip(map(LENGTH.pack, map(len, bodies)), bodies, strict=True)
+        )
+        self._write_gathered()
+
     def _write_gathered(self) -> None:
         """Write the frames of this turn.  One system call costs as much as handling a frame."""
-        if self._gathered and self.open:
+        if self._gathered and self.works():
             self.transport.write(b"".join(self._gathered))
         self._gathered.clear()
         self._gathered_bytes = 0
@@ -323,6 +356,9 @@ class FramedConnection(asyncio.BufferedProtocol):
                 self._need = size + 4
                 self.frame_announced(size)
                 break
+            if self.takes_frames and (taken := self.take_frames(self._buffer, (start, end))):
+                start = self._start = start + taken
+                continue
             body = bytes(self._view[start + 4 : stop])
             start = self._start = stop
             self.frame_received(body)

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import resource
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -151,8 +152,6 @@ class InboundConnection(FramedConnection):
 
     def frame_received(self, body: bytes) -> None:
         """Handle one message: rows of a peer, a request of a client, or HELLO."""
-        if self in self.inbound.sending:
-            self._long_frame_ends()
         if self._rows_prefix and body.startswith(self._rows_prefix):
             self._rows_received(body)
             return
@@ -169,6 +168,12 @@ class InboundConnection(FramedConnection):
                 self._hello(message)
         except (Malformed, LookupError, TypeError, ValueError) as fault:
             self.protocol_error(f"invalid message: {fault}")
+
+    def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
+        """Let the node take many questions of a client at once."""
+        if self in self.inbound.sending:
+            self._long_frame_ends()
+        return self.context.node.client_frames(self, buffer, span)
 
     def frame_announced(self, size: int) -> None:
         """Let only a few clients send long frames at the same time, because these take memory."""
@@ -319,7 +324,7 @@ class InboundConnection(FramedConnection):
             self._refuse(f"{self.context.address} has {most:,} clients, and accepts no more")
             return
         self.inbound.clients += 1
-        self.is_client = self.gathers = True
+        self.is_client = self.gathers = self.takes_frames = True
         self.transport.set_write_buffer_limits(high=UNREAD)
         self.name = f"client {self.name}"
         self._welcome(**self.context.node.client_connected(self))
@@ -368,7 +373,15 @@ class InboundConnection(FramedConnection):
         A peer asks again when it reconnects, and a client notices the disconnect.
         """
         super().send(body)
-        self._sent += len(body) + 4
+        self._has_sent(len(body) + 4)
+
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Write several frames."""
+        super().send_all(bodies)
+        self._has_sent(sum(map(len, bodies)) + 4 * len(bodies))
+
+    def _has_sent(self, size: int) -> None:
+        self._sent += size
         if self.is_client and self.open:
             waiting = self.transport.get_write_buffer_size()
             if waiting > self.context.limits.client_backlog + self.initial_bytes:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections.abc import Sequence
 
 from bloomish.runtime.network.context import ClientConnection
 
@@ -28,17 +28,29 @@ class ClientSession:
         """Ends the session if its client does not come back."""
         self._confirmed = 0
         """How many answers the client has."""
-        self._unconfirmed: deque[bytes] = deque()
+        self._unconfirmed: list[bytes] = []
         self._size = 0
+
+    @property
+    def prefix(self) -> str:
+        """What the names of its questions begin with."""
+        return str(self.name or id(self))
 
     def send(self, body: bytes) -> None:
         """Send an answer, and keep it until the client confirms it."""
+        self.send_all((body,))
+
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Send several answers."""
         if self.name:
-            self._unconfirmed.append(body)
-            self._size += len(body)
+            self._unconfirmed += bodies
+            self._size += sum(map(len, bodies))
         if self.client is None:
             return
-        self.client.send(body)
+        if len(bodies) == 1:
+            self.client.send(bodies[0])
+        else:
+            self.client.send_all(bodies)
         if self._size > UNCONFIRMED:
             self.client.protocol_error("it confirms no answers")
 
@@ -48,9 +60,10 @@ class ClientSession:
 
     def confirm(self, answers: int) -> None:
         """Forget answers that the client has."""
-        while self._confirmed < answers and self._unconfirmed:
-            self._size -= len(self._unconfirmed.popleft())
-            self._confirmed += 1
+        known = self._unconfirmed[: max(0, answers - self._confirmed)]
+        del self._unconfirmed[: len(known)]
+        self._size -= sum(map(len, known))
+        self._confirmed += len(known)
 
     def send_again(self) -> None:
         """Send the answers that the client lacks."""

@@ -31,7 +31,7 @@ from bloomish.runtime.evaluator import (
     Series,
     Tick,
 )
-from bloomish.runtime.network.context import ClientConnection, NodeTransport
+from bloomish.runtime.network.context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, Kind, Malformed, pack
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.core import Core
@@ -100,8 +100,6 @@ class _Insert:
     request: int
     collection: str
     rows: Sequence[Row]
-    question: str = ""
-    """The name of the request if another row will answer it."""
 
 
 class ClientRequests:
@@ -166,7 +164,7 @@ class ClientRequests:
         """Return whether clients will be told something about these ticks."""
         if done.shown and (self._watchers or self._questions):
             return True
-        return any(not insert.question for insert in self._inserts)
+        return bool(self._inserts)
 
     @property
     def connections(self) -> int:
@@ -253,6 +251,13 @@ class ClientRequests:
         except (RequestError, RowRefused) as fault:
             to.send(pack([Kind.REPLY, request, str(fault), None]))
 
+    def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
+        """Take the questions with which some frames begin.  Return how many bytes they have."""
+        session = self._clients[client]
+        if session.client is not client or self._node.core.suspended.views:
+            return 0
+        return self._questions.take(self._node.evaluator, session, buffer, span)
+
     def _must_wait(self, verb: str) -> bool:
         """Return whether the rows of such a request would take too much memory now."""
         if verb in ("watch", "contents", "select", "program", "copy_of_store"):
@@ -286,17 +291,17 @@ class ClientRequests:
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
     ) -> None:
         """Put rows into the next tick.  `after_ticks` answers."""
-        self._put(_Insert(session, request, collection, rows))
+        self._put(collection, rows)
+        self._inserts.append(_Insert(session, request, collection, rows))
 
-    def _put(self, insert: _Insert) -> None:
-        declared = self._find(insert.collection)
+    def _put(self, collection: str, rows: Sequence[Row]) -> None:
+        declared = self._find(collection)
         if declared.kind != "input":
             raise RequestError(
-                f"clients can insert only into inputs; {insert.collection} is {_a(declared)}"
+                f"clients can insert only into inputs; {collection} is {_a(declared)}"
             )
-        self._node.evaluator.insert(insert.collection, insert.rows)
-        self._node.inserted(insert.collection, insert.rows)
-        self._inserts.append(insert)
+        self._node.evaluator.insert(collection, rows)
+        self._node.inserted(collection, rows)
         self._node.wake()
 
     def _ask(
@@ -311,13 +316,13 @@ class ClientRequests:
         if self._node.core.suspended.views:
             for output in self._questions.answering(collection):
                 self._find(output)
-        name = f"{session.name or id(session)}.{request}"
+        name = f"{session.prefix}.{request}"
         if again:
             self._questions.ask(name, session, request)
             self._questions.find_old_answer(self._node.evaluator.contents)
             if name not in self._questions:
                 return
-        self._put(_Insert(session, request, collection, [(name, *row[1:])], name))
+        self._put(collection, [(name, *row[1:])])
         self._questions.ask(name, session, request)
 
     def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
@@ -453,16 +458,19 @@ class ClientRequests:
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
         self._undecided.append((client, request, self._node.core.logs.next_numbers()))
-        self._answer_decided()
+        for waiting, number in self._take_decided():
+            self._reply(waiting, number, None)
 
-    def _answer_decided(self) -> None:
-        waiting = []
+    def _take_decided(self) -> list[tuple[ClientConnection, int]]:
+        """Return the requests whose commands are decided now, and forget them."""
+        waiting, decided = [], []
         for client, request, ends in self._undecided:
             if self._node.core.logs.is_undecided(ends):
                 waiting.append((client, request, ends))
             else:
-                self._reply(client, request, None)
+                decided.append((client, request))
         self._undecided = waiting
+        return decided
 
     def _find(self, collection: str) -> ir.Collection:
         declared = self._collections.get(collection)
@@ -511,22 +519,29 @@ class ClientRequests:
 
     # -- after a tick
 
-    def after_ticks(self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]) -> None:
-        """Send the rows of committed ticks to their watchers, and answer the inserts."""
-        for tick in ticks:
-            self._send_updates(tick)
-        if self._inserts:
-            inserts, self._inserts = self._inserts, []
+    def after_ticks(
+        self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
+    ) -> Callable[[], None]:
+        """Return what tells the clients of these ticks.  Call it when they are committed."""
+        inserts, self._inserts = self._inserts, []
+        decided = self._take_decided() if self._undecided else ()
+
+        def tell() -> None:
+            for tick in ticks if self._watchers else ():
+                self._send_updates(tick)
             for insert in inserts:
-                outcome = self._outcome(insert, rejected)
-                if not insert.question:
-                    self._reply(insert.session, insert.request, outcome)
-                elif outcome[0] and insert.question in self._questions:
-                    self._questions.fail(insert.question, f"the node rejected it: {outcome[1]}")
-        if self._questions:
-            self._questions.find_answers(ticks)
-        if self._undecided:
-            self._answer_decided()
+                self._reply(insert.session, insert.request, self._outcome(insert, rejected))
+            for entry in rejected:
+                name = str(entry.row[0]) if entry.collection in self._questions.inputs else ""
+                if name in self._questions:
+                    why = [[entry.row, entry.reason]]
+                    self._questions.fail(name, f"the node rejected it: {why}")
+            if ticks and self._questions:
+                self._questions.find_answers(ticks)
+            for client, request in decided:
+                self._reply(client, request, None)
+
+        return tell
 
     def _send_updates(self, tick: Tick) -> None:
         for name, watchers in tuple(self._watchers.items()):

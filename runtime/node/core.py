@@ -13,6 +13,8 @@ rows to the core, calls `tick`, and then does what the returned `Ready` says, in
 
 So nothing leaves a node that a crash could make untrue.  `frames` asserts that.  Only tables that
 are *recoverable from peers* may lag behind what others have heard: see `checks/regained.py`.
+
+A driver need not wait in step 3 if it holds back all that would leave meanwhile: see `commits.py`.
 """
 
 from __future__ import annotations

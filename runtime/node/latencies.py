@@ -16,10 +16,10 @@ class Histogram:
     counts: list[int] = field(default_factory=lambda: [0] * (len(BOUNDS) + 1))
     seconds: float = 0.0
 
-    def add(self, seconds: float) -> None:
+    def add(self, seconds: float, times: int = 1) -> None:
         """Count a duration."""
-        self.counts[bisect_left(BOUNDS, seconds)] += 1
-        self.seconds += seconds
+        self.counts[bisect_left(BOUNDS, seconds)] += times
+        self.seconds += seconds * times
 
 
 @dataclass(slots=True)

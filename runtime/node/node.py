@@ -20,6 +20,7 @@ import time
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
+from functools import partial
 from secrets import token_hex
 from typing import Any
 
@@ -36,7 +37,7 @@ from bloomish.runtime.evaluator import (
     Tick,
     TickFailed,
 )
-from bloomish.runtime.network.context import ClientConnection, NodeTransport
+from bloomish.runtime.network.context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import (
     START_OF_DURABLE,
     START_OF_ROWS,
@@ -46,7 +47,8 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
 )
 from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.node.core import Core, Ready, Sync, Writes
+from bloomish.runtime.node.commits import Commits
+from bloomish.runtime.node.core import Core, Ready, Sync
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.logs import demanded_version
@@ -132,6 +134,9 @@ class Node:
         self.clients = ClientRequests(program, self, outputs.difference(self._switches))
         self._incarnation = context.incarnation
         self._store = store
+        self._commits = Commits(
+            self.core, store, self.counters, self.latencies.commit, self._disk_has_synced
+        )
         self._on_stop = on_stop
         self.next_version = ""
         """The node has stopped because its log demands this version of the program."""
@@ -213,6 +218,12 @@ class Node:
         """Take no more ticks.  A reason means that the node has failed."""
         if self.stopped is not None:
             return
+        if not reason and self._commits.is_holding:
+            self._commit_or_stop()  # so that the answers that wait come before the last word
+            if self.stopped is not None:
+                return
+        if reason:
+            self._commits.abandon()
         self.stopped = reason
         for periodic in self._periodics:
             periodic.stop()
@@ -230,7 +241,7 @@ class Node:
         self.stop()
         await self.transport.close(patience)
         self._commit_or_stop()
-        store, self._store = self._store, None
+        store, self._store, self._commits.store = self._store, None, None
         if store is not None:
             store.close()
         if self._trace is not None:
@@ -324,11 +335,11 @@ class Node:
         done = ready.done
         rejected = self._report(ready)
         if ready.sync is Sync.NOW or (ready.sync is Sync.SOON and self._trace is not None):
-            self._commit()
+            self._commit(wait=False)
         elif ready.sync is Sync.SOON:
-            self._write(core.writes())
+            self._commits.write()
             self._commit_soon()
-        # What the node could forget is committed now, so rows, outputs and answers may leave it.
+        # What the node could forget is committed now, or else `Commits.leave` holds what leaves.
         self.tick_number = done.number
         counters = self.counters
         counters.ticks += done.count
@@ -347,7 +358,7 @@ class Node:
         if self._trace is not None:
             self._trace_tick(done.shown[0] if done.shown else Tick(done.number), now)
         if self.clients.busy:
-            self.clients.after_ticks(done.shown, rejected)
+            self._commits.leave(self.clients.after_ticks(done.shown, rejected))
         if self._switches and done.shown:
             self._follow_log(done.shown)
         if ready.again or self._delivery.waiting:
@@ -452,25 +463,26 @@ class Node:
 
     # -- committing
 
-    def _commit(self) -> None:
-        """Commit the pending changes, because results that depend on them are about to be sent."""
-        self._write(self.core.writes(syncing=True))
-        if self._store is not None and self._store.uncommitted:
-            began = time.monotonic()
-            self._store.commit()
-            self.latencies.commit.add(time.monotonic() - began)
-            self.counters.commits += 1
-            if not self._tidy_scheduled:
-                self._tidy_scheduled = True
-                asyncio.get_running_loop().call_later(TIDY_DELAY, self._tidy)
-        acknowledgements = self.core.synced()
-        if self.stopped is None:
+    def _commit(self, wait: bool) -> None:
+        """Commit the pending changes.  Without `wait`, a slow disk works in the background."""
+        before = self.counters.commits
+        acknowledgements = self._commits.commit(wait or self._trace is not None)
+        if not self._tidy_scheduled and (
+            self.counters.commits > before or self._commits.is_syncing
+        ):
+            self._tidy_scheduled = True
+            asyncio.get_running_loop().call_later(TIDY_DELAY, self._tidy)
+        if acknowledgements and self.stopped is None:
             self._send(acknowledgements)
 
-    def _write(self, writes: Writes) -> None:
-        if self._store is not None:
-            for packed in writes:
-                self._store.apply(packed)
+    def _disk_has_synced(self) -> None:
+        try:
+            if self._commits.go_on():
+                self._commit(wait=False)
+        except StoreError as fault:
+            self.stop(f"cannot commit: {fault}")
+        except Exception:
+            self.stop(f"a commit ended in a bug of bloomish:\n{traceback.format_exc()}")
 
     def _commit_soon(self) -> None:
         """Let the pending changes share the next commit, because nobody has seen their results."""
@@ -485,15 +497,15 @@ class Node:
             # An urgent commit has taken the old changes along.  The next one may take the others.
             self._commit_soon()
         else:
-            self._commit_or_stop()
+            self._commit_or_stop(wait=self.stopped is not None)
 
-    def _commit_or_stop(self) -> None:
+    def _commit_or_stop(self, wait: bool = True) -> None:
         if self.stopped:
             # The node has failed, maybe in the middle of a tick.  What it has not committed
             # was not acknowledged, and half of a tick must not reach the disk.
             return
         try:
-            self._commit()
+            self._commit(wait)
         except StoreError as fault:
             self.stop(f"cannot commit: {fault}")
 
@@ -525,6 +537,12 @@ class Node:
     # -- sending to peers
 
     def _send(self, frames: Sequence[tuple[str, bytes]], resend: bool = False) -> None:
+        if self._commits.is_holding:
+            self._commits.leave(partial(self._send_now, frames, resend))
+        else:
+            self._send_now(frames, resend)
+
+    def _send_now(self, frames: Sequence[tuple[str, bytes]], resend: bool) -> None:
         counters = self.counters
         for peer, body in frames:
             if peer == self.address:
@@ -656,6 +674,15 @@ class Node:
             self._commit_or_stop()
         if not self.stopped:
             self.clients.request(client, message)
+
+    def client_frames(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
+        """Take the questions with which some frames begin.  Return how many bytes they have."""
+        if not self._begun or self.stopped is not None or self._trace is not None:
+            return 0
+        if taken := self.clients.take_questions(client, buffer, span):
+            self._last_progress = time.monotonic()
+            self.wake()
+        return taken
 
     def commit_for_clients(self) -> bool:
         """Commit all ticks so far.  Return whether clients may see their rows."""

@@ -2,6 +2,8 @@
 
 A question is a row of an input whose first column is `request`.  Its answer is the first row of any
 output that has the same value in its own column `request`.
+
+The engine reads all questions that arrive together, and packs all answers of a tick.
 """
 
 from __future__ import annotations
@@ -10,13 +12,36 @@ import time
 from collections.abc import Callable, Container, Sequence
 
 from bloomish import ir
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row, Tick
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Evaluator, Row, Tick
+from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.network.context import Span
+from bloomish.runtime.network.framing import Kind, pack, packer, unpack
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.latencies import Histogram
 
 REQUEST = "request"
 """The column that connects a question with its answer."""
+Asked = dict[str, tuple[ClientSession, int, float]]
+"""By the name of each question: who has asked, the number of the request, and when it came."""
+
+
+def replies_in_python(
+    output: str, rows: Sequence[Row], asked: Asked, pack: Callable[[object], bytes]
+) -> dict[tuple[ClientSession, float], list[bytes]]:
+    """Take the questions that these rows answer.  Return the replies by who has asked, and when."""
+    found: dict[tuple[ClientSession, float], list[bytes]] = {}
+    for row in rows:
+        if question := asked.pop(str(row[0]), None):
+            session, number, since = question
+            body = pack((Kind.REPLY, number, None, (output, row)))
+            found.setdefault((session, since), []).append(body)
+    return found
+
+
+if engine_built():
+    from bloomish._engine import replies as _replies
+else:
+    _replies = replies_in_python
 
 
 class Questions:
@@ -32,7 +57,14 @@ class Questions:
         """The outputs that may have answers."""
         self._program = program
         self._views = [name for name in answering if name in views]
-        self._asked: dict[str, tuple[ClientSession, int, float]] = {}
+        self.inputs = frozenset(
+            one.name
+            for one in program.collections
+            if one.kind == "input" and one.columns and one.columns[0].name == REQUEST
+        )
+        """The inputs that take questions."""
+        self._asked: Asked = {}
+        self._pack = packer()
         self._latency = latency
 
     def __bool__(self) -> bool:
@@ -62,6 +94,22 @@ class Questions:
         """Wait for the answer to a request."""
         self._asked[name] = (session, number, time.monotonic())
 
+    def take(
+        self, evaluator: Evaluator, session: ClientSession, buffer: bytearray, span: Span
+    ) -> int:
+        """Put the questions with which some frames begin into the next tick.  Return their size.
+
+        Only the engine does this, and only for questions that are new and fit their columns.
+        """
+        take = getattr(evaluator, "take_questions", None)
+        if take is None:
+            return 0
+        taker = (self.inputs, self._asked, session, session.prefix, time.monotonic())
+        size, last = take(buffer, span, taker)
+        if size:
+            session.taken = last
+        return int(size)
+
     def give_up(self, session: ClientSession, number: int | None = None) -> None:
         """Forget a question of a session, or all of them."""
         for name, (one, other, _) in tuple(self._asked.items()):
@@ -77,8 +125,10 @@ class Questions:
         """Send the answers that these ticks have output."""
         for tick in ticks:
             for output in self.outputs:
-                for rows in (tick.events.get(output, ()), tick.added.get(output, ())):
-                    self._answer(output, rows)
+                if output in tick.events:
+                    self._answer(output, tick.events[output])
+                if output in tick.added:
+                    self._answer(output, tick.added[output])
 
     def find_old_answer(self, contents: Callable[[str], Sequence[Row]]) -> None:
         """Send the answers that views already have, after questions were repeated."""
@@ -86,16 +136,23 @@ class Questions:
             self._answer(output, contents(output))
 
     def _answer(self, output: str, rows: Sequence[Row]) -> None:
-        for row in rows:
-            asked = self._asked.pop(str(row[0]), None)
-            if asked is not None:
-                session, number, since = asked
-                self._latency.add(time.monotonic() - since)
-                body = pack([Kind.REPLY, number, None, [output, row]])
-                if len(body) > FRAME_MAXIMUM:
-                    reason = (
-                        f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
-                        "accepted\n  help: ask for less at once"
-                    )
-                    body = pack([Kind.REPLY, number, reason, None])
-                session.send(body)
+        now = time.monotonic()
+        for (session, since), bodies in _replies(output, rows, self._asked, self._pack).items():
+            self._latency.add(now - since, len(bodies))
+            longest = max(map(len, bodies))
+            if longest > MIB:
+                self._pack = packer()
+            if longest > FRAME_MAXIMUM:
+                bodies = [_unless_too_long(output, body) for body in bodies]
+            session.send_all(bodies)
+
+
+def _unless_too_long(output: str, body: bytes) -> bytes:
+    """Return a reply, or an error if no client would take it."""
+    if len(body) <= FRAME_MAXIMUM:
+        return body
+    reason = (
+        f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
+        "accepted\n  help: ask for less at once"
+    )
+    return pack([Kind.REPLY, unpack(body)[1], reason, None])

@@ -1,6 +1,6 @@
 """Plans as data: the planner makes them, the engine runs them, `text` prints them.
 
-The engine (`engine/src/plan.rs`) reads the dataclasses by attribute and the named tuples by
+The engine (`engine/src/plan/read.rs`) reads the dataclasses by attribute and the named tuples by
 position.  A change of a named tuple's fields is therefore a change of the engine too.
 
 A step finds the rows of a relation in one of four ways:

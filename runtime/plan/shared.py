@@ -3,15 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import mentions
 from bloomish.runtime.plan.data import Plan
 from bloomish.runtime.plan.expressions import CallbackTable
 from bloomish.runtime.plan.planner import plan
+from bloomish.runtime.reference.relation import CollectionSchema
 
-Planned = tuple[Plan, CallbackTable]
+
+class Planned(NamedTuple):
+    """What the engine needs to run a program."""
+
+    plan: Plan
+    callbacks: CallbackTable
+    schemas: Mapping[str, CollectionSchema]
+    waking: Sequence[str]
 
 
 class SharedPlans:
@@ -29,7 +39,9 @@ class SharedPlans:
         """Return the plan of a program, and the Python functions that it calls."""
         if id(program) in self._known:
             return self._known[id(program)][1]
-        planned = plan(program, externals, self._rosters, node, seed)
+        made, callbacks = plan(program, externals, self._rosters, node, seed)
+        schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
+        planned = Planned(made, callbacks, schemas, waking_events(program))
         if not any(mentions(rule, ir.Random) for rule in program.rules):
             self._known[id(program)] = program, planned
         return planned

@@ -22,12 +22,12 @@ from bloomish import ir
 from bloomish.ir.json import to_json
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.store.changes import NetChanges
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.net import NetChanges
 from bloomish.runtime.store.tables import (
     DIGESTS,
-    SqlRow,
+    ENGINE,
     StoredTable,
     quoted,
     sql_names,
@@ -41,12 +41,16 @@ META = "-bloomish"
 """The table with the format, the node, the schema and the state.  No collection is named so."""
 MANY = 10_000
 """How many rows are read at a time."""
+IN_MEMORY = 256 << 20
+"""The engine reads a file of up to so many bytes from a copy in memory, which is faster."""
 NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
 RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
+Part = tuple[int, int, list[Row]]
+"""How many rows were read, the sum of their digests, and the rows if they are wanted."""
 _META = quoted(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
 _SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
@@ -76,8 +80,6 @@ class Database:
         durable = [c for c in program.collections if c.kind == "table" and c.durable]
         names = sql_names([c.name for c in (*durable, *own)])
         self.tables = {c.name: stored_table(c, names[c.name], values) for c in (*durable, *own)}
-        self.keys = {name: table.row_key for name, table in self.tables.items()}
-        """For each table, what returns the key of a row."""
         self._own = {names[c.name]: self.tables[c.name].schema for c in own}
         self._schemas = {META: _META_SCHEMA}
         self._schemas |= {table.sql_name: table.schema for table in self.tables.values()}
@@ -85,6 +87,8 @@ class Database:
         self._meta = {"format": FORMAT, "node": address, "schema": json.dumps(schemas)}
         self._program = (PROGRAM, to_json(program, spans=False))
         self._digests = dict.fromkeys(self.tables, 0)
+        self._regular: set[str] = set()
+        """The tables that the engine can read: it has found their digests."""
         self._db: sqlite3.Connection
 
     # -- reading and checking
@@ -132,11 +136,16 @@ class Database:
             )
             raise self._error("its columns are not those that were created", ", ".join(wrong))
         last, digests = self._parse_state(meta)
+        file = _in_memory(db)
         for name, table in self.tables.items():
             if table.sql_name in missing:
                 self._compare(table, 0, digests[name])
+            elif file and self._is_regular(db, file, table, digests[name]):
+                self._regular.add(name)
             else:
-                for _ in self._checked(db, table, digests[name], "checked"):
+                for _ in self._checked(
+                    table, _selected(db, table, False), digests[name], "checked"
+                ):
                     pass
         return Content(last, meta["state"], digests)
 
@@ -162,9 +171,20 @@ class Database:
             raise self._error("its state does not match its checksum", META)
         return last, digests
 
+    def _is_regular(
+        self, db: sqlite3.Connection, file: bytes, table: StoredTable, digest: int
+    ) -> bool:
+        """Return whether the engine finds the digest of a table.  If not, SQLite decides."""
+        try:
+            for _ in self._checked(table, _paged(db, file, table, False), digest, "checked"):
+                pass
+        except StoreError:
+            return False
+        return True
+
     def _checked(
-        self, db: sqlite3.Connection, table: StoredTable, digest: int, done: str
-    ) -> Iterator[list[SqlRow]]:
+        self, table: StoredTable, parts: Iterator[Part], digest: int, done: str
+    ) -> Iterator[list[Row]]:
         """Yield the rows of a table, many at a time.  Raise StoreError if some differ.
 
         `done` says what the caller does with them.
@@ -172,16 +192,16 @@ class Database:
         found = count = 0
         told = time.monotonic()
         try:
-            cursor = db.execute(table.select)
-            while rows := cursor.fetchmany(MANY):
-                found += table.digest_read(rows)
+            for more, part, rows in parts:
+                found, count = found + part, count + more
                 yield rows
-                count += len(rows)
                 if time.monotonic() - told > NEWS_EVERY:
                     told = time.monotonic()
                     log.warning("%s %s rows of %s", done, f"{count:,}", table.name)
         except sqlite3.Error as fault:
             raise self._error(fault, table.name) from fault
+        except ValueError as fault:
+            raise self._error(str(fault), table.name) from fault
         self._compare(table, found, digest)
 
     def _compare(self, table: StoredTable, found: int, digest: int) -> None:
@@ -294,14 +314,18 @@ class Database:
 
     def rows(self) -> dict[str, Iterator[Row]]:
         """Return the rows of each table.  They are read while they are used."""
-        return {name: chain.from_iterable(self._parts(t)) for name, t in self.tables.items()}
+        try:
+            file = _in_memory(self._db) if self._regular else b""
+        except sqlite3.Error as fault:
+            raise self._error(fault) from fault
+        return {name: chain.from_iterable(self._parts(t, file)) for name, t in self.tables.items()}
 
-    def _parts(self, table: StoredTable) -> Iterator[list[Row]]:
-        for rows in self._checked(self._db, table, self._digests[table.name], "loaded"):
-            try:
-                yield table.from_sql(rows)
-            except ValueError as fault:
-                raise self._error(str(fault), table.name) from fault
+    def _parts(self, table: StoredTable, file: bytes) -> Iterator[list[Row]]:
+        if file and table.name in self._regular:
+            parts = _paged(self._db, file, table, True)
+        else:
+            parts = _selected(self._db, table, True)
+        return self._checked(table, parts, self._digests[table.name], "loaded")
 
     # -- notes
 
@@ -321,6 +345,27 @@ class Database:
     def close(self) -> None:
         """Close the file."""
         self._db.close()
+
+
+def _in_memory(db: sqlite3.Connection) -> bytes:
+    """Return a copy of the file, with what its log holds.  Return nothing if that is of no use."""
+    (size,) = db.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size")
+    return db.serialize() if ENGINE and size[0] <= IN_MEMORY else b""
+
+
+def _selected(db: sqlite3.Connection, table: StoredTable, wanted: bool) -> Iterator[Part]:
+    """Let SQLite read a table."""
+    cursor = db.execute(table.select)
+    while rows := cursor.fetchmany(MANY):
+        yield len(rows), table.digest_read(rows), table.from_sql(rows) if wanted else []
+
+
+def _paged(db: sqlite3.Connection, file: bytes, table: StoredTable, wanted: bool) -> Iterator[Part]:
+    """Let the engine read a table from a copy of the file."""
+    found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
+    pages = table.pages(file, *found.fetchone())
+    while (part := pages.read(MANY, wanted))[0]:
+        yield part
 
 
 def _sqlite_check(db: sqlite3.Connection, pragma: str) -> str:

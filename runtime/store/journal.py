@@ -18,6 +18,10 @@ from struct import Struct
 
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.tables import ENGINE
+
+if ENGINE:
+    from bloomish import _engine
 
 ROOM = 1 << 23
 """A journal with so many bytes is full, but the last commit may be longer."""
@@ -29,6 +33,8 @@ _HEADER = Struct(f"<I{CHECKSUM_BYTES}s")
 
 def next_commit(last: CommitId, content: bytes) -> CommitId:
     """Return what identifies the commit with this content after the last one."""
+    if ENGINE:
+        return CommitId(last.number + 1, _engine.checksum(last.checksum, content))
     checksum = blake2b(last.checksum, digest_size=CHECKSUM_BYTES)
     checksum.update(content)
     return CommitId(last.number + 1, checksum.digest())
@@ -55,8 +61,8 @@ class Journal:
     def __init__(self, path: Path) -> None:
         make_private(path)
         self._path = path
-        self._file = os.open(path, os.O_RDWR)
-        self._size = os.fstat(self._file).st_size
+        self.file = os.open(path, os.O_RDWR)
+        self._size = os.fstat(self.file).st_size
         self._end = 0
         self.contents: list[bytes] = []
         """The content of each commit in the journal."""
@@ -66,16 +72,18 @@ class Journal:
         """How many bytes are left until the next commits should go to another journal."""
         return ROOM - self._end
 
-    def append(self, commit: CommitId, content: bytes) -> None:
-        """Write a commit to disk."""
+    def write(self, commit: CommitId, content: bytes) -> None:
+        """Write the next commit.  Then sync `file`, and call `synced`."""
         record = _HEADER.pack(len(content), commit.checksum) + content
         end = self._end + len(record)
         if end > self._size:
             self._size = -(-end // STEP) * STEP
             record = record.ljust(self._size - self._end, b"\0")
-        _write(self._file, record, self._end)
-        os.fdatasync(self._file)
-        self._end = end
+        _write(self.file, record, self._end)
+
+    def synced(self, content: bytes) -> None:
+        """Note that the disk has the commit that was written last."""
+        self._end += _HEADER.size + len(content)
         self.contents.append(content)
 
     def clear(self) -> None:
@@ -83,12 +91,12 @@ class Journal:
         self._end = 0
         self.contents.clear()
         if self._size > 2 * ROOM:  # after a very long commit
-            os.ftruncate(self._file, STEP)
+            os.ftruncate(self.file, STEP)
             self._size = STEP
 
     def close(self) -> None:
         """Close the file.  Remove it if SQLite has all changes."""
-        os.close(self._file)
+        os.close(self.file)
         if not self.contents:
             self._path.unlink()
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
-from bloomish.runtime.store.changes import NetChanges
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.journal import Journal
+from bloomish.runtime.store.net import NetChanges
 
 
 class Moving:
@@ -23,7 +23,7 @@ class Moving:
         self._steps = self._all(journal, database, last)
 
     def _all(self, journal: Journal, database: Database, last: CommitId) -> Iterator[None]:
-        changes = NetChanges(database.keys)
+        changes = NetChanges(database.tables)
         for content in journal.contents:
             changes.add(content)
             yield

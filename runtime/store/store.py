@@ -20,9 +20,11 @@ therefore stay unchanged, and can be examined or repaired.
 from __future__ import annotations
 
 import logging
+import os
 import shutil
 import sqlite3
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from hashlib import blake2b
 from pathlib import Path
@@ -31,7 +33,7 @@ from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store import shrinking
-from bloomish.runtime.store.changes import NetChanges, join_changes
+from bloomish.runtime.store.changes import join_changes
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,
@@ -44,16 +46,21 @@ from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.journal import Journal, next_commit, read_journal
 from bloomish.runtime.store.moving import Moving
+from bloomish.runtime.store.net import NetChanges
+from bloomish.runtime.store.syncer import Syncer
 
 log = logging.getLogger("bloomish.store")
 TIDY_STEP = 0.01
 """Seconds that one call of `tidy` may spend on moving a journal."""
+SLOW_SYNC = 0.001
+"""If syncs take more seconds than this, handing them to another thread saves time."""
 
 
 class Store:
     """The durable tables of one node.
 
-    `apply` keeps changes in memory, and `commit` writes them.
+    `apply` keeps changes in memory, and `commit` writes them.  `start_commit` does that while the
+    caller goes on.
 
     `own` are tables of bloomish itself.  A file that was written without them gets them.
     `number` is that of the last commit of the file that this new one replaces.
@@ -74,6 +81,11 @@ class Store:
         self._database = Database(self.path, address, program, values, own)
         self._pending: list[bytes] = []
         """The changes since the last commit."""
+        self._syncer: Syncer | None = None
+        self._syncing: tuple[CommitId, bytes, float] | None = None
+        """The commit that the syncer works on, its content, and when that began."""
+        self._slow_syncs = 0
+        """A bit for each of the last syncs."""
         self._moving: Moving | None = None
         """Moves what is in the other journal to SQLite."""
         first = blake2b(address.encode(), digest_size=CHECKSUM_BYTES).digest()
@@ -119,7 +131,7 @@ class Store:
         if self._read_journals(before) != journals:
             raise StoreError(f"{self.path}: another process has just written to its journal")
         if journals:
-            net = NetChanges(self._database.keys)
+            net = NetChanges(self._database.tables)
             for _, changes in journals:
                 net.add(changes)
             for _ in self._database.write(net, self._last):
@@ -193,12 +205,55 @@ class Store:
 
         If this fails, raise StoreError.  The files then hold the last commit.
         """
-        if not self._pending:
-            return
+        self.finish_commit()
+        if self._pending:
+            commit, content, began = self._write()
+            self._committed(commit, content, began, lambda: os.fdatasync(self._journal.file))
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether most of the last syncs took so long that `start_commit` is better."""
+        return self._slow_syncs.bit_count() > 4
+
+    def start_commit(self) -> int:
+        """Begin to commit.  Return a file that is readable when `finish_commit` need not wait."""
+        assert self._syncing is None, "one commit at a time"
+        written = self._write()
+        try:
+            if self._syncer is None:
+                self._syncer = Syncer()
+                self._files.callback(self._syncer.close)
+            self._syncer.start(self._journal.file)
+        except OSError as fault:
+            raise store_error(self.path, fault) from fault
+        self._syncing = written
+        return self._syncer.socket.fileno()
+
+    def finish_commit(self) -> None:
+        """Wait for the commit that has been started, if there is one.  It fails like `commit`."""
+        syncing, self._syncing = self._syncing, None
+        if syncing is not None and self._syncer is not None:
+            self._committed(*syncing, self._syncer.wait)
+
+    def _write(self) -> tuple[CommitId, bytes, float]:
+        """Write the applied changes to the journal.  Return their commit, them, and the time."""
         content, self._pending = b"".join(self._pending), []
         commit = next_commit(self._last, content)
         try:
-            self._journal.append(commit, content)
+            self._journal.write(commit, content)
+        except OSError as fault:
+            raise store_error(self.path, fault) from fault
+        return commit, content, time.monotonic()
+
+    def _committed(
+        self, commit: CommitId, content: bytes, began: float, sync: Callable[[], None]
+    ) -> None:
+        """Wait for the sync of a commit, and then let the commit count."""
+        try:
+            sync()
+            is_slow = time.monotonic() - began > SLOW_SYNC
+            self._slow_syncs = (self._slow_syncs << 1 | is_slow) & 0xFF
+            self._journal.synced(content)
             self._last = commit  # whether or not the marker can name it
             self._marker.write(commit)
         except OSError as fault:
@@ -232,6 +287,7 @@ class Store:
 
     def copy(self) -> bytes:
         """Return an SQLite file that has all commits."""
+        self.finish_commit()
         self._finish_moving()
         Moving(self._journal, self._database, self._last).finish()
         return self._database.connection.serialize()
@@ -258,6 +314,7 @@ class Store:
     def close(self) -> None:
         """Close the files.  Changes that were not committed are lost."""
         try:
+            self.finish_commit()
             self._finish_moving()
             Moving(self._journal, self._database, self._last).finish()
         except StoreError as fault:

@@ -17,6 +17,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from hashlib import blake2b
 from operator import itemgetter
 from struct import unpack
@@ -30,6 +31,11 @@ from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import engine_built
+
+ENGINE = engine_built()
+"""Whether the engine does the work for each row."""
+if ENGINE:
+    from bloomish import _engine
 
 DIGEST_BYTES = 8
 DIGESTS = 1 << (8 * DIGEST_BYTES)
@@ -66,6 +72,7 @@ class StoredTable:
     """Returns the key of a row.  None if the table has no primary key."""
     row_key: Callable[[Row], object]
     """Returns the key of a row that is not translated for SQL."""
+    key_places: Sequence[int]
     columns: tuple[SqlColumn, ...]
     salt: bytes
     """Part of each row's digest, so that a row in the wrong table is noticed."""
@@ -83,7 +90,19 @@ class StoredTable:
 
         The caller takes it modulo DIGESTS.
         """
-        return _digest(self.salt, rows)
+        return (_engine.digest if ENGINE else digest_in_python)(self.salt, rows)
+
+    def pages(self, file: bytes, root: int) -> _engine.Pages:
+        """Return the engine's reader of this table, whose first page in a file is `root`."""
+        columns = [
+            (
+                one.sql_type == "REAL",
+                one.as_written is _as_bool,
+                None if one.from_sql in (_unchanged, _as_bool) else one.from_sql,
+            )
+            for one in self.columns
+        ]
+        return _engine.Pages(file, root, self.salt, columns)
 
     def digest_read(self, rows: list[SqlRow]) -> int:
         """Return the sum of the digests of rows that SQL returned."""
@@ -97,12 +116,6 @@ def digest_in_python(salt: bytes, rows: list[SqlRow]) -> int:
         blake2b(salt + ascii(row).encode(), digest_size=DIGEST_BYTES).digest() for row in rows
     ]
     return sum(unpack(f"<{len(digests)}Q", b"".join(digests)))
-
-
-if engine_built():
-    from bloomish._engine import digest as _digest
-else:
-    _digest = digest_in_python
 
 
 def _translated(
@@ -170,6 +183,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> St
         f"DELETE FROM {table} WHERE {matches}",
         itemgetter(*keys) if keys else None,
         row_key(collection),
+        keys,
         columns,
         ascii(collection.name).encode() + b"\0",
     )
@@ -210,9 +224,27 @@ def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
     if isinstance(plain, ir.Plain) and plain.name in _PLAIN:
         return _PLAIN[plain.name]
     conform = values.conform(type_)
-    return SqlColumn("TEXT", _json, lambda text: conform(_from_json(json.loads(text))), _unchanged)
+
+    def read(text: str) -> object:
+        return conform(_from_json(json.loads(text)))
+
+    if not ENGINE:
+        return SqlColumn("TEXT", _json, read, _unchanged)
+    quickly = partial(_engine.from_json, _shape(type_), read)
+    return SqlColumn("TEXT", partial(_engine.to_json, _json), quickly, _unchanged)
 
 
+def _shape(type_: ir.Type) -> object:
+    """Return which values a type takes as they are: see `from_json` in the engine."""
+    if isinstance(type_, ir.TupleOf):
+        return tuple(map(_shape, type_.items))
+    if isinstance(type_, ir.Plain) and type_.of is None and not type_.choices:
+        return _SHAPES.get(type_.name, False)
+    return False
+
+
+_SHAPES: dict[str, type | None] = {"Address": str, "Any": None}
+_SHAPES |= {one.__name__: one for one in (int, float, str, bytes, bool)}
 _EXACT = [ir.Plain(name) for name in ("int", "float", "str", "Address", "bytes", "bool")]
 _EXACT += [ir.Plain(one.name) for one in TABLE]
 """Types whose values differ if Python says so."""

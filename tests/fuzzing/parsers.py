@@ -99,7 +99,8 @@ def _written_journal():
     with tempfile.TemporaryDirectory() as folder:
         file, last = Journal(path := Path(folder, "journal")), _START
         for content in _COMMITS:
-            file.append(last := next_commit(last, content), content)
+            file.write(last := next_commit(last, content), content)
+            file.synced(content)
         file.close()
         return path.read_bytes().rstrip(b"\0")
 

@@ -43,16 +43,16 @@ def run(
 
 def _name_results(source: Path) -> None:
     """Call results `Result`, so that cargo-mutants knows what else a function may return."""
-    for path in source.glob("*.rs"):
+    for path in source.rglob("*.rs"):
         path.write_text(path.read_text().replace("-> Run<", "-> crate::named::Result<"))
     with (source / "lib.rs").open("a") as crate:
-        crate.write("mod named { pub type Result<T> = crate::exec::Run<T>; }\n")
+        crate.write("mod named { pub type Result<T> = crate::execution::exec::Run<T>; }\n")
 
 
 def _mutants(tree: Path, place: str, sample: slice) -> Iterator[tuple[Mutant, str]]:
     """Yield mutants, each with the text of its file."""
     names = CORE if place == CRATE else [Path(place).stem]
-    part = [f"--file=src/{name}.rs" for name in names]
+    part = [f"--file=src/**/{name}.rs" for name in names]
     listing = ["cargo", "mutants", "--list", "--json", "--diff", *part]
     listed = subprocess.run(listing, cwd=tree / CRATE, stdout=subprocess.PIPE, check=True)
     for one in json.loads(listed.stdout)[sample]:

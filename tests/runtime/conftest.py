@@ -60,3 +60,4 @@ def unhurried(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let no clock end a series of ticks, because a busy machine may pause a test at any time."""
     for limit in ("SERIES_SECONDS", "WHOLE_SERIES_SECONDS"):
         monkeypatch.setattr(f"bloomish.runtime.node.core.{limit}", 1e6)
+    monkeypatch.setattr("bloomish.runtime.store.store.SLOW_SYNC", 1e6)

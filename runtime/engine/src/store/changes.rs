@@ -1,6 +1,6 @@
 //! Finds what is left of the changes of many commits, without unpacking their rows.
 //!
-//! `NetChanges` in `runtime/store/changes.py` defines this, and the form of the changes.
+//! `NetInPython` in `runtime/store/net.py` defines this, and `changes.py` the form of the changes.
 
 use crate::values::wire::{put_array, put_str, SET};
 use crate::values::word::Mixer;

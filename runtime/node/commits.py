@@ -1,0 +1,124 @@
+"""Commits the changes of a node, and holds back what depends on them until the disk has them.
+
+A quick disk is synced on the spot.  A slow one is synced by another thread, and the node takes its
+next ticks meanwhile.  The core is then told at once that the disk has everything.  That is safe
+because nobody else is told: each frame and each answer passes `leave`, and waits there, in order.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable
+
+from bloomish.runtime.network.counters import Counters
+from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.durable_delivery import Frames
+from bloomish.runtime.node.latencies import Histogram
+from bloomish.runtime.store.store import Store
+
+
+class Commits:
+    """The commits of one node.  All methods that write raise StoreError.
+
+    `on_synced` is called when the other thread is done, and must call `go_on`.
+    """
+
+    def __init__(
+        self,
+        core: Core,
+        store: Store | None,
+        counters: Counters,
+        latency: Histogram,
+        on_synced: Callable[[], None],
+    ) -> None:
+        self._core, self.store, self._on_synced = core, store, on_synced
+        self._counters, self._latency = counters, latency
+        self.is_holding = False
+        """Whether what leaves now depends on a commit that the disk lacks."""
+        self._needed = 0
+        """The number of that commit."""
+        self._held: deque[tuple[int, Callable[[], None]]] = deque()
+        self._syncing: tuple[int, float] | None = None
+        """The file that shows the end of the other thread's sync, and when that began."""
+        self._is_due = False
+        """Whether another commit must follow this sync."""
+
+    @property
+    def is_syncing(self) -> bool:
+        """Whether the other thread works on a commit."""
+        return self._syncing is not None
+
+    def write(self, syncing: bool = False) -> None:
+        """Hand the writes of the core to the store."""
+        for packed in self._core.writes(syncing):
+            if self.store is not None:
+                self.store.apply(packed)
+
+    def commit(self, wait: bool) -> Frames:
+        """Commit all ticks so far.  Return the acknowledgements, which must pass `leave`.
+
+        With `wait`, the disk has everything afterwards, and nothing is held any more.
+        """
+        core, store = self._core, self.store
+        is_needed = core.must_sync or core.delivery.unfinished
+        if wait:
+            self._finish()
+        self.write(syncing=True)
+        self._is_due = False
+        if store is not None and store.uncommitted:
+            last, self._is_due = store.number, self._syncing is not None
+            if not self._is_due:
+                self._start(store, wait or not store.is_slow)
+            if is_needed and self._syncing is not None:
+                self._needed = last + 1 + self._is_due
+        acknowledgements = core.synced()
+        self._release()
+        return acknowledgements
+
+    def go_on(self) -> bool:
+        """Finish the commit that is synced.  Return whether the next one is due."""
+        self._finish()
+        self._release()
+        return self._is_due
+
+    def leave(self, send: Callable[[], None]) -> None:
+        """Send something when the disk has all that it may depend on."""
+        if self.is_holding:
+            self._held.append((self._needed, send))
+        else:
+            send()
+
+    def abandon(self) -> None:
+        """Send nothing of what waits, because the node has failed."""
+        self._held.clear()
+        if self._syncing is not None:
+            asyncio.get_running_loop().remove_reader(self._syncing[0])
+
+    def _start(self, store: Store, wait: bool) -> None:
+        began = time.monotonic()
+        if wait:
+            store.commit()
+            self._count(began)
+        else:
+            self._syncing = store.start_commit(), began
+            asyncio.get_running_loop().add_reader(self._syncing[0], self._on_synced)
+
+    def _finish(self) -> None:
+        if self._syncing is not None and self.store is not None:
+            (file, began), self._syncing = self._syncing, None
+            asyncio.get_running_loop().remove_reader(file)
+            self.store.finish_commit()
+            self._count(began)
+
+    def _count(self, began: float) -> None:
+        self._latency.add(time.monotonic() - began)
+        self._counters.commits += 1
+
+    def _release(self) -> None:
+        """Send what the disk has caught up with."""
+        synced = self._needed if self.store is None else self.store.number
+        while self._held and self._held[0][0] <= synced:
+            self._held.popleft()[1]()
+        self.is_holding = synced < self._needed

@@ -1,0 +1,70 @@
+"""Finds what is left of the changes of many commits.
+
+Most rows change again and again, or are gone soon, such as the commands of a log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store.changes import join_changes, pack_changes, unpack_changes
+from bloomish.runtime.store.tables import ENGINE, StoredTable
+
+if ENGINE:
+    from bloomish import _engine
+
+FEW, PARTS = 10, 256
+"""SQLite takes the rows in about so many parts, so that no step delays the node for long."""
+
+
+class NetInPython:
+    """For each key, the row that was there at first and the row that is there now."""
+
+    def __init__(self, tables: Mapping[str, StoredTable]) -> None:
+        self._tables = tables
+        self._rows: dict[str, dict[object, list[Row | None]]] = {}
+
+    def add(self, joined: bytes) -> None:
+        """Take the changes of the next commit."""
+        for name, (removed, added) in unpack_changes(joined):
+            key, rows = self._tables[name].row_key, self._rows.setdefault(name, {})
+            for row in removed:
+                rows.setdefault(key(row), [row, None])[1] = None
+            for row in added:
+                rows.setdefault(key(row), [None, None])[1] = row
+
+    def __len__(self) -> int:
+        """Return how many keys have rows to remove or to add."""
+        return sum(sum(map(any, rows.values())) for rows in self._rows.values())
+
+    def part(self, few: int) -> bytes:
+        """Return the changes of the next few keys of one table, or nothing at the end."""
+        for name, rows in self._rows.items():
+            pairs: list[list[Row | None]] = []
+            while rows and len(pairs) < few:
+                pairs += filter(any, [rows.popitem()[1]])
+            if pairs:
+                removed, added = ([*filter(None, side)] for side in zip(*pairs, strict=True))
+                return join_changes(pack_changes({name: (removed, added)}))
+        return b""
+
+
+class NetChanges:
+    """The changes of many commits together.  The engine unpacks only the rows that are left."""
+
+    def __init__(self, tables: Mapping[str, StoredTable]) -> None:
+        keys = [(name, table.key_places) for name, table in tables.items()]
+        self._net = _engine.Net(keys) if ENGINE else NetInPython(tables)
+        self.add = self._net.add
+
+    def __len__(self) -> int:
+        """Return about how many parts `__iter__` yields."""
+        return min(-(-len(self._net) // FEW), PARTS)
+
+    def __iter__(self) -> Iterator[tuple[str, Sequence[Row], Sequence[Row]]]:
+        """Yield removed and added rows of a table, a few at a time.  Equal keys stay together."""
+        few = max(FEW, len(self._net) // PARTS)
+        while part := self._net.part(few):
+            ((name, (removed, added)),) = unpack_changes(part)
+            yield name, removed, added
