@@ -12,6 +12,7 @@ import json
 import logging
 import os
 import platform
+import re
 import signal
 import sys
 import traceback
@@ -20,14 +21,17 @@ from contextlib import contextmanager
 from dataclasses import asdict
 from importlib import import_module
 from importlib.util import find_spec
+from pathlib import Path
 from pkgutil import iter_modules
 
 import click
+import psutil
 from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
 from benchmarks.row import Row
+from bloomish.version import __version__
 
 HEADS = ("name", "ours", "peer", "", "ratio", "target", "met", "note")
 
@@ -101,6 +105,22 @@ def measured(names: list[str], quick: bool, failed: list[str]) -> Iterator[tuple
             failed.append(f"{name} failed: {traceback.format_exc()}")
 
 
+def machine() -> dict[str, object]:
+    """Return what the figures depend on.  Each row names the version of its peer."""
+    processor, about = platform.processor() or platform.machine(), Path("/proc/cpuinfo")
+    if about.exists() and (model := re.search(r"model name\s*: (.*)", about.read_text())):
+        processor = model[1]
+    return {
+        "processor": processor,
+        "cpus": os.cpu_count(),
+        "memory_gib": round(psutil.virtual_memory().total / 2**30),
+        "system": f"{platform.system()} {platform.release()}",
+        "python": platform.python_version(),
+        "bloomish": __version__,
+        "engine": find_spec("bloomish._engine") is not None,
+    }
+
+
 def number(value: float | None) -> str:
     """Return a number with three to four digits and separated thousands."""
     if value is None:
@@ -151,12 +171,11 @@ def main(names: tuple[str, ...], quick: bool, form: str) -> None:
     with shown():
         rows = list(measured(chosen, quick, failed))
     if form == "json":
-        machine = {"python": platform.python_version(), "cpus": os.cpu_count(),
-                   "engine": find_spec("bloomish._engine") is not None}  # fmt: skip
         listed = [{"group": name, **asdict(row)} for name, row in rows]
-        click.echo(json.dumps({"machine": machine, "rows": listed}, indent=1))
+        click.echo(json.dumps({"machine": machine(), "rows": listed}, indent=1))
     else:
         out = Console(width=None if Console().is_terminal else wide)
+        out.print(", ".join(f"{name} {value}" for name, value in machine().items()), markup=False)
         out.print(table(rows))
         judged = [row for _, row in rows if row.met is not None]
         out.print(f"{sum(row.met is True for row in judged)} of {len(judged)} targets met")

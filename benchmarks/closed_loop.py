@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import time
-from statistics import median
 from typing import cast
 
-from benchmarks.bare_clients import answered
 from benchmarks.etcd import Played
 from bloomish.runtime.client.client import RemoteNode
 
 WARM = 20
 """How many calls each session makes before the measurement."""
 TURNS = 10
-"""How often the sessions and the echo take turns, because a machine's speed changes."""
-TIMES_ECHO = 4.5
-"""How many times as fast as the echo a protocol should be."""
+"""How often the sessions and their peer take turns, because a machine's speed changes."""
 
 
 class Sessions:
@@ -24,8 +20,6 @@ class Sessions:
     def __init__(self, node: RemoteNode) -> None:
         self.last = 0
         """The number of calls that the sessions have made."""
-        self.latencies: list[float] = []
-        """The seconds that some calls took, in the turns with the echo."""
         self._node = node
         self._done = node.watch("done")
 
@@ -40,16 +34,6 @@ class Sessions:
     async def took(self) -> list[float]:
         """Return the seconds that some calls of the last `play` took."""
         return [cast(float, row[0]) for row in await self._node.contents("took")]
-
-    async def beside_echo(self, sessions: int, each: int, timed: bool) -> tuple[float, float]:
-        """Take turns with the echo, with `each` calls in a turn.  Return both median rates."""
-        ours, echo = [], []
-        for _ in range(TURNS):
-            seconds = await self.play(sessions, each)
-            self.latencies += await self.took() if timed else []
-            ours.append(sessions * each / seconds)
-            echo.append(await answered(sessions, seconds / 2))
-        return median(ours), median(echo)
 
     async def filling(self, sessions: int, seconds: float) -> int:
         """Return how many calls per session take about this many seconds, after a warm-up."""

@@ -3,6 +3,9 @@
 A careless deployment does this. Each service writes as soon as it has joined, while the others may
 still be starting. Then all are killed at once. After the next start, every service must still have
 every key that was ever acknowledged.
+
+Until version 0.3.17, PySyncObj forgot its term and its vote when it stopped. So a member with old
+data could be elected, and overwrite new data.
 """
 
 from __future__ import annotations
@@ -10,11 +13,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from benchmarks.embedded import MEMBERS, Service, System, free_ports, running
+from benchmarks.embedded.with_bloomish import BLOOMISH
+from benchmarks.embedded.with_pysyncobj import pysyncobj
+from benchmarks.row import Row
 
 log = logging.getLogger(__name__)
 AT_ONCE = 2
@@ -25,6 +31,15 @@ LONGEST = 0.5
 """Seconds for which the services write, at most, after the last one has joined."""
 PATIENCE = 60.0
 """Seconds until all services have joined."""
+
+
+def run(quick: bool) -> Iterable[Row]:
+    """Yield how many writes each system loses."""
+    starts = 10 if quick else 200
+    mine = asyncio.run(lost(BLOOMISH, starts))
+    for system in (pysyncobj("0.3.15"), pysyncobj("0.3.17")):
+        peer, name = asyncio.run(lost(system, starts)), f"writes lost in {starts} cold starts"
+        yield Row(name, "", mine, system.name, peer, target="0", met=not mine)
 
 
 async def lost(system: System, starts: int) -> int:

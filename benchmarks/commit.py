@@ -10,10 +10,11 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
-from benchmarks.closed_loop import TIMES_ECHO, TURNS, Sessions
+from benchmarks.closed_loop import TURNS, Sessions
 from benchmarks.counting import quiet, sent
-from benchmarks.row import Row, at_most, beside
+from benchmarks.row import Row, at_most
 from bloomish import launch
 
 TARGET = str(Path(__file__).parent / "programs" / "commit.py")
@@ -27,7 +28,6 @@ class Measured:
 
     transactions: int
     rate: float
-    echo: float
     rows: float
     frames: float
     resent: int
@@ -36,9 +36,8 @@ class Measured:
 def figures(quick: bool) -> Iterable[Row]:
     """Yield the rows that `python -m benchmarks consensus` shows for two-phase commit."""
     measured = asyncio.run(committed(3.0 if quick else 10.0))
-    yield beside(
+    yield Row(
         "two-phase commit in memory", "transactions/s", measured.rate,
-        f"echo to {SESSIONS} connections", measured.echo, at_least=TIMES_ECHO,
         note=f"{PARTICIPANTS} participants, {SESSIONS} sessions at the coordinator",
     )  # fmt: skip
     formula = 4 * PARTICIPANTS
@@ -60,6 +59,6 @@ async def committed(seconds: float) -> Measured:
         sessions = Sessions(await cluster.connect("coordinator-0"))
         each = await sessions.filling(SESSIONS, seconds / TURNS)
         before = await sent(cluster)
-        rate, echo = await sessions.beside_echo(SESSIONS, each, timed=False)
+        rate = SESSIONS * each / median([await sessions.play(SESSIONS, each) for _ in range(TURNS)])
         rows, frames, resent = await quiet(cluster, before)
-        return Measured(TURNS * SESSIONS * each, rate, echo, rows, frames, resent)
+        return Measured(TURNS * SESSIONS * each, rate, rows, frames, resent)

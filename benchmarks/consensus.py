@@ -2,9 +2,8 @@
 
 Multi-Paxos runs `programs/multipaxos.py`: three replicas with the key-value store on top. Another
 process has 100 sessions, which each send their next 16-byte command when the last one is answered.
-The echo shows what bare asyncio achieves for as many clients, without replication. `commit.py`
-measures two-phase commit. Figures from the literature are marked, because they were measured
-elsewhere.
+It takes turns with a store on the Rust crate OmniPaxos, which has a compiled client and no
+exactly-once sessions. `commit.py` measures two-phase commit.
 """
 
 from __future__ import annotations
@@ -14,9 +13,11 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
 
-from benchmarks.closed_loop import TIMES_ECHO, TURNS, Sessions
+from benchmarks import omnipaxos
+from benchmarks.closed_loop import TURNS, Sessions
 from benchmarks.commit import figures
 from benchmarks.counting import quiet, sent
 from benchmarks.programs.sessions import SAMPLED, WORDS
@@ -29,8 +30,7 @@ TARGET = str(Path(__file__).parent / "programs" / "consensus.py")
 REPLICAS = 3
 CLIENTS = 100
 MEDIAN_MS = 1.0
-HYDRO = 207_000
-BUD = 168
+TIMES_OMNIPAXOS = 0.35
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,8 @@ class Measured:
 
     operations: int
     rate: float
-    echo: float
+    peer: float
+    """The rate of OmniPaxos, which runs only beside the log in memory."""
     batches: int
     rows: float
     """The rows that all nodes have sent, without those of the failure detector."""
@@ -59,10 +60,11 @@ class Measured:
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     seconds = 3.0 if quick else 10.0
+    omnipaxos.build()
     memory = asyncio.run(multipaxos(seconds, None))
     yield beside(
-        "Multi-Paxos in memory", "commands/s", memory.rate, f"echo to {CLIENTS} connections",
-        memory.echo, at_least=TIMES_ECHO,
+        "Multi-Paxos in memory", "commands/s", memory.rate, omnipaxos.name(), memory.peer,
+        at_least=TIMES_OMNIPAXOS,
         note=f"{REPLICAS} replicas, {CLIENTS} sessions, {memory.batch:.0f} commands a batch",
     )  # fmt: skip
     yield from _latency("Multi-Paxos in memory", memory, MEDIAN_MS)
@@ -74,19 +76,14 @@ def run(quick: bool) -> Iterable[Row]:
         durable.rate / memory.rate, note=f"a sync per commit, {durable.batch:.0f} a batch",
     )  # fmt: skip
     yield from _latency("Multi-Paxos durable", durable)
-    for name, figure in (("Hydro's Paxos in its CI, 4 vCPUs", HYDRO), ("Bud's quorum round", BUD)):
-        yield Row(
-            "Multi-Paxos beside the literature", "commands/s", memory.rate, name, figure,
-            memory.rate / figure, note="not of this machine",
-        )  # fmt: skip
     yield from figures(quick)
 
 
 def _latency(name: str, measured: Measured, limit: float | None = None) -> Iterable[Row]:
     """Yield two latencies.  `limit` is the target for the median."""
     note = f"of {len(measured.latencies):,} commands of {SAMPLED} sessions"
-    median = (f"{name}, p50", "ms", measured.latency(0.5))
-    yield Row(*median, note=note) if limit is None else at_most(*median, limit, note=note)
+    p50 = (f"{name}, p50", "ms", measured.latency(0.5))
+    yield Row(*p50, note=note) if limit is None else at_most(*p50, limit, note=note)
     yield Row(f"{name}, p99", "ms", measured.latency(0.99), note=note)
 
 
@@ -117,21 +114,25 @@ def _messages(measured: Measured) -> Iterable[Row]:
 
 async def multipaxos(seconds: float, data: str | None) -> Measured:
     """Run a load for about this many seconds."""
-    async with _cluster(data) as (cluster, client, leader):
+    async with _cluster(data) as (cluster, client, leader), omnipaxos.replicas() as peer:
         sessions = Sessions(client)
         each = await sessions.filling(CLIENTS, seconds / TURNS)
         before, slot = await sent(cluster), await _slot(leader)
-        rate, echo = await sessions.beside_echo(CLIENTS, each, timed=True)
+        ours, theirs, latencies = [], [], []
+        for _ in range(TURNS):
+            ours.append(CLIENTS * each / await sessions.play(CLIENTS, each))
+            latencies += await sessions.took()
+            theirs.append(await peer(CLIENTS, seconds / TURNS / 2) if data is None else 0.0)
         rows, frames, resent = await quiet(cluster, before)
         return Measured(
             operations=TURNS * CLIENTS * each,
-            rate=rate,
-            echo=echo,
+            rate=median(ours),
+            peer=median(theirs),
             batches=await _slot(leader) - slot,
             rows=rows,
             frames=frames,
             resent=resent,
-            latencies=sessions.latencies,
+            latencies=latencies,
         )
 
 

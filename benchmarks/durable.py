@@ -1,9 +1,9 @@
 """Durable state: what it costs compared with memory, and the replicated store beside etcd.
 
-A commit is an SQLite transaction and a sync to disk. Each tick is committed once, so changes in the
+A commit is a record in a journal and a sync to disk. Each tick is committed once, so changes in the
 same tick share a sync.
 
-etcd (Debian's etcd-server) runs three members on this machine, and we run three replicas. etcd's
+etcd runs three members on this machine, and we run three replicas. etcd's
 clients speak gRPC to the leader. Ours are sessions of a client node that send each message to the
 leader. All of them alternate puts and gets of 16-byte values. All calls are linearizable, and both
 systems sync every commit.
@@ -62,6 +62,7 @@ def run(quick: bool) -> Iterable[Row]:
     yield from asyncio.run(_cost(turns, 0.5 if quick else 1.0))
     yield from asyncio.run(_delivery(turns, 0.5 if quick else 1.0))
     yield asyncio.run(_restart(20_000 if quick else 200_000))
+    etcd.build()
     yield from asyncio.run(_beside_etcd(turns, 0.5 if quick else 1.25))
 
 

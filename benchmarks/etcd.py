@@ -8,34 +8,51 @@ necessary parts of answers (HTTP/2: RFC 9113; HPACK: RFC 7541; gRPC: its specifi
 from __future__ import annotations
 
 import asyncio
+import logging
 import shutil
 import struct
 import subprocess
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from benchmarks.embedded import free_ports
+from benchmarks.embedded import ROOT, free_ports
 
+log = logging.getLogger(__name__)
+SOURCE, BUILT = ROOT / "benchmarks" / "peers" / "etcd", ROOT / "build" / "peers" / "etcd"
 MEMBERS = 3
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 TXN = "/etcdserverpb.KV/Txn"
 STATUS = "/etcdserverpb.Maintenance/Status"
 _DATA, _HEADERS, _RST, _SETTINGS, _PING, _GOAWAY, _WINDOW = 0, 1, 3, 4, 6, 7, 8
 _END_STREAM, _ACK, _END_HEADERS = 1, 1, 4
+_FIRST_WINDOW, _LONGEST, _WINDOW_SETTING = 65_535, 16_384, 4
 _HEAD = struct.Struct(">BHBBI")  # 24 bits of length, then kind, flags and stream
 
 
+def build() -> None:
+    """Build the etcd that `peers/etcd/go.mod` names, if Go is there.  That may take minutes."""
+    if shutil.which("go"):
+        log.info("building etcd")
+        subprocess.run(["go", "build", "-o", BUILT, "."], cwd=SOURCE, check=True)
+
+
+def _program() -> str:
+    return str(BUILT) if BUILT.exists() else "etcd"
+
+
 def there() -> bool:
-    """Return whether etcd is installed."""
-    return shutil.which("etcd") is not None
+    """Return whether etcd is built or installed."""
+    return shutil.which(_program()) is not None
 
 
 def version() -> str:
     """Return the version that etcd prints."""
-    done = subprocess.run(["etcd", "--version"], capture_output=True, text=True, check=True)
+    if not there():
+        raise FileNotFoundError("etcd is not there\n  help: install Go, or the package etcd-server")
+    done = subprocess.run([_program(), "--version"], capture_output=True, text=True, check=True)
     return done.stdout.splitlines()[0].removeprefix("etcd Version: ")
 
 
@@ -92,9 +109,14 @@ def put_if(tested: bytes, exists: bool, key: bytes, value: bytes) -> bytes:
     return text(1, compare) + text(2, text(2, put(key, value)))
 
 
-def get(key: bytes) -> bytes:
-    """Return a range request for one key. etcd's ranges are linearizable by default."""
-    return text(1, key)
+def put_all(values: Mapping[str, str]) -> bytes:
+    """Return a transaction that puts all values."""
+    return b"".join(text(2, text(2, put(k.encode(), v.encode()))) for k, v in values.items())
+
+
+def get(key: bytes, local: bool = False) -> bytes:
+    """Return a range request for one key: linearizable, or else what etcd calls serializable."""
+    return text(1, key) + bytes([7 << 3, 1]) * local
 
 
 # ----------------------------------------------------------------------------- gRPC
@@ -137,6 +159,11 @@ class Channel(asyncio.Protocol):
         self._calls: dict[int, Answered] = {}
         self._messages: dict[int, bytes] = {}
         self._rest = b""
+        self._window = _FIRST_WINDOW
+        """How many bytes the server takes on a new stream."""
+        self._granted = {0: _FIRST_WINDOW}
+        """How many more it takes on the whole connection, and on the stream of `ask_long`."""
+        self._heard = asyncio.Event()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -156,6 +183,7 @@ class Channel(asyncio.Protocol):
         stream = self._stream
         self._stream += 2
         self._calls[stream] = answered
+        self._granted[0] -= 5 + len(message)
         self._transport.write(
             _frame(_HEADERS, _END_HEADERS, stream, block)
             + _frame(_DATA, _END_STREAM, stream, struct.pack(">BI", 0, len(message)) + message)
@@ -171,11 +199,39 @@ class Channel(asyncio.Protocol):
             raise ConnectionError(f"{path} was refused, or etcd is gone")
         return answer
 
+    async def ask_long(self, path: str, message: bytes) -> bytes:
+        """Return the answer to a request of any length.  No other request may be under way.
+
+        Unlike `ask`, this obeys the server's limits on the size of frames and on unread bytes.
+        """
+        future: asyncio.Future[bytes | None] = asyncio.get_running_loop().create_future()
+        stream, self._stream = self._stream, self._stream + 2
+        self._calls[stream] = future.set_result
+        block = _block(path.encode(), self._authority)
+        self._transport.write(_frame(_HEADERS, _END_HEADERS, stream, block))
+        data = struct.pack(">BI", 0, len(message)) + message
+        self._granted = {0: self._granted[0], stream: 0}
+        sent = 0
+        while sent < len(data) and not future.done():
+            room = min(self._granted[0], self._window + self._granted[stream] - sent, _LONGEST)
+            if room <= 0:
+                self._heard.clear()
+                await self._heard.wait()
+                continue
+            part = data[sent : sent + room]
+            sent += len(part)
+            self._granted[0] -= len(part)
+            self._transport.write(_frame(_DATA, _END_STREAM * (sent == len(data)), stream, part))
+        if (answer := await future) is None:
+            raise ConnectionError(f"{path} was refused, or etcd is gone")
+        return answer
+
     def connection_lost(self, fault: Exception | None) -> None:
         """Tell everybody who is still waiting that no answer will come."""
         calls, self._calls = self._calls, {}
         for answered in calls.values():
             answered(None)
+        self._heard.set()
 
     def data_received(self, data: bytes) -> None:
         data = self._rest + data
@@ -188,11 +244,17 @@ class Channel(asyncio.Protocol):
             self._frame_received(kind, flags, stream, data[place + 9 : end])
             place = end
         self._rest = data[place:]
+        self._heard.set()
 
     def _frame_received(self, kind: int, flags: int, stream: int, body: bytes) -> None:
         if kind == _DATA:
             self._messages[stream] = self._messages.get(stream, b"") + body
+        elif kind == _WINDOW and stream in self._granted:
+            self._granted[stream] += int.from_bytes(body)
         elif kind in (_SETTINGS, _PING) and not flags & _ACK:
+            if kind == _SETTINGS:
+                settings = dict(struct.iter_unpack(">HI", body))
+                self._window = settings.get(_WINDOW_SETTING, self._window)
             self._transport.write(_frame(kind, _ACK, 0, body if kind == _PING else b""))
         elif kind == _GOAWAY:
             raise ConnectionError(f"the server goes away: {body[8:]!r}")
@@ -209,13 +271,15 @@ class Channel(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def leader(folder: Path, members: int = MEMBERS) -> AsyncIterator[Channel]:
+async def leader(
+    folder: Path, members: int = MEMBERS, ports: Sequence[int] = ()
+) -> AsyncIterator[Channel]:
     """Run members with their data in a folder, and yield a channel to their leader.
 
     Each one has its own session, as our nodes have, because Linux divides a busy machine between
     sessions.
     """
-    ports = free_ports(2 * members)
+    ports = ports or free_ports(2 * members)
     peers = ",".join(f"m{n}=http://127.0.0.1:{ports[n]}" for n in range(members))
     processes = []
     try:
@@ -223,7 +287,7 @@ async def leader(folder: Path, members: int = MEMBERS) -> AsyncIterator[Channel]
             clients = f"http://127.0.0.1:{ports[members + n]}"
             peer = f"http://127.0.0.1:{ports[n]}"
             command = [
-                "etcd", "--name", f"m{n}", "--data-dir", str(folder / f"m{n}"),
+                _program(), "--name", f"m{n}", "--data-dir", str(folder / f"m{n}"),
                 "--listen-client-urls", clients, "--advertise-client-urls", clients,
                 "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
                 "--initial-cluster", peers, "--logger", "zap", "--log-level", "fatal",
@@ -242,7 +306,7 @@ async def leader(folder: Path, members: int = MEMBERS) -> AsyncIterator[Channel]
             process.wait()
 
 
-async def _find(ports: list[int], patience: float = 30.0) -> Channel:
+async def _find(ports: Sequence[int], patience: float = 30.0) -> Channel:
     loop = asyncio.get_running_loop()
     deadline = loop.time() + patience
     while loop.time() < deadline:
@@ -292,17 +356,18 @@ async def played(
     words: list[tuple[str, str]],
     *,
     reads: bool = True,
+    local: bool = False,
 ) -> Played:
     """Run this many clients for this long. Each makes one call at a time.
 
-    It alternates puts and gets, or only puts.
+    It alternates puts and gets, or only puts.  With `local`, it makes only serializable gets.
     """
     loop = asyncio.get_running_loop()
     over = loop.create_future()
     result = Played()
     going = clients
     clock = time.perf_counter
-    pairs = [(put(key.encode(), value.encode()), get(key.encode())) for key, value in words]
+    pairs = [(put(key.encode(), value.encode()), get(key.encode(), local)) for key, value in words]
     started = clock()
 
     def start(client: int, number: int) -> None:
@@ -327,7 +392,7 @@ async def played(
                 result.seconds = now - started
                 over.set_result(None)
 
-        if reads and number % 2:
+        if local or (reads and number % 2):
             channel.call(RANGE, read, answered)
         else:
             channel.call(PUT, write, answered)

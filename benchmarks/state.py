@@ -1,18 +1,15 @@
-"""Replicated state in a Python service: how fast, and how safe?
+"""What users get: `join`, a service and a program under `--coordinate`, beside etcd and PySyncObj.
 
-Three members run on this machine. Clients write 16-byte values, one after the other, at the member
+Three members run on this machine. Clients write 16 bytes, one call after the other, at the member
 that leads. A write counts when it is acknowledged.
 
+- With `join` and with PySyncObj, the clients are in the process of that member. The other clients
+  are in this process, and share one connection.
 - bloomish and etcd sync every commit to disk before they acknowledge it. PySyncObj does not: it
-  writes to a memory-mapped file.
-- "As it comes", PySyncObj looks for commands twenty times per second. "Tuned", it sends each one
-  at once.
+  writes to a memory-mapped file. It is tuned to send each command at once.
+- Our clients are those of the library. etcd's do as little as possible: see `etcd.py`.
 
 The systems take turns, so that all see the same machine. Each figure is the median of its turns.
-
-The second part kills all members at once and starts them again: see `cold_starts.py`. Until version
-0.3.17, PySyncObj forgot its term and its vote when it stopped, so a member with old data could be
-elected and overwrite new data.
 """
 
 from __future__ import annotations
@@ -20,60 +17,98 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from benchmarks import cold_starts, etcd
+from benchmarks import etcd
 from benchmarks.embedded import MEMBERS, Service, System, free_ports, running
-from benchmarks.embedded.with_bloomish import BLOOMISH
+from benchmarks.embedded.with_bloomish import BLOOMISH, play
 from benchmarks.embedded.with_pysyncobj import TUNED, pysyncobj
 from benchmarks.etcd import Played
 from benchmarks.row import Row, beside
+from bloomish import RemoteNode, launch
 
 log = logging.getLogger(__name__)
-CLIENTS = (1, 16, 64)
+PROGRAMS = Path(__file__).parent / "programs" / "words.py"
+TIMES_ETCD = {1: 1, 16: 3, 64: 3}
+"""For each number of clients: how many times as many writes as etcd we want."""
+READERS, TIMES_ETCD_READS = 64, 5
 WORDS = [(f"key{n:05d}", f"val{n:05d}") for n in range(1000)]
-AIMS = {"etcd": 1.0, "PySyncObj 0.3.17 as it comes": 5.0}
-"""How many times as many writes per second we want."""
+JOINED, ORDERED, COORDINATED = "map.put with join", "ordered call", "coordinated program"
 Play = Callable[[int, float], Awaitable[Played]]
 """Runs this many clients for this many seconds."""
 
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    yield from asyncio.run(_speed(3 if quick else 5, 0.5 if quick else 1.5))
-    yield from asyncio.run(_safety(10 if quick else 200))
-
-
-# ------------------------------------------------------------------------------ how fast
+    etcd.build()
+    yield from asyncio.run(_speed(1 if quick else 5, 0.3 if quick else 1.0))
 
 
 async def _speed(turns: int, seconds: float) -> list[Row]:
     """Let the systems take turns: one works while the others are idle."""
-    newest = "0.3.17"
-    systems = (BLOOMISH, pysyncobj(newest, " as it comes"), pysyncobj(newest, " tuned", **TUNED))
+    tuned, peer = pysyncobj("0.3.17", " tuned", **TUNED), f"etcd {etcd.version()}"
     async with AsyncExitStack() as stack:
-        players = {one.name: await stack.enter_async_context(services(one)) for one in systems}
-        if etcd.there():
-            players["etcd"] = await stack.enter_async_context(_etcd())
-        seen: dict[tuple[str, int], list[Played]] = {
-            key: [] for key in itertools.product(players, CLIENTS)
+        enter = stack.enter_async_context
+        channel = await enter(etcd.leader(Path(stack.enter_context(TemporaryDirectory()))))
+        service, program = await enter(_launched("service")), await enter(_launched("program"))
+        writers: dict[str, Play] = {
+            JOINED: await enter(services(BLOOMISH)),
+            ORDERED: partial(_played, partial(service.ask, "put")),
+            COORDINATED: partial(_played, partial(program.ask, "put")),
+            peer: partial(etcd.played, channel, words=WORDS, reads=False),
+            tuned.name: await enter(services(tuned)),
         }
-        for turn, clients in itertools.product(range(turns + 1), CLIENTS):
-            log.info("%d clients, turn %d of %d", clients, turn, turns)
-            for name, play in players.items():
-                played = await play(clients, seconds)
-                if turn:  # the first one is for warming up
-                    seen[name, clients].append(played)
-    return [
-        _compared(clients, name, seen[BLOOMISH.name, clients], seen[name, clients])
-        for clients in CLIENTS
-        for name in players
-        if name != BLOOMISH.name
-    ]
+        plays = {(name, n): one for n in TIMES_ETCD for name, one in writers.items()}
+        plays["query", READERS] = partial(_played, lambda key, _: service.ask("get", key))
+        plays["read", READERS] = partial(etcd.played, channel, words=WORDS, local=True)
+        seen: dict[tuple[str, int], list[Played]] = {key: [] for key in plays}
+        for turn, (name, clients) in itertools.product(range(turns + 1), plays):
+            log.info("%s, %d clients, turn %d of %d", name, clients, turn, turns)
+            played = await plays[name, clients](clients, seconds if turn else seconds / 2)
+            if turn:  # the first one is for warming up
+                seen[name, clients].append(played)
+
+    def compared(
+        name: str, ours: str, theirs: str, clients: int, times: int | None
+    ) -> Iterator[Row]:
+        title = f"{name}, {clients} client{'s' * (clients > 1)}"
+        both = seen[ours, clients], seen[theirs, clients]
+        other = theirs if theirs in writers else f"{peer}, serializable"
+        mine, rate = (median(one.rate for one in turns) for turns in both)
+        yield beside(title, "calls/s", mine, other, rate, at_least=times)
+        if theirs == peer:
+            mine, p99 = (median(one.latency(0.99) for one in turns) for turns in both)
+            yield beside(f"{title}, p99", "ms", mine, other, p99, at_most=times and 1)
+
+    rows = []
+    for name, clients in itertools.product((JOINED, ORDERED, COORDINATED), TIMES_ETCD):
+        times = None if name == COORDINATED else TIMES_ETCD[clients]
+        rows += compared(name, name, peer, clients, times)
+        rows += compared(name, name, tuned.name, clients, None) if name == JOINED else ()
+    return [*rows, *compared("local query", "query", "read", READERS, TIMES_ETCD_READS)]
+
+
+async def _played(
+    call: Callable[[str, str], Awaitable[object]], clients: int, seconds: float
+) -> Played:
+    elapsed, took = await play(call, clients, seconds)
+    return Played(len(took), elapsed, took)
+
+
+@asynccontextmanager
+async def _launched(name: str) -> AsyncIterator[RemoteNode]:
+    """Run three replicas, and yield a connection to the first, which leads."""
+    with TemporaryDirectory() as folder:
+        async with (
+            launch(f"{PROGRAMS}:{name}", data=folder, coordinate=name == "program") as cluster,
+            cluster.connect("replica-0") as node,
+        ):
+            yield node
 
 
 @asynccontextmanager
@@ -83,11 +118,11 @@ async def services(system: System) -> AsyncIterator[Play]:
         async with running(system, Path(folder), free_ports(MEMBERS)) as members:
             leader = await _leader(members)
 
-            async def play(clients: int, seconds: float) -> Played:
+            async def played(clients: int, seconds: float) -> Played:
                 elapsed, took = await leader.ask("play", clients, seconds)
                 return Played(len(took), elapsed, took)
 
-            yield play
+            yield played
 
 
 async def _leader(members: list[Service]) -> Service:
@@ -98,36 +133,3 @@ async def _leader(members: list[Service]) -> Service:
                 if await service.ask("leads"):
                     return service
             await asyncio.sleep(0.1)
-
-
-@asynccontextmanager
-async def _etcd() -> AsyncIterator[Play]:
-    with TemporaryDirectory() as folder:
-        async with etcd.leader(Path(folder)) as channel:
-            yield lambda clients, seconds: etcd.played(
-                channel, clients, seconds, WORDS, reads=False
-            )
-
-
-def _compared(clients: int, name: str, ours: list[Played], theirs: list[Played]) -> Row:
-    mine, peer = (median(one.rate for one in turns) for turns in (ours, theirs))
-    low, high = (median(one.latency(0.99) for one in turns) for turns in (ours, theirs))
-    return beside(
-        f"writes, {clients} client{'s' * (clients > 1)}", "writes/s", mine, name, peer,
-        at_least=AIMS.get(name), note=f"p99 {low:.1f} and {high:.1f} ms",
-    )  # fmt: skip
-
-
-# ------------------------------------------------------------------------------ how safe
-
-
-async def _safety(starts: int) -> list[Row]:
-    """Count what is lost when all members die and start again."""
-    lost = {}
-    for system in (BLOOMISH, pysyncobj("0.3.15"), pysyncobj("0.3.17")):
-        lost[system.name] = await cold_starts.lost(system, starts)
-    mine = lost.pop(BLOOMISH.name)
-    return [
-        Row(f"writes lost in {starts} cold starts", "", mine, name, peer, target="0", met=not mine)
-        for name, peer in lost.items()
-    ]

@@ -62,6 +62,7 @@ def test_one_table_or_json(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(figures, "import_module", lambda name: Group)
     text = CliRunner().invoke(figures.main, ["made_up", "--quick"]).output
     assert "closure" in text and "0.25x" in text and "1 of 2 targets met" in text
+    assert f"cpus {os.cpu_count()}" in text
     told = CliRunner().invoke(figures.main, ["--format", "json"])
     rows = json.loads(told.stdout)["rows"]
     assert [row["met"] for row in rows] == [True, False]
@@ -138,6 +139,9 @@ def test_our_client_of_etcd_speaks_with_a_real_member(tmp_path: Path) -> None:
             found = etcd.numbers(await channel.ask(etcd.RANGE, etcd.get(b"key")))
             pair = etcd.numbers(bytes(found[2]))
             assert (pair[1], pair[5]) == (b"key", b"value")
+            await channel.ask_long(etcd.TXN, etcd.put_all({"short": "", "long": "x" * 300_000}))
+            found = etcd.numbers(await channel.ask(etcd.RANGE, etcd.get(b"long", local=True)))
+            assert etcd.numbers(bytes(found[2]))[5] == b"x" * 300_000
             with pytest.raises(ConnectionError, match="Range was refused"):
                 await channel.ask(etcd.RANGE, etcd.get(b""))
             return await etcd.played(channel, 4, 0.2, [("a", "1"), ("b", "2")])

@@ -8,6 +8,7 @@ import json
 import logging
 import sys
 import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from benchmarks.embedded import PAUSE, System, say
@@ -25,7 +26,9 @@ def cluster_file(folder: Path, number: int, ports: list[int]) -> Path:
     return path
 
 
-async def play(words: Map, clients: int, seconds: float) -> tuple[float, list[float]]:
+async def play(
+    put: Callable[[str, str], Awaitable[object]], clients: int, seconds: float
+) -> tuple[float, list[float]]:
     """Let every client write again as soon as its last write is acknowledged."""
     took: list[float] = []
     began = time.perf_counter()
@@ -33,7 +36,7 @@ async def play(words: Map, clients: int, seconds: float) -> tuple[float, list[fl
     async def write(client: int) -> None:
         for number in itertools.count():
             at = time.perf_counter()
-            await words.put(f"key{(number + 7 * client) % 1000:05d}", f"val{number:05d}")
+            await put(f"key{(number + 7 * client) % 1000:05d}", f"val{number:05d}")
             now = time.perf_counter()
             took.append(now - at)
             if now - began >= seconds:
@@ -65,7 +68,7 @@ async def main() -> None:
                     status = await node.status()
                     say(any(log["leads"] for log in status["logs"]))
                 case ["play", clients, seconds]:
-                    say(await play(words, clients, seconds))
+                    say(await play(words.put, clients, seconds))
                 case ["begin", name]:
                     await begin(words, name)
 
