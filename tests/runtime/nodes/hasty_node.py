@@ -17,6 +17,7 @@ LATE = 1.0
 class HastyStore(Store):
     """Commits what it was given once in a while."""
 
+    is_slow = False
     _due = False
     _closed = False
 

@@ -46,7 +46,7 @@ static int record(int file) {
         }
         closedir(entries);
     } else {
-        static char data[1 << 16];
+        char data[1 << 16]; /* not static: a node syncs in two threads */
         int write_only = (fcntl(file, F_GETFL) & O_ACCMODE) == O_WRONLY;
         int from = write_only ? open(link, O_RDONLY | O_CLOEXEC) : file;
         ssize_t count;

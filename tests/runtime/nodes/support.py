@@ -57,12 +57,14 @@ def async_test(
             loop = asyncio.get_running_loop()
             loop.set_exception_handler(lambda _loop, context: failures.append(context))
             async with asyncio.timeout(patience) as timeout:
-                if NAPS and runner is not _with_a_quick_disk:
+                if NAPS and runner is not run_in_virtual_time:
                     _nap(NAPS, timeout)
                 await test(*args, **kwargs)
             assert not failures, failures
 
-        runner(limited())
+        # Tests count turns of the loop, so a busy machine must not move syncs to another thread.
+        with patch("bloomish.runtime.store.store.SLOW_SYNC", 1e6):
+            runner(limited())
 
     return run
 
@@ -77,13 +79,7 @@ def _nap(left: int, timeout: asyncio.Timeout) -> None:
 
 def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
     """Run an async test whose clock jumps from timer to timer.  It must not use real sockets."""
-    return async_test(test, _with_a_quick_disk)
-
-
-def _with_a_quick_disk(test: Coroutine[Any, Any, None]) -> None:
-    """Run in virtual time, where nobody can wait for the thread that syncs a slow disk."""
-    with patch("bloomish.runtime.store.store.SLOW_SYNC", 1e6):
-        run_in_virtual_time(test)
+    return async_test(test, run_in_virtual_time)
 
 
 def now() -> float:
