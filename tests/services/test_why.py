@@ -163,7 +163,7 @@ def test_a_running_service_its_store_and_its_trace(
     stored = ask(
         "why", 'in_stock("tea")', "--store", str(tmp_path / "shop-0.sqlite"), "--program", SHOP
     )
-    assert "shop.py:57: in_stock.answer(n) <=" in stored and 'stock("tea", 1)  [stored' in stored
+    assert "in_stock.answer(n) <= in_stock(item)" in stored and 'stock("tea", 1)  [stored' in stored
     past = ask("why", 'stock("tea", 1)', "--trace", trace)
     assert 'buy("ada", {"tea": 2})  [called at shop-0, tick' in past
     assert 'restock("tea", 3)  [called at shop-0, tick' in past
