@@ -16,9 +16,10 @@ import math
 import secrets
 import signal
 import time
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
+from itertools import product
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
@@ -39,6 +40,7 @@ from bloomish.runtime.cluster.launcher import (
 from bloomish.runtime.network.cluster_file import ClusterFile, located
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.node.membership import ADD, log_prefixes
 from bloomish.runtime.trace.tables import replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.roles import Roles, roles
@@ -56,6 +58,8 @@ BACKOFF_FIRST, BACKOFF_LAST = 0.1, 30.0
 """Seconds before a node that keeps dying is started again. The wait doubles each time."""
 STABLE = 60.0
 """A node that has run for this many seconds is restarted at once when it dies."""
+ASK_AGAIN = 0.5
+"""Seconds between two requests to take in a replica that has moved."""
 
 
 @dataclass(frozen=True)
@@ -236,7 +240,7 @@ class RunningCluster:
         """
         member.starts += 1
         member.process = await member.place.start(self._arguments(member))
-        if member.place.address != self.directory.nodes[member.name]:
+        if moved := member.place.address != self.directory.nodes[member.name]:
             self.directory.nodes[member.name] = member.place.address
             self._tell_nodes()
             self._tell_clients()
@@ -256,7 +260,23 @@ class RunningCluster:
         member.started = time.monotonic()
         member.returning = False
         await self._set(member, "running")
-        self._supervise(member)
+        self._supervise(self._follow(member))
+        if moved and self._settings.data is None:
+            self._supervise(self._take_in(member, member.client))
+
+    async def _take_in(self, member: Member, client: RemoteNode | None) -> None:
+        """Give a replica that has moved its vote back, as `bloomish members replace` does."""
+        role = self.roles.of(member.name)
+        while client and client is member.client and not self._closing.is_set():
+            with suppress(RequestFailed, TimeoutError):
+                async with asyncio.timeout(NEWS_EVERY):
+                    if all(log["votes"] for log in (await client.status())["logs"]):
+                        return
+                    others = (self.members[one].client for one in role.nodes if one != member.name)
+                    for other, log in product(filter(None, others), log_prefixes(role.program)):
+                        ((disk,),) = await client.contents(f"{log}disk")
+                        await other.insert(log + ADD, [(member.name, disk)])
+            await asyncio.sleep(ASK_AGAIN)
 
     def _arguments(self, member: Member) -> list[str]:
         """Return the arguments of `bloomish node`."""
@@ -271,8 +291,8 @@ class RunningCluster:
         given += ["--log-rows"] if settings.log_rows else []
         return ["--in-memory", "--insecure", "--log-level=warning", *given]
 
-    def _supervise(self, member: Member) -> None:
-        task = asyncio.get_running_loop().create_task(self._follow(member))
+    def _supervise(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 

@@ -2,7 +2,8 @@
 
 Each node has an actor. Ray chooses a machine for the actor, which starts the node's process there
 as `LocalProcesses` does. A durable node needs the machine that has its data. So this machine offers
-a resource with the node's name. Other nodes may be anywhere, and move if their machine fails.
+a resource with the node's name. Other nodes may be anywhere, and move if their machine fails. Ray is
+told to keep the nodes of one role on different machines, if it has enough.
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import signal
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -19,16 +21,34 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.cluster.launcher import LocalPlace, LocalProcess, LocalProcesses, StartFailed
 from bloomish.runtime.export.files import certificate_files, program_files
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import HostPort
+from bloomish.runtime.network.directory import HostPort, role_name
 
 try:
     import ray
-    from ray.exceptions import RayActorError
+    from ray.exceptions import RayActorError, RayError
 except ImportError as fault:
-    raise BloomishError("Ray is not installed\n  help: pip install ray") from fault
+    raise BloomishError("Ray is not installed\n  help: pip install 'ray>=2.49'") from fault
 
 PATIENCE = 60.0
 """Seconds that Ray may take to find a machine."""
+
+
+@dataclass
+class _Role:
+    """The machines that the nodes of one role are on."""
+
+    machines: dict[str, str] = field(default_factory=dict)
+    choosing: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+    def apart(self, node: str) -> dict[str, str]:
+        """Return a label selector for the machines without another node of this role, if any."""
+        taken = {machine for other, machine in self.machines.items() if other != node}
+        usable = {
+            one["NodeID"] for one in ray.nodes() if one["Alive"] and "CPU" in one["Resources"]
+        }
+        if not taken or usable <= taken:
+            return {}
+        return {"ray.io/node-id": f"!in({','.join(sorted(taken))})"}
 
 
 class RayMachines:
@@ -42,6 +62,7 @@ class RayMachines:
                 "there is no Ray cluster\n"
                 "  help: start one with `ray start --head`, or set RAY_ADDRESS"
             ) from fault
+        self._roles: dict[str, _Role] = defaultdict(_Role)
 
     async def place(self, node: str, durable: bool) -> RayPlace:
         """Let Ray choose a machine for a node."""
@@ -50,7 +71,7 @@ class RayMachines:
                 f"no machine of the Ray cluster keeps the data of {node}\n"
                 f"""  help: choose one, and start Ray there with --resources='{{"{node}": 1}}'"""
             )
-        place = RayPlace(node, durable)
+        place = RayPlace(node, durable, self._roles[role_name(node)])
         await place.choose()
         return place
 
@@ -58,10 +79,8 @@ class RayMachines:
 class RayPlace:
     """The place of one node; it moves if the machine fails."""
 
-    def __init__(self, node: str, durable: bool) -> None:
-        self._node = node
-        where = {"resources": {node: 1}} if durable else {"scheduling_strategy": "SPREAD"}
-        self._actor_class = ray.remote(**where)(_Machine)
+    def __init__(self, node: str, durable: bool, role: _Role) -> None:
+        self._node, self._durable, self._role = node, durable, role
         self._actor: Any = None
         self._waiting = False
         """Ray has not found a machine yet."""
@@ -70,15 +89,24 @@ class RayPlace:
 
     async def choose(self) -> None:
         """Create the actor, wherever Ray wants it."""
-        self._actor = self._actor_class.remote(self._node)
+        if self._durable:
+            await self._create(resources={self._node: 1})
+            return
+        async with self._role.choosing:
+            apart = self._role.apart(self._node)
+            await self._create(scheduling_strategy="SPREAD", label_selector=apart)
+
+    async def _create(self, **where: object) -> None:
+        self._actor = ray.remote(**where)(_Machine).remote(self._node)
         self._waiting = True
         try:
-            self.address = await asyncio.wait_for(self._actor.address.remote(), PATIENCE)
-        except (TimeoutError, RayActorError) as fault:
+            machine, self.address = await asyncio.wait_for(self._actor.where.remote(), PATIENCE)
+        except (TimeoutError, RayError) as fault:
             ray.kill(self._actor)
             raise StartFailed(f"Ray finds no machine for {self._node}") from fault
         finally:
             self._waiting = False
+        self._role.machines[self._node] = machine
 
     def write(self, file: ClusterFile) -> None:
         """Send the cluster file, the program and the certificates to the machine."""
@@ -144,8 +172,8 @@ class _Machine:
         self._place = LocalPlace(LocalProcesses(host=ray.util.get_node_ip_address()), node)
         self._process: LocalProcess | None = None
 
-    async def address(self) -> HostPort:
-        return self._place.address
+    async def where(self) -> tuple[str, HostPort]:
+        return ray.get_runtime_context().get_node_id(), self._place.address
 
     async def write(self, file: ClusterFile, others: Mapping[str, str]) -> None:
         for name, text in others.items():

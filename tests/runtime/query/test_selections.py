@@ -6,6 +6,7 @@ import random
 import pytest
 
 from bloomish import Key, Max, Program, input, output, table, variables
+from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.selection import Comparison, Selection, TooBig
 
 n, name, price, top = variables("n name price top")
@@ -101,10 +102,10 @@ def test_the_selections_of_a_request_share_their_work(make, monkeypatch):
         node.select([whole, Selection("best")])
 
 
+@pytest.mark.skipif(not engine_built(), reason="only the engine uses indexes")
+@pytest.mark.parametrize("make", ["engine"], indirect=True)
 def test_the_key_an_index_and_a_limit_save_work(make, monkeypatch):
     node = make(Items)
-    if node.name != "engine":
-        pytest.skip("only the engine uses indexes")
     node.insert("put", [(number, str(number % 50), 0.0) for number in range(1000)])
     node.tick()
     node.insert("drop", [("nothing",)])
