@@ -16,8 +16,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from benchmarks import namespaces
 from bloomish import connect
-from tests.runtime.nodes import namespaces
 from tests.runtime.nodes.replicas import (
     NODE,
     REPLICAS,

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 MINE = os.getpid()
-"""Other test processes may have machines at the same time."""
+"""Other processes may have machines at the same time."""
 NETWORK = f"10.201.{MINE % 256}"
 BRIDGE = f"bloom-{MINE}"
 
