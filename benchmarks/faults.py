@@ -31,7 +31,7 @@ def run(quick: bool) -> Iterable[Row]:
     if not namespaces.possible():
         yield Row("faults", "s", 0, note="skipped: only root can create network namespaces")
         return
-    yield from asyncio.run(_measure((3.5,) if quick else (0.7, 1.6, 3.5, 7.0, 13.0)))
+    yield from asyncio.run(_measure((3.5,) if quick else (0.7, 1.6, 3.2, 4.0, 6.5, 13.0)))
 
 
 @asynccontextmanager

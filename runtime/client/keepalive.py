@@ -7,10 +7,12 @@ from collections.abc import Callable
 from typing import Any
 
 from bloomish.runtime.client.connection import NodeConnection
-from bloomish.runtime.network.reachability import accepts
+from bloomish.runtime.network.reachability import accepts, is_cut_off
 
 CHECK = 1.0
 """Seconds between two looks at a connection."""
+GLANCES = 4
+"""How often in that time a client that waits asks TCP whether its data gets through."""
 SUSPECT, MOVE = 3, 5
 """After so many looks without a sign of life, the machine is probed, or another replica tried."""
 PROBE = 2.0
@@ -32,9 +34,15 @@ async def keep_watch(
     pinged: asyncio.Future[Any] | None = None
     while True:
         connection.heard = False
-        await asyncio.sleep(CHECK)  # counting looks is right even if this process was blocked
-        if not connection.open:
-            return
+        glances = GLANCES if is_waiting() else 1
+        for _ in range(glances):  # counting looks is right even if this process was blocked
+            await asyncio.sleep(CHECK / glances)
+            if not connection.open:
+                return
+            if is_cut_off(connection.transport.get_extra_info("socket")):
+                # TCP would wait longer and longer.  A new connection works as soon as one can.
+                connection.reason = "the machine of the node does not answer"
+                return connection.abort()
         silent = 0 if connection.heard else silent + 1
         if pinged is not None and pinged.done():
             why = None if pinged.cancelled() or pinged.exception() else pinged.result()

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import struct
+import sys
 from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -18,6 +20,10 @@ SLOW_CONNECT, PROBE = 1.0, 0.5
 """Seconds after which an attempt to connect is accompanied by probes, and that each probe takes."""
 IDLE, INTERVAL, PROBES = 4, 2, 3
 """The keepalives of the kernel: seconds until the first, seconds between two, and their number."""
+LONG_PAUSE = 0.8
+"""A client connects anew if TCP has repeated its data in vain, and now waits so many seconds."""
+TCP_INFO = struct.Struct("2xB5xI")
+"""Of Linux's `tcp_info`: how often the oldest data was repeated, and the pause in microseconds."""
 
 Result = TypeVar("Result")
 
@@ -63,6 +69,21 @@ async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Re
 def give_up_early(connection: Any) -> None:
     """Let a socket fail when its data does not get through, where the system can do that."""
     _set(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
+
+
+def is_cut_off(connection: Any) -> bool:
+    """Return whether the data of a socket does not get through, where the system tells that.
+
+    Unlike with `give_up_early`, the other side may take its time to read.
+    """
+    if connection is None or sys.platform != "linux":
+        return False
+    try:
+        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
+    except OSError:  # it is closed, or no TCP socket
+        return False
+    repetitions, pause = TCP_INFO.unpack(info)
+    return bool(repetitions and pause >= LONG_PAUSE * 1e6)
 
 
 def keep_alive(connection: socket.socket) -> None:
