@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import re
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
+from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.readers.text import read_text
 from bloomish.runtime.export.kubernetes import kubernetes_files
+from bloomish.runtime.export.placement import crowded, placed
 from bloomish.runtime.export.systemd import systemd_units
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import host_port_text
+from bloomish.targets.roles import roles
 from bloomish.version import __version__
 
 
@@ -30,31 +37,45 @@ from bloomish.version import __version__
     show_default=True,
     help="Name of the container image, for Kubernetes.",
 )
+@click.option(
+    "--machines",
+    metavar="HOST,...",
+    help="For systemd: spread the nodes over these machines, and add them to the cluster file.",
+)
 @click.option("--insecure", is_flag=True, help="Let the nodes run without TLS.")
-def export(engine: str, folder: Path, cluster: Path, image: str, insecure: bool) -> None:
+def export(
+    engine: str, folder: Path, cluster: Path, image: str, machines: str | None, insecure: bool
+) -> None:
     """Write files with which systemd or Kubernetes runs a cluster.
 
     \b
     Examples:
         bloomish export systemd units --cluster /etc/app/cluster.toml
+        bloomish export systemd units --cluster cluster.toml --machines db1,db2,db3
         bloomish export kubernetes manifests --cluster cluster.toml
 
     For systemd, DIR gets a unit for each node. The units use the Python and the cluster file of
-    this machine; a machine with the same files at the same places can use them, too.
+    this machine; a machine with the same files at the same places can use them, too. If the
+    cluster file lists no nodes yet, --machines places them: the replicas of a log on different
+    machines, and the leaders of several logs as far apart as possible.
 
     For Kubernetes, DIR gets all that `kubectl apply -k DIR` needs, and a Dockerfile with a wheel
     of this bloomish. The nodes keep their names, and get other addresses.
 
     Files of an earlier export are replaced.
     """
-    file = ClusterFile.read(cluster)
+    file = ClusterFile.read(cluster, needs_nodes=False)
     if not file.tls and not insecure:
         raise BloomishError(
             f"{cluster} names no certificates, without which nodes accept no other machines\n"
             f"  help: run `bloomish certificates certificates --cluster {cluster}`, and write\n"
             '  `folder = "certificates"` below `[tls]` in the cluster file. Or add `--insecure`'
         )
-    written = systemd_units(cluster, file) if engine == "systemd" else kubernetes_files(file, image)
+    if engine == "kubernetes" and machines is not None:
+        raise BloomishError("Kubernetes chooses the machines\n  help: leave out `--machines`")
+    written = (
+        _units(cluster, file, machines) if engine == "systemd" else kubernetes_files(file, image)
+    )
     for name, content in written.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -62,3 +83,28 @@ def export(engine: str, folder: Path, cluster: Path, image: str, insecure: bool)
         path.touch(0o600 if path.suffix == ".key" else 0o644)
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         click.echo(path)
+
+
+def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, str]:
+    """Return the units for systemd.  With `machines`, first write the nodes into the file."""
+    if machines is None and not file.nodes:
+        raise BloomishError(
+            f"{cluster} lists no nodes\n  help: add `--machines db1,db2,db3`, which writes them"
+        )
+    if machines is not None and file.nodes:
+        raise BloomishError(
+            f"{cluster} lists nodes already, and a node that moved would lose its data\n"
+            "  help: leave out `--machines`; for a new cluster, delete the lines below `[nodes]`"
+        )
+    declared = roles(load_target(file.spec), tuple(file.nodes))
+    if machines is not None:
+        file = replace(file, nodes=placed(declared, [one.strip() for one in machines.split(",")]))
+    units = systemd_units(cluster, file)
+    for warning in crowded(declared, file.nodes):
+        click.echo(f"warning: {warning}", err=True)
+    if machines is not None:
+        lines = [f'{name} = "{host_port_text(place)}"' for name, place in file.nodes.items()]
+        rest = re.sub(r"(?m)^\s*(\[\s*nodes\s*\]|nodes\s*=\s*\{\s*\}).*", "", read_text(cluster))
+        cluster.write_text("\n".join([rest.rstrip(), "", "[nodes]", *lines, ""]), "utf-8")
+        click.echo(cluster)
+    return units

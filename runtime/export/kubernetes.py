@@ -95,7 +95,8 @@ def _check_config_map(files: Mapping[str, str]) -> None:
 
 def _manifest(role: Role, file: ClusterFile, image: str, program: str) -> str:
     count = len(role.nodes)
-    conditions = {"tls" if file.tls else "insecure"}
+    partition = role.program.service and role.program.service.partition
+    conditions = {"tls" if file.tls else "insecure", "group" if partition else "single"}
     if role.durable:
         conditions.add("durable")
     if count > 2:
@@ -103,6 +104,7 @@ def _manifest(role: Role, file: ClusterFile, image: str, program: str) -> str:
     spare = max(1, (count - 1) // 2)
     values = {
         "role": _service(role),
+        "groups": partition.roles[0] if partition else "none",
         "count": count,
         "spare": spare,
         "image": image,

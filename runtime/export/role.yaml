@@ -44,6 +44,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: "$role"
+        bloomish/groups: "$groups"  # if group
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7080"
@@ -59,14 +60,25 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # Nodes of a role go to different machines if there are enough.
+      # The replicas of a group never share a machine.  # if group
+      affinity:  # if group
+        podAntiAffinity:  # if group
+          requiredDuringSchedulingIgnoredDuringExecution:  # if group
+            - topologyKey: kubernetes.io/hostname  # if group
+              labelSelector:  # if group
+                matchLabels:  # if group
+                  app.kubernetes.io/name: "$role"  # if group
+      # Pod 0 leads its group, and pod 1 is next. Pods with one number are spread.  # if group
+      # Nodes of a role go to different machines if there are enough.  # if single
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
-              app.kubernetes.io/name: "$role"
+              app.kubernetes.io/name: "$role"  # if single
+              bloomish/groups: "$groups"  # if group
+          matchLabelKeys: [apps.kubernetes.io/pod-index]  # if group
       containers:
         - name: node
           image: "$image"

@@ -82,13 +82,13 @@ class ClusterFile:
         return LiveDirectory(self.name, dict(self.nodes), self.path)
 
     @staticmethod
-    def read(path: str | Path) -> ClusterFile:
+    def read(path: str | Path, needs_nodes: bool = True) -> ClusterFile:
         """Read a cluster file, or raise BadClusterFile."""
         file = Path(path)
         try:
             text = read_text(path)
             data = directory_as_cluster_file(text) or tomllib.loads(text)
-            return _parse(data, file.absolute())
+            return _parse(data, file.absolute(), needs_nodes)
         except BadText as fault:
             raise BadClusterFile(str(fault)) from None
         except RecursionError:
@@ -168,14 +168,14 @@ def _line(key: str, value: object) -> str:
     )
 
 
-def _parse(data: Mapping[str, Any], path: Path) -> ClusterFile:
+def _parse(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFile:
     """Check the content of a cluster file.  Raise ValueError if something is wrong."""
     folder = path.parent
     _refuse_unknown(data, KEYS, "")
     for key, value in data.items():
         if type(value) is not KEYS[key]:
             raise ValueError(f"`{key}` must be a {KEYS[key].__name__}, not {value!r}")
-    if not data.get("nodes"):
+    if needs_nodes and not data.get("nodes"):
         raise ValueError(
             'it lists no nodes\n  help: write `replica-0 = "10.0.0.1:7000"` below `[nodes]`'
         )
@@ -195,7 +195,7 @@ def _parse(data: Mapping[str, Any], path: Path) -> ClusterFile:
     )
     return ClusterFile(
         spec,
-        {name: _address(name, text) for name, text in data["nodes"].items()},
+        {name: _address(name, text) for name, text in data.get("nodes", {}).items()},
         data.get("name", program),
         str(folder / tls["folder"]) if "folder" in tls else None,
         limits,
