@@ -1,4 +1,4 @@
-"""Services on three replicas that sync to disk: beside etcd, and beside `ordered=True`.
+"""Services on groups of three replicas that sync to disk: beside etcd, PostgreSQL and each other.
 
 `sign_up` takes a name unless somebody has it, and is ordered.  `publish` stores a post if its
 author exists, and is free.  On etcd, each is one transaction.  All clients are coroutines of this
@@ -19,14 +19,20 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from benchmarks import etcd
+import psutil
+
+from benchmarks import etcd, tpcc
 from benchmarks.delays import delayed
-from benchmarks.row import Row, at_most, beside
+from benchmarks.row import Row, at_least, at_most, beside
 from bloomish import RemoteNode, launch
+from bloomish.programs.sharding import shard_of
 
 log = logging.getLogger(__name__)
 PROGRAMS = Path(__file__).parent / "programs" / "services.py"
+BANKS = PROGRAMS.with_name("banks.py")
+SHOP = "bloomish.programs.services.shop"
 CLIENTS = 64
+ACCOUNTS = 10_000
 DISTANCE = 0.010
 AUTHORS, POSTS_AT_ONCE = 10, 1000
 FRESH = itertools.count()
@@ -41,14 +47,18 @@ def run(quick: bool) -> Iterable[Row]:
     yield from asyncio.run(_rates(turns, seconds))
     yield asyncio.run(_distant(20 if quick else 200))
     yield from asyncio.run(_growth((10**4, 10**5 if quick else 10**6), 50 if quick else 500))
-    yield asyncio.run(_constant_load(5 if quick else 30))
+    yield asyncio.run(_constant_load(5 if quick else 20))
+    yield asyncio.run(_escrow(50 if quick else 250))
+    yield from asyncio.run(_groups(*((1, 1.0, 10) if quick else (3, 2.0, 200))))
+    yield from asyncio.run(tpcc.new_orders(tpcc.QUICK if quick else tpcc.Size()))
 
 
 @asynccontextmanager
 async def _replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]]:
     """Run a service, and yield connections to its replicas, the leader first."""
+    target = name if name == SHOP else f"{PROGRAMS}:{name}"
     with TemporaryDirectory() as folder:
-        async with launch(f"{PROGRAMS}:{name}", data=folder, **options) as cluster:
+        async with launch(target, data=folder, **options) as cluster:
             nodes = [await cluster.connect(node) for node in cluster.running]
             await nodes[0].decided()
             yield nodes
@@ -56,7 +66,7 @@ async def _replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]
                 await node.close()
 
 
-async def _rate(call: Call, seconds: float) -> float:
+async def _rate(call: Call, seconds: float, clients: int = CLIENTS) -> float:
     """Return the calls per second that all clients make together."""
     started, done = time.perf_counter(), 0
 
@@ -66,7 +76,7 @@ async def _rate(call: Call, seconds: float) -> float:
             await call(next(FRESH))
             done += 1
 
-    await asyncio.gather(*(client() for _ in range(CLIENTS)))
+    await asyncio.gather(*(client() for _ in range(clients)))
     return done / (time.perf_counter() - started)
 
 
@@ -195,3 +205,78 @@ async def _constant_load(seconds: float) -> Row:
             memory.append((await node.status())["memory_bytes"] / 1e6)
     name, earlier = f"memory after {3 * seconds:g} s of load", f"after {seconds:g} s"
     return beside(name, "MB", memory[-1], earlier, memory[0], at_most=1.2, note="ids last 2 s")
+
+
+async def _escrow(calls: int) -> Row:
+    """Count the `buy` calls that replicas answer by themselves, from a start without rights."""
+    log.info("escrow")
+    items, clients = [f"item {n}" for n in range(4)], 12
+    async with (
+        delayed([f"shop-{n}" for n in range(3)], DISTANCE) as routes,
+        _replicas(SHOP, routes=routes) as nodes,
+    ):
+
+        async def early() -> int:
+            """Return how many calls the replicas have numbered: those that they answered early."""
+            numbers: list[Any] = [await node.contents("serving.numbers") for node in nodes]
+            return sum(last for rows in numbers for _, last in rows)
+
+        async def customer(number: int) -> None:
+            for n in range(calls):
+                lines = {items[(number + n) % len(items)]: 1}
+                await nodes[number % len(nodes)].ask("buy", f"user {number}", lines, timeout=60)
+
+        for item in items:
+            await nodes[0].ask("restock", item, 4 * clients * calls // len(items))
+        await nodes[0].decided()
+        before = await early()
+        await asyncio.gather(*map(customer, range(clients)))
+        share = 100 * (await early() - before) / (clients * calls)
+    name = f"`buy` without the log, {DISTANCE * 1000:g} ms between replicas"
+    return at_least(name, "%", share, 95, note=f"{clients * calls:,} calls sell 1/4 of the stock")
+
+
+async def _groups(turns: int, seconds: float, calls: int) -> list[Row]:
+    """Compare one group with four, each with as many clients, and a commit with an ordered call."""
+    busiest, total = {}, {}
+    for name, groups in (("one_group", 1), ("four_groups", 4)):
+        log.info(name.replace("_", " "))
+        with TemporaryDirectory() as folder:
+            async with launch(f"{BANKS}:{name}", data=folder) as cluster:
+                bank = await cluster.connect("bank" if groups > 1 else "bank-0")
+                pids = [member.process.pid for member in cluster.members.values() if member.process]
+
+                def change(n: int, bank: RemoteNode = bank) -> Awaitable[object]:
+                    return bank.ask("change", n % ACCOUNTS, 1, timeout=60)
+
+                costs = [await _costs(change, pids, seconds, groups) for _ in range(turns + 1)]
+                busiest[groups] = median(map(max, costs[1:]))  # the first turn warms up
+                total[groups] = median(map(sum, costs[1:]))
+                if groups > 1:
+                    commit = await _commit(bank, groups, calls)
+                await bank.close()
+    name, note = "processor time per call, 4 groups", f"{CLIENTS} clients for each group"
+    return [
+        beside(f"{name}, {where}", "us", cost[4], "1 group", cost[1], at_most=limit, note=note)
+        for where, cost, limit in (("busiest node", busiest, 0.333), ("all nodes", total, 1.3))
+    ] + [commit]
+
+
+async def _costs(call: Call, pids: list[int], seconds: float, groups: int) -> list[float]:
+    """Return the microseconds of processor time that each process takes for a call."""
+
+    def used() -> list[float]:
+        return [sum(psutil.Process(pid).cpu_times()[:2]) for pid in pids]
+
+    before, first = used(), next(FRESH)
+    await _rate(call, seconds, CLIENTS * groups)
+    calls = next(FRESH) - first - 1
+    return [(late - early) / calls * 1e6 for early, late in zip(before, used(), strict=True)]
+
+
+async def _commit(bank: RemoteNode, groups: int, calls: int) -> Row:
+    """Time a call with one key, and a transfer between two groups."""
+    source, far = (next(n for n in range(100) if shard_of(n, groups) == one) for one in (0, 1))
+    within = await _latency(lambda _: bank.ask("change", source, 1), calls)
+    across = await _latency(lambda _: bank.ask("transfer", source, far, 1), calls)
+    return beside("commit across two groups", "ms", across, "an ordered call", within, at_most=4)
