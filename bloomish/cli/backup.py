@@ -26,6 +26,7 @@ def backup(target: Path, cluster_file: str) -> int:
 
     The backup has the state after one command of the log, and all commands that were acknowledged
     before it began. It is read back and checked before it replaces an earlier file of that name.
+    A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 
     Exit status: 0 if the backup is complete, 1 if it was written but may lack recent commands.

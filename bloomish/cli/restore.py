@@ -40,6 +40,7 @@ def restore(backup: Path, cluster_file: str, data: str) -> int:
     tokens continue above all that the lost cluster can have given.
 
     BACKUP may also be the store of a stopped replica, or the output of `bloomish data export`.
+    The groups of a partitioned service are only restored together, from a backup.
     """
     replicas = Replicas.of(ClusterFile.read(cluster_file))
     stores = {one: Path(data.replace("{node}", one)) / f"{one}.sqlite" for one in replicas.names}

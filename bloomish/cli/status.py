@@ -20,6 +20,7 @@ from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.health import Statuses, health
 
 PATIENCE = 3.0
@@ -38,8 +39,8 @@ def status(cluster_file: str, form: str) -> int:
         bloomish status --cluster cluster.toml
 
     It shows which replicas lead, vote and lag, and what waits or was rejected. Then it lists the
-    escrow rights, the warnings and the problems. A cluster is healthy if commands get through its
-    log, and all members are up, have their votes and reach each other.
+    escrow rights, the commits between groups, the warnings and the problems. A cluster is healthy
+    if commands get through each log, and all members are up, have their votes and reach each other.
 
     Exit status: 0 if there is no problem, 1 if there is one.
     """
@@ -53,7 +54,7 @@ def status(cluster_file: str, form: str) -> int:
         return 1 if problems else 0
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
     console.print(_table(statuses))
-    for held in _rights(statuses):
+    for held in (*_rights(statuses), *_commits(statuses)):
         print(visible(held))
     for warning in found.warnings:
         print(f"warning: {warning}")
@@ -90,6 +91,19 @@ def _rights(statuses: Statuses) -> Iterator[str]:
                 if more := held["keys"] - len(keys):
                     keys.append(f"and {counted(more, 'more key')}: {held['amount']:,} in all")
                 yield f"rights: {held['replica']} holds {', '.join(keys)}"
+
+
+def _commits(statuses: Statuses) -> Iterator[str]:
+    """Yield what each group of a partitioned service has under way, as its leader knows it."""
+    for name, one in statuses.items():
+        if not isinstance(one, str) and any(log["leads"] for log in one["logs"]):
+            commits = (one.get("service") or {}).get("commits")
+            if commits and any(commits.values()):
+                yield (
+                    f"commits: {role_name(name)} has {counted(commits['locked'], 'locked key')} "
+                    f"and {counted(commits['queued'], 'queued call')}"
+                    + (f", and waits for {', '.join(commits['owed'])}" if commits["owed"] else "")
+                )
 
 
 def _upgrades(statuses: Statuses) -> Iterator[str]:

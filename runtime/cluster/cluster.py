@@ -399,8 +399,8 @@ class RunningCluster:
 
     # -- clients
 
-    def connect(self, name: str, timeout: float = 10.0, wait: bool = True) -> connect:
-        """Connect to a node: `async with cluster.connect("replica-0") as node`."""
+    def connect(self, name: str = "", timeout: float = 10.0, wait: bool = True) -> connect:
+        """Connect to a node, or to any of a role: `async with cluster.connect("replica-0")`."""
         tls = self._settings.tls
         credentials = Credentials.of(tls, "client") if tls is not None else None
         return connect(name, cluster=self.directory, tls=credentials, timeout=timeout, wait=wait)

@@ -2,8 +2,8 @@
 
 Each node has an actor. Ray chooses a machine for the actor, which starts the node's process there
 as `LocalProcesses` does. A durable node needs the machine that has its data. So this machine offers
-a resource with the node's name. Other nodes may be anywhere, and move if their machine fails. Ray is
-told to keep the nodes of one role on different machines, if it has enough.
+a resource with the node's name. Other nodes may be anywhere, and move if their machine fails. Ray
+is told to keep the nodes of one role on different machines, if it has enough.
 """
 
 from __future__ import annotations

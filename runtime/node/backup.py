@@ -3,6 +3,9 @@
 A backup is a copy of one replica's store, between two commits.  So it has the state after some
 command of the log, with checksums, and with the program that wrote it.  A later release or a later
 version of the program opens it like any other store.
+
+For a partitioned service, it is a zip file with such a copy for each group.  The groups turn away
+new calls meanwhile, so that all copies show the same moment.
 """
 
 from __future__ import annotations
@@ -13,16 +16,18 @@ import logging
 import os
 import shutil
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import AsyncExitStack, contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
 from typing import Any
+from zipfile import BadZipFile, ZipFile
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.programs.serving.groups import cuts
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
@@ -30,6 +35,7 @@ from bloomish.runtime.node.founding import DISKS, IDENTITY
 from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.restoring import Tables, restored
 from bloomish.runtime.node.versions import Version, version_of
+from bloomish.runtime.selection import Selection
 from bloomish.runtime.store.disk import make_private, sync_folder
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import import_rows
@@ -40,40 +46,58 @@ ANSWER = 3.0
 """Seconds that a replica may take to answer."""
 CATCH_UP = 10.0
 """Seconds that the chosen replica may take to get what the others have acknowledged."""
+PAUSED = 9.0
+"""Seconds after which groups go on by themselves.  A call waits for 10 by default."""
 POLL = 0.05
-SQLITE = b"SQLite format 3\0"
-"""How a store begins."""
+SQLITE, ZIP = b"SQLite format 3\0", b"PK\3\4"
+"""How a store begins, and a backup of several groups."""
 
 Warn = Callable[[str], None]
 
 
 @dataclass(frozen=True)
-class Replicas:
-    """The nodes of a cluster file that keep its log, and the others that have durable tables."""
+class Group:
+    """The replicas of one log."""
 
+    role: str
     names: tuple[str, ...]
     version: Version
+
+
+@dataclass(frozen=True)
+class Replicas:
+    """The nodes of a cluster file that keep its state, and the others that have durable tables."""
+
+    groups: tuple[Group, ...]
     left_out: tuple[str, ...]
+
+    @property
+    def names(self) -> list[str]:
+        """The replicas of all groups."""
+        return [name for group in self.groups for name in group.names]
 
     @staticmethod
     def of(file: ClusterFile) -> Replicas:
-        """Find them.  Raise BloomishError unless exactly one role keeps a log."""
-        declared = roles(load_target(file.spec), tuple(file.nodes)).roles
-        keeping = [role for role in declared if log_prefixes(role.program)]
-        if len(keeping) != 1:
+        """Find them.  Raise BloomishError unless one role, or one partitioned service, has logs."""
+        declared = roles(load_target(file.spec), tuple(file.nodes))
+        keeping = [role for role in declared.roles if log_prefixes(role.program)]
+        service = keeping[0].program.service if keeping else None
+        if len(keeping) != (service.partition.groups if service and service.partition else 1):
             raise BloomishError(
                 f"{'several roles keep logs' if keeping else 'no role keeps a replicated log'}, so "
                 "no single node has a consistent state of this cluster\n"
                 "  help: stop all nodes, and copy all their data folders"
             )
-        (role,) = keeping
-        left_out = (
-            node
-            for other in declared
-            if other is not role and any(one.durable for one in other.program.collections)
-            for node in other.nodes
+        if empty := [role.name for role in keeping if not role.nodes]:
+            raise BloomishError(
+                f"the cluster file has no replica of {', '.join(empty)}\n"
+                "  help: list all groups; they are backed up and restored together"
+            )
+        groups = (
+            Group(one.name, one.nodes, version_of(one.program, one.externals)) for one in keeping
         )
-        return Replicas(tuple(role.nodes), version_of(role.program, role.externals), (*left_out,))
+        others = (role for role in declared.roles if role.durable and role not in keeping)
+        return Replicas(tuple(groups), tuple(node for role in others for node in role.nodes))
 
 
 async def take_backup(
@@ -81,32 +105,97 @@ async def take_backup(
 ) -> tuple[str, int]:
     """Write a backup with all commands that were acknowledged before this call.
 
-    Return the replica that it comes from, and the number of its rows.
+    Return the replicas that it comes from, and the number of its rows.
     """
+    pause = token_hex(8) if len(replicas.groups) > 1 else None
     async with AsyncExitStack() as stack:
-        found = await asyncio.gather(*(_status(file, name, stack) for name in replicas.names))
-        statuses = {node: status for node, status in filter(None, found) if status["logs"]}
-        having = [node for node, one in statuses.items() if all(map(_has_state, one["logs"]))]
-        if not having:
-            raise BloomishError("no replica with the state answers\n  help: see `bloomish status`")
-        # A follower if possible, because the replica does nothing else while it copies its store.
-        node = max(having, key=lambda one: _merit(statuses[one]))
-        if not await _catches_up(node, statuses):
-            warn("no leader confirms that the backup has the latest acknowledged commands")
-        content = await node.copy_of_store()
+        choosing = (_source(file, group, stack, warn) for group in replicas.groups)
+        nodes = await asyncio.gather(*choosing)
+        if pause is not None:
+            by_role = {group.role: node for group, node in zip(replicas.groups, nodes, strict=True)}
+            await stack.enter_async_context(_paused(by_role, pause))
+        stores = await asyncio.gather(*(node.copy_of_store() for node in nodes))
     draft = target.with_name(f".{target.name}.{os.getpid()}")
     try:
         make_private(draft)
         with draft.open("wb") as output:
-            output.write(content)
+            if pause is None:
+                output.write(stores[0])
+            else:
+                with ZipFile(output, "w") as archive:
+                    for number, store in enumerate(stores):
+                        archive.writestr(_member(number), store)
             output.flush()
             os.fsync(output.fileno())
-        source, tables = read_backup(draft, replicas.version)
+        states = read_backup(draft, replicas, pause)
         draft.replace(target)
         sync_folder(target.absolute().parent)
     finally:
         draft.unlink(missing_ok=True)
-    return source, sum(map(len, tables.values()))
+    rows = sum(len(table) for _, tables in states for table in tables.values())
+    return ", ".join(source for source, _ in states), rows
+
+
+def _member(group: int) -> str:
+    return f"group-{group}.sqlite"
+
+
+async def _source(file: ClusterFile, group: Group, stack: AsyncExitStack, warn: Warn) -> RemoteNode:
+    """Return the replica to copy, when it has what its group has acknowledged."""
+    found = await asyncio.gather(*(_status(file, name, stack) for name in group.names))
+    statuses = {node: status for node, status in filter(None, found) if status["logs"]}
+    having = [node for node, one in statuses.items() if all(map(_has_state, one["logs"]))]
+    if not having:
+        raise BloomishError(
+            f"no replica with the state answers: {', '.join(group.names)}\n"
+            "  help: see `bloomish status`"
+        )
+    # A follower if possible, because the replica does nothing else while it copies its store.
+    node = max(having, key=lambda one: _merit(statuses[one]))
+    service = group.version.program.service
+    if service and service.partition and service.partition.groups > 1:
+        return node  # its pause passes the log, after all that was acknowledged
+    if not await _catches_up(node, statuses):
+        warn("no leader confirms that the backup has the latest acknowledged commands")
+    if service is not None and (service.free or service.escrow):
+        flushed = {one.address for one, status in statuses.items() if status["flushed"]}
+        for name in statuses[node]["logs"][0]["members"]:
+            if name not in flushed:
+                warn(f"{name} may have answered calls that are only on its own disk")
+    return node
+
+
+@asynccontextmanager
+async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[None]:
+    """Let all groups turn away new calls.  Enter when these replicas show one moment."""
+
+    async def close_for(seconds: float) -> None:
+        closing = (node.insert(cuts.PAUSE, [(pause, pause, seconds)]) for node in nodes.values())
+        await asyncio.gather(*closing)
+
+    async def tables(node: RemoteNode) -> Tables:
+        rows = await node.selected([Selection(name) for name in cuts.TABLES])
+        return dict(zip(cuts.TABLES, rows, strict=True))
+
+    why = "a replica does not answer"
+    try:
+        try:
+            async with asyncio.timeout(PAUSED - ANSWER):
+                await close_for(PAUSED)
+                while why:
+                    await asyncio.sleep(POLL)
+                    states = await asyncio.gather(*map(tables, nodes.values()))
+                    why = cuts.why_no_cut(dict(zip(nodes, states, strict=True)), pause)
+        except TimeoutError:
+            raise BloomishError(
+                f"the groups did not come to rest within {PAUSED - ANSWER:g} s: {why}\n"
+                "  help: each group needs a majority; see `bloomish status`, and try again"
+            ) from None
+        yield
+    finally:
+        with suppress(RequestFailed, TimeoutError):  # the pause also ends by itself
+            async with asyncio.timeout(ANSWER):
+                await close_for(0.0)
 
 
 async def _status(
@@ -118,11 +207,13 @@ async def _status(
             node = await stack.enter_async_context(opening)
             await node.status()
         # A replica may have acknowledged inserts, or free calls of a service, by itself.
+        flushed = False
         with suppress(RequestFailed, TimeoutError):
             async with asyncio.timeout(ANSWER):
                 await node.flush()
+                flushed = True
         async with asyncio.timeout(ANSWER):
-            return node, await node.status()
+            return node, await node.status() | {"flushed": flushed}
     return None
 
 
@@ -166,17 +257,52 @@ def restore_backup(backup: Path, replicas: Replicas, stores: Mapping[str, Path])
                 f"{there[0]} exists, and a restore overwrites nothing\n"
                 "  help: stop the old nodes and move their data away, or name another folder"
             )
-    version = replicas.version
-    source, tables = read_backup(backup, version)
-    identity, disks = token_hex(8), {name: token_hex(8) for name in stores}
-    notes = {IDENTITY: identity, DISKS: json.dumps(disks)}
-    program = version.program
-    for name, rows in restored(program, version.name, source, tables, disks, identity, time.time()):
-        replace_store(stores[name], name, program, version.values, TABLES, rows, 0, notes)
+    states, identity, now = read_backup(backup, replicas), token_hex(8), time.time()
+    for group, (source, tables) in zip(replicas.groups, states, strict=True):
+        version, disks = group.version, {name: token_hex(8) for name in group.names}
+        program, notes = version.program, {IDENTITY: identity, DISKS: json.dumps(disks)}
+        for name, rows in restored(program, version.name, source, tables, disks, identity, now):
+            replace_store(stores[name], name, program, version.values, TABLES, rows, 0, notes)
     return identity
 
 
-def read_backup(backup: Path, version: Version) -> tuple[str, Tables]:
+def read_backup(
+    backup: Path, replicas: Replicas, pause: str | None = None
+) -> list[tuple[str, Tables]]:
+    """Return the replica and the rows of each group.  Refuse them unless they show one moment."""
+    groups, states = replicas.groups, []
+    with backup.open("rb") as content:
+        is_archive = content.read(len(ZIP)) == ZIP
+    if not is_archive and len(groups) == 1:
+        return [_read_store(backup, groups[0].version)]
+    if not is_archive:
+        raise BloomishError(
+            f"{backup} has one log, and this service has {len(groups)} groups\n"
+            "  help: name a file that `bloomish backup` wrote for all groups. One group alone "
+            "would have halves of commits"
+        )
+    try:
+        with ZipFile(backup) as archive, TemporaryDirectory() as folder:
+            if (count := len(archive.namelist())) != len(groups):
+                raise BloomishError(
+                    f"{backup} has {count} groups, and this program has {len(groups)}\n"
+                    "  help: restore it with the same `partition(...)`; the number never changes"
+                )
+            for number, group in enumerate(groups):
+                store = Path(archive.extract(_member(number), folder))
+                states.append(_read_store(store, group.version))
+    except (BadZipFile, KeyError, EOFError) as fault:
+        raise BloomishError(f"{backup} is damaged: {fault}\n  help: use another backup") from fault
+    by_role = {group.role: tables for group, (_, tables) in zip(groups, states, strict=True)}
+    if why := cuts.why_no_cut(by_role, pause):
+        raise BloomishError(
+            f"the copies of the groups do not show one moment: {why}\n"
+            "  help: take a new backup, and restore it with the same names of roles"
+        )
+    return states
+
+
+def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
     """Return the replica of a backup, and its rows as a version of the program holds them.
 
     A backup may also be the store of a stopped replica, or what `bloomish data export` wrote.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from heapq import nlargest
 from operator import itemgetter
 from typing import Any
@@ -25,7 +26,23 @@ def service_status(evaluator: Evaluator) -> dict[str, Any]:
         rows, most = still_due.get(operation, (0, 0))
         still_due[operation] = (rows + 1, max(most, calls))
     pending = len(evaluator.contents(f"{SERVING}.live"))
-    return {"pending": pending, "still_due": still_due, "rights": _rights(evaluator)}
+    rights, commits = _rights(evaluator), _commits(evaluator)
+    return {"pending": pending, "still_due": still_due, "rights": rights, "commits": commits}
+
+
+def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
+    """Count the locked keys, the calls that wait, and what other groups have yet to log."""
+    try:
+        owed: list[Any] = evaluator.contents(f"{SERVING}.owed")
+    except KeyError:  # the service is not partitioned
+        return None
+    groups: list[Any] = evaluator.contents(f"{SERVING}.groups")
+    roles = dict(groups)
+    return {
+        "locked": evaluator.count(f"{SERVING}.locks"),
+        "queued": evaluator.count(f"{SERVING}.parked"),
+        "owed": dict(Counter(roles[group] for group, *_ in owed)),
+    }
 
 
 def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:

@@ -23,7 +23,7 @@ from tests.runtime.nodes.support import async_test
 
 pytestmark = [pytest.mark.campaign, pytest.mark.timeout(600)]
 
-BANK = "bloomish.programs.services.bank"
+BANK = Path(__file__).parents[2] / "services" / "programs" / "two_groups.py"
 ON_LOOPBACK = {
     "RAY_USAGE_STATS_ENABLED": "0",
     # Or Ray finds its own address by connecting a socket to a public name server.
@@ -138,7 +138,7 @@ async def test_acknowledged_writes_survive_the_loss_of_machines(
 async def test_the_groups_of_a_bank_survive_the_loss_of_two_machines(machines: Any) -> None:
     from bloomish.runtime.cluster.on_ray import RayMachines
 
-    choices, accounts = random.Random(0), [f"account {number}" for number in range(8)]
+    choices, accounts = random.Random(0), range(8)
     balances = dict.fromkeys(accounts, 100)
     transfers = 0
 
@@ -162,11 +162,10 @@ async def test_the_groups_of_a_bank_survive_the_loss_of_two_machines(machines: A
 
     async with (
         launch(BANK, restart="on-failure", launcher=RayMachines()) as cluster,
-        cluster.connect("", timeout=60) as bank,
+        cluster.connect(timeout=60) as bank,
     ):
         check_apart()
         for account in accounts:
-            await bank.ask("open_account", account, timeout=60)
             await bank.ask("deposit", account, 100, timeout=60)
         enough = asyncio.Event()
         async with asyncio.TaskGroup() as load:
@@ -185,4 +184,4 @@ async def test_the_groups_of_a_bank_survive_the_loss_of_two_machines(machines: A
                     check_apart()
             enough.set()
         for account, balance in balances.items():
-            assert (await bank.ask("statement", account, latest=True)).rows == [(balance,)]
+            assert (await bank.ask("statement", account, timeout=60)).rows == [(balance,)]
