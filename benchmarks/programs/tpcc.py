@@ -1,4 +1,4 @@
-"""The five transactions of TPC-C, as `benchmarks/tpcc.py` runs them.  `tpcc.sql` is the same in SQL.
+"""The five transactions of TPC-C, for `benchmarks/tpcc.py`.  `tpcc.sql` is the same in SQL.
 
 Each warehouse has its own copy of the list of items.  No operation is free, so that each answer
 waits for a second disk.
@@ -71,7 +71,9 @@ def wholesale(groups: int) -> Any:
         delivered = table(
             warehouse=Key(int), district=Key(int), order=Key(int), carrier=int, at=float
         )
-        history = table(warehouse=Key(int), payment=Key(str), district=int, customer=int, amount=int)
+        history = table(
+            warehouse=Key(int), payment=Key(str), district=int, customer=int, amount=int
+        )
 
         add_items = operation(warehouse=int, numbers=SetUnion(int), ordered=True)
         add_district = operation(warehouse=int, district=int, numbers=SetUnion(int), ordered=True)
@@ -82,7 +84,8 @@ def wholesale(groups: int) -> Any:
         last_order.add(w, d, 0) <+ add_district(w, d, _)
 
         new_order = operation(
-            warehouse=int, district=int, customer=int, lines=MapUnion(Supply, Max(int)), ordered=True
+            warehouse=int, district=int, customer=int, lines=MapUnion(Supply, Max(int)),
+            ordered=True,
         ).returns(order=int, total=int)
         wanted = scratch(warehouse=int, item=int, supplier=int, qty=int)
         number = scratch(warehouse=int, district=int, order=int)

@@ -26,7 +26,7 @@ def _replicas(declared: Roles) -> list[list[str]]:
 
 
 def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
-    """Return an address for each node.  Replicas are apart, and leaders and all nodes are spread."""
+    """Return an address for each node.  Replicas are apart, and leaders and nodes are spread."""
     for machine in machines:
         if not HOST.fullmatch(machine) or machines.count(machine) > 1:
             raise BloomishError(
