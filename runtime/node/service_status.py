@@ -33,15 +33,15 @@ def service_status(evaluator: Evaluator) -> dict[str, Any]:
 def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
     """Count the locked keys, the calls that wait, and what other groups have yet to log."""
     try:
-        owed: list[Any] = evaluator.contents(f"{SERVING}.owed")
+        groups: list[Any] = evaluator.contents(f"{SERVING}.groups")
     except KeyError:  # the service is not partitioned
         return None
-    groups: list[Any] = evaluator.contents(f"{SERVING}.groups")
+    debts: list[Any] = evaluator.contents(f"{SERVING}.debts")
     roles = dict(groups)
     return {
         "locked": evaluator.count(f"{SERVING}.locks"),
         "queued": evaluator.count(f"{SERVING}.parked"),
-        "owed": dict(Counter(roles[group] for group, *_ in owed)),
+        "owed": dict(Counter(roles[group] for group, *_ in debts)),
     }
 
 
