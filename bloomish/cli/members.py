@@ -13,6 +13,7 @@ import click
 
 from bloomish.cli.options import Seconds
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import SERVING
 from bloomish.runtime.client.client import (
     LEAVE,
     NodeUnavailable,
@@ -22,6 +23,7 @@ from bloomish.runtime.client.client import (
 )
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.membership import ADD, NEW_DISK, REMOVE, ROLL
 
 POLL = 0.1
@@ -65,7 +67,8 @@ def members(action: str, name: str, cluster_file: str, patience: float, force: b
 
     To add a node, write it into the cluster files of all machines and start it. To replace a
     machine whose disk is lost, start the node of the same name with an empty disk. Neither has a
-    vote before this command. The log itself decides each change, so a majority must be alive.
+    vote before this command. The log itself decides each change, so a majority must be alive. In a
+    partitioned service, the name of the node says which group changes.
 
     It refuses to add a node that the members cannot reach, and to remove one without which no
     majority would be alive. `add` and `replace` return when the new replica has its vote.
@@ -103,7 +106,7 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
                 except TimeoutError:
                     click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
                     return 1
-            title = log.path if log.path and len(logs) > 1 else "members"
+            title = log.group or (log.path if len(logs) > 1 else "") or "members"
             click.echo(f"{title}: {', '.join(await log.members())}")
     return 0
 
@@ -114,6 +117,8 @@ class _Log:
 
     node: RemoteNode
     path: str
+    group: str = ""
+    """Its role, if it is one group of a partitioned service."""
 
     async def members(self) -> Disks:
         """Return the current members; none if the node has not heard of them yet."""
@@ -152,7 +157,7 @@ async def _wait(waits_for: Callable[[], Awaitable[str]]) -> None:
 
 async def _find_logs(file: ClusterFile, stack: AsyncExitStack, leave_out: str) -> list[_Log]:
     """Return each log once, with a member that answers and is not the node to change."""
-    found: dict[tuple[str, str], _Log] = {}
+    found: dict[tuple[str, str, str], _Log] = {}
     for name in file.nodes:
         if name == leave_out:
             continue
@@ -162,11 +167,14 @@ async def _find_logs(file: ClusterFile, stack: AsyncExitStack, leave_out: str) -
             )
         except RequestFailed:
             continue  # another member can tell as well
+        group = role_name(name) if f"{SERVING}.groups" in node.collections else ""
+        if group and leave_out and group != role_name(leave_out):
+            continue
         for collection in node.collections:
             if collection == NEW_DISK or collection.endswith(f".{NEW_DISK}"):
-                log = _Log(node, collection.removesuffix(NEW_DISK))
+                log = _Log(node, collection.removesuffix(NEW_DISK), group)
                 if name in await log.members():
-                    found.setdefault((node.program, log.path), log)
+                    found.setdefault((node.program, group, log.path), log)
     return list(found.values())
 
 

@@ -51,9 +51,11 @@ def health(statuses: Statuses) -> Health:
     for (role, path), states in logs.items():
         members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
         others = [name for name in statuses if role_name(name) == role and name not in members]
-        of_logs += _of_log(f"the log {path}".strip(), states, members, statuses)
+        of_role = f" of {role}" if any(other != role for other, _ in logs) else ""
+        of_logs += _of_log(f"the log {path}".strip() + of_role, states, members, statuses)
         if 0 < len(members) < SURVIVES:
-            found.warnings.append(f"with {counted(len(members), 'member')}, no replica may fail")
+            size = counted(len(members), "member")
+            found.warnings.append(f"with {size}, no replica{of_role} may fail")
         for name in others if members else ():
             is_needed = len(members) < SURVIVES and name in up
             spare |= set() if is_needed else {name}
