@@ -66,7 +66,7 @@ async def _replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]
                 await node.close()
 
 
-async def _rate(call: Call, seconds: float, clients: int = CLIENTS) -> float:
+async def _rate(call: Call, seconds: float) -> float:
     """Return the calls per second that all clients make together."""
     started, done = time.perf_counter(), 0
 
@@ -76,7 +76,7 @@ async def _rate(call: Call, seconds: float, clients: int = CLIENTS) -> float:
             await call(next(FRESH))
             done += 1
 
-    await asyncio.gather(*(client() for _ in range(clients)))
+    await asyncio.gather(*(client() for _ in range(CLIENTS)))
     return done / (time.perf_counter() - started)
 
 
@@ -245,11 +245,7 @@ async def _groups(turns: int, seconds: float, calls: int) -> list[Row]:
             async with launch(f"{BANKS}:{name}", data=folder) as cluster:
                 bank = await cluster.connect("bank" if groups > 1 else "bank-0")
                 pids = [member.process.pid for member in cluster.members.values() if member.process]
-
-                def change(n: int, bank: RemoteNode = bank) -> Awaitable[object]:
-                    return bank.ask("change", n % ACCOUNTS, 1, timeout=60)
-
-                costs = [await _costs(change, pids, seconds, groups) for _ in range(turns + 1)]
+                costs = [await _costs(bank, pids, seconds, groups) for _ in range(turns + 1)]
                 busiest[groups] = median(map(max, costs[1:]))  # the first turn warms up
                 total[groups] = median(map(sum, costs[1:]))
                 if groups > 1:
@@ -262,14 +258,19 @@ async def _groups(turns: int, seconds: float, calls: int) -> list[Row]:
     ] + [commit]
 
 
-async def _costs(call: Call, pids: list[int], seconds: float, groups: int) -> list[float]:
+async def _costs(bank: RemoteNode, pids: list[int], seconds: float, groups: int) -> list[float]:
     """Return the microseconds of processor time that each process takes for a call."""
 
     def used() -> list[float]:
         return [sum(psutil.Process(pid).cpu_times()[:2]) for pid in pids]
 
+    def changing(group: int) -> Call:
+        accounts = [n for n in range(ACCOUNTS) if shard_of(n, groups) == group]
+        return lambda n: bank.ask("change", accounts[n % len(accounts)], 1, timeout=60)
+
+    loads = [changing(group) for group in range(groups)]
     before, first = used(), next(FRESH)
-    await _rate(call, seconds, CLIENTS * groups)
+    await asyncio.gather(*(_rate(call, seconds) for call in loads))
     calls = next(FRESH) - first - 1
     return [(late - early) / calls * 1e6 for early, late in zip(before, used(), strict=True)]
 

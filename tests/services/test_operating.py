@@ -6,12 +6,13 @@ import asyncio
 import random
 from contextlib import suppress
 from pathlib import Path
+from unittest.mock import AsyncMock
 from zipfile import ZipFile
 
 import pytest
 import yaml
 
-from bloomish import Refused, connect
+from bloomish import NodeUnavailable, Refused, RemoteNode, connect
 from bloomish.cli.main import run
 from bloomish.programs.serving.groups import cuts
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -24,8 +25,10 @@ ACCOUNTS = range(8)
 
 
 @pytest.fixture(autouse=True)
-def quiet_log(caplog: pytest.LogCaptureFixture) -> None:
+def patient(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     caplog.set_level("CRITICAL", "bloomish")
+    for name, seconds in (("ANSWER", 30.0), ("CATCH_UP", 30.0), ("PAUSED", 90.0)):
+        monkeypatch.setattr(f"bloomish.runtime.node.backup.{name}", seconds)
 
 
 def cluster_file(path: Path, program: object, *names: str) -> Path:
@@ -134,7 +137,9 @@ def test_copies_show_one_moment_only_if_nothing_is_between_them(first, second, w
 
 @pytest.mark.slow
 @async_test
-async def test_a_restore_keeps_early_sales_and_clears_all_rights(tmp_path, capsys) -> None:
+async def test_a_restore_keeps_early_sales_and_clears_all_rights(
+    tmp_path, capsys, monkeypatch
+) -> None:
     site, shop = Site(tmp_path, capsys), "bloomish.programs.services.shop"
     cluster_file(site.file, shop, "shop-0")
     async with site.stack:
@@ -143,6 +148,11 @@ async def test_a_restore_keeps_early_sales_and_clears_all_rights(tmp_path, capsy
         await node.ask("restock", "tea", 100, timeout=50)
         for _ in range(3):
             await node.ask("buy", "ada", {"tea": 1}, timeout=50)
+        assert await node.contents("serving.holding")
+        with monkeypatch.context() as patch:
+            patch.setattr(RemoteNode, "flush", AsyncMock(side_effect=NodeUnavailable("cut off")))
+            status, said = await site.run("backup", tmp_path / "backup")
+            assert status == 1 and "shop-0 may have answered calls" in said
         assert (await site.run("backup", tmp_path / "backup"))[0] == 0
         await site.stop("shop-0")
         assert (await site.run("restore", tmp_path / "backup", "--data", tmp_path / "new/{node}"))[
