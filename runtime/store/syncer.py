@@ -25,8 +25,7 @@ class Syncer:
 
     def __init__(self) -> None:
         self.socket, theirs = socket.socketpair()
-        self.socket.setblocking(True)  # whatever the default timeout is
-        theirs.setblocking(True)
+        theirs.setblocking(True)  # whatever the default timeout is
         if ENGINE:
             _engine.start_syncing(theirs.detach())
         else:
@@ -38,6 +37,7 @@ class Syncer:
 
     def wait(self) -> None:
         """Return when the file is synced, or raise OSError."""
+        self.socket.setblocking(True)  # uvloop changes that when it watches a socket
         answer = self.socket.recv(_NUMBER.size, socket.MSG_WAITALL)
         if fault := _NUMBER.unpack(answer)[0] if answer else errno.EIO:
             raise OSError(fault, os.strerror(fault))

@@ -6,10 +6,12 @@ import asyncio
 import errno
 import os
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
-from threading import Semaphore
+from threading import Semaphore, Timer
 
 import pytest
+import uvloop
 
 from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.node.node import Node
@@ -102,7 +104,7 @@ async def test_messages_of_durable_channels_wait(tmp_path: Path, disk: Disk) -> 
     await node.close()
 
 
-@async_test
+@partial(async_test, runner=uvloop.run)
 async def test_answers_wait_and_a_client_that_looks_waits_for_all(
     tmp_path: Path, disk: Disk
 ) -> None:
@@ -115,7 +117,7 @@ async def test_answers_wait_and_a_client_that_looks_waits_for_all(
     assert await caller.answers() == []
     await disk.finish(node)
     assert [number for number, *_ in await caller.answers()] == [1]
-    disk.may.release()
+    Timer(0.05, disk.may.release).start()
     caller.ask(4, "contents", "next")
     assert [number for number, *_ in await caller.answers()] == [2, 3, 4]
     await node.close()
