@@ -6,9 +6,11 @@ makes progress while a majority is up and connected.
 Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 6.3, for client sessions.
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Any, Cluster, Key, Program, _, channel, each, field, here, input, min_, notin, output,
-    protocol, roster, scratch, table, variables,
+    Address, Any, Cluster, Key, Max, Program, _, as_record, channel, collect, count, each, function,
+    here, input, min_, notin, output, protocol, roster, scratch, table, variables,
 )
 from bloomish.programs.log.membership import Epochs, Watching
 from bloomish.programs.log.paxos import Log, Reads
@@ -21,9 +23,65 @@ from bloomish.programs.log.paxos import (  # noqa: F401
 a, b, client, command, done, key, leader, number, ok, op = variables(
     "a b client command done key leader number ok op"
 )
-parts, question, replica, row, sender, session, value = variables(
-    "parts question replica row sender session value"
+every, least, parts, question, replica, row, sender, session, value = variables(
+    "every least parts question replica row sender session value"
 )
+
+SESSIONS = 10_000
+"""How many sessions of a client the replicas remember: those with the greatest numbers."""
+SWEEP = 256
+"""After how many rounds they look for sessions that expire."""
+
+
+class Command(NamedTuple):
+    """A call that changes the store."""
+
+    client: Address
+    session: int
+    number: int
+    op: str
+    key: str
+    a: str
+    b: str
+
+
+class Question(NamedTuple):
+    """A read, with the node that gets its answer."""
+
+    sender: Address
+    client: Address
+    session: int
+    number: int
+    key: str
+
+
+class SavedValue(NamedTuple):
+    """A row of `store` in a snapshot."""
+
+    table: str
+    key: str
+    value: str
+
+
+class SavedSession(NamedTuple):
+    """A row of `sessions` in a snapshot. One of `first_session` ends after its session."""
+
+    table: str
+    client: Address
+    session: int
+    number: int
+    ok: bool
+    value: str
+
+
+called = as_record(command, Command)
+saved_value, saved_session = as_record(row, SavedValue), as_record(row, SavedSession)
+
+
+@function
+def first_kept(sessions: Any) -> int:
+    """Return the least of a client's sessions that stays."""
+    return int(sessions[-SESSIONS])
 
 
 class Store(Program):
@@ -41,6 +99,7 @@ class Store(Program):
     reply = channel(
         to=Address, client=Address, session=int, number=int, ok=bool, value=str,
     )
+    too_old = channel(to=Address, session=int, number=int)
 
 
 class Replica(Reads, Store):
@@ -49,9 +108,12 @@ class Replica(Reads, Store):
     A command may be sent several times, and may be in the log twice. The commands of a session have
     ascending numbers, and one of them is sent at a time. A read is not a command: the leader
     answers it as often as it is sent.
+
+    If a client has more than `SESSIONS` sessions, those with the least numbers expire. No command
+    of these is executed again, so a client gives new sessions greater numbers.
     """
 
-    protocol(by=("the log", "one turn per tick", "numbers of sessions"))
+    protocol(by=("the log", "one round per tick", "numbers of sessions"))
 
     clients = roster("client")
     Epochs.told(client) <= clients(client)
@@ -60,6 +122,7 @@ class Replica(Reads, Store):
     sessions = table(
         client=Key(Address), session=Key(int), number=int, ok=bool, value=str, durable=True
     )
+    first_session = table(client=Key(Address), session=Max(int), durable=True)
     known = scratch(client=Address, session=int, number=int)
     executed = scratch(command=Any)
     call = scratch(client=Address, session=int, number=int, op=str, key=str, a=str, b=str)
@@ -75,7 +138,7 @@ class Replica(Reads, Store):
         & sessions(client, session, done, _, _) & (done >= number)
     )
     # A command changes a value, and the last answer of its session.
-    Log.propose((client, session, number, op, key, a, b), (key, (client, session))) <= (
+    Log.propose(Command(client, session, number, op, key, a, b), (key, (client, session))) <= (
         Store.request(_, client, session, number, op, key, a, b, _)
         & notin(known(client, session, number)) & (op != "get")
     )
@@ -90,13 +153,12 @@ class Replica(Reads, Store):
 
     # --- reads, at the leader. The answer goes back the way on which the question has come.
 
-    Reads.ask((sender, client, session, number, key)) <= (
+    Reads.ask(Question(sender, client, session, number, key)) <= (
         Store.request(_, client, session, number, "get", key, _, _, sender)
     )
-    read(
-        field(question, 0, Address), field(question, 1, Address), field(question, 2, int),
-        field(question, 3, int), field(question, 4, str),
-    ) <= Reads.granted(question)
+    read(sender, client, session, number, key) <= (
+        Reads.granted(Question(sender, client, session, number, key))
+    )
     Store.reply(sender, client, session, number, True, value) <~ (
         read(sender, client, session, number, key) & store(key, value)
     )
@@ -110,14 +172,11 @@ class Replica(Reads, Store):
     # --- out of the log
 
     executed(command) <= (
-        Log.apply(_, command)
-        & sessions(field(command, 0, Address), field(command, 1, int), done, _, _)
-        & (done >= field(command, 2, int))
+        Log.apply(_, command) & sessions(called.client, called.session, done, _, _)
+        & (done >= called.number)
     )
     call(
-        field(command, 0, Address), field(command, 1, int), field(command, 2, int),
-        field(command, 3, str), field(command, 4, str), field(command, 5, str),
-        field(command, 6, str),
+        called.client, called.session, called.number, called.op, called.key, called.a, called.b
     ) <= Log.apply(_, command) & notin(executed(command))
     old(key, value) <= call(_, _, _, op, key, _, _) & (op != "put") & store(key, value)
     old(key, "") <= call(_, _, _, op, key, _, _) & (op != "put") & notin(store(key, _))
@@ -138,32 +197,69 @@ class Replica(Reads, Store):
         result(client, session, number, ok, value) & Log.detector.leader(here)
     )
 
-    # --- images
+    # --- sessions expire in a round of the log, and so at the same place at every replica
 
-    Log.part(("store", key, value)) <= Log.imaged(_) & store(key, value)
-    Log.part(("sessions", client, session, number, ok, value)) <= (
-        Log.imaged(_) & sessions(client, session, number, ok, value)
+    sweeping = scratch(yes=bool)
+    sessions_of = scratch(client=Address, count=int)
+    too_many = scratch(client=Address, sessions=Any)
+    swept = scratch(client=Address, session=int)
+    refused_call = scratch(client=Address, session=int, number=int)
+
+    sweeping(True) <= Log.current_round(number, _) & (number % SWEEP == 0)
+    sessions_of(client, count()) <= sweeping(_) & sessions(client, _, _, _, _)
+    too_many(client, collect(session)) <= (
+        sessions_of(client, number) & (number > SESSIONS) & sessions(client, session, _, _, _)
     )
+    swept(client, first_kept(every)) <= too_many(client, every)
+    first_session(client, least) <+ swept(client, least)
+    sessions(client, session, number, ok, value) <- (
+        swept(client, least) & sessions(client, session, number, ok, value) & (session < least)
+    )
+    executed(command) <= (
+        first_session(client, least) & Log.apply(_, command) & (called.client == client)
+        & (called.session < least)
+    )
+    refused_call(client, session, number) <= (
+        first_session(client, least) & Store.request(_, client, session, number, op, _, _, _, _)
+        & (session < least) & (op != "get")
+    )
+    known(client, session, number) <= refused_call(client, session, number)
+    Store.too_old(client, session, number) <~ refused_call(client, session, number)
+
+    # --- snapshots
+
+    Log.part(SavedValue("store", key, value)) <= Log.copying(_) & store(key, value)
+    Log.part(SavedSession("sessions", client, session, number, ok, value)) <= (
+        Log.copying(_) & sessions(client, session, number, ok, value)
+    )
+    Log.part(("first_session", client, least)) <= Log.copying(_) & first_session(client, least)
     store(key, value) <- Log.installed(_, _) & store(key, value)
     sessions(client, session, number, ok, value) <- (
         Log.installed(_, _) & sessions(client, session, number, ok, value)
     )
-    store(field(row, 1, str), field(row, 2, str)) <+ (
-        Log.installed(_, parts) & each(row, parts) & (field(row, 0, str) == "store")
+    store(saved_value.key, saved_value.value) <+ (
+        Log.installed(_, parts) & each(row, parts) & (saved_value.table == "store")
     )
     sessions(
-        field(row, 1, Address), field(row, 2, int), field(row, 3, int), field(row, 4, bool),
-        field(row, 5, str),
-    ) <+ Log.installed(_, parts) & each(row, parts) & (field(row, 0, str) == "sessions")
+        saved_session.client, saved_session.session, saved_session.number, saved_session.ok,
+        saved_session.value,
+    ) <+ Log.installed(_, parts) & each(row, parts) & (saved_session.table == "sessions")
+    first_session(saved_session.client, saved_session.session) <+ (
+        Log.installed(_, parts) & each(row, parts) & (saved_session.table == "first_session")
+    )
 
 
 class Client(Store, Watching):
-    """Sends the first unanswered call of each session, until the answer arrives."""
+    """Sends the first unanswered call of each session, until the answer arrives.
+
+    A call in `session_expired` may have been executed earlier, and will not be from now on.
+    """
 
     protocol(by=("the replicas' log", "one answer per number"))
 
     invoke = input(session=int, number=int, op=str, key=str, a=str, b=str)
     answer = output(session=int, number=int, ok=bool, value=str)
+    session_expired = output(session=int, number=int)
     waiting = table(session=Key(int), number=Key(int), op=str, key=str, a=str, b=str)
     turn = scratch(session=Key(int), number=int)
 
@@ -178,6 +274,12 @@ class Client(Store, Watching):
     )
     waiting(session, number, op, key, a, b) <- (
         Store.reply(_, _, session, number, _, _) & waiting(session, number, op, key, a, b)
+    )
+    session_expired(session, number) <= (
+        Store.too_old(_, session, number) & waiting(session, number, _, _, _, _)
+    )
+    waiting(session, number, op, key, a, b) <- (
+        Store.too_old(_, session, number) & waiting(session, number, op, key, a, b)
     )
 
 

@@ -10,7 +10,7 @@ from bloomish import (
     Address, Any, Key, Max, Program, _, channel, count, here, index, min_, notin, protocol,
     roster, scratch, table, variables,
 )
-from bloomish.programs.log.rounds import InTurns
+from bloomish.programs.log.rounds import InRounds
 
 command, count_, first, number, rank, replica, session, slot, standing = variables(
     "command count_ first number rank replica session slot standing"
@@ -55,7 +55,7 @@ class AgreedOutbox(Agreement):
     )
 
 
-class Agreed(Agreement, InTurns):
+class Agreed(Agreement, InRounds):
     """Delivers every command once, in the same order at every replica, one per tick."""
 
     busy = scratch(yes=bool)
@@ -69,7 +69,7 @@ class Agreed(Agreement, InTurns):
     numbered = scratch(slot=int, command=Any)
     log = table(slot=Key(int), command=Any, durable=True)
     applied = table(slot=Max(int), durable=True)
-    turn = scratch(slot=int, command=Any)
+    applying = scratch(slot=int, command=Any)
 
     free <= [(1,)]
     applied <= [(1,)]
@@ -88,11 +88,11 @@ class Agreed(Agreement, InTurns):
 
     log(slot, command) <= numbered(slot, command)
     log(slot, command) <+ Agreement.entry(_, slot, command)
-    turn(slot, command) <= applied(slot) & log(slot, command) & notin(busy(_))
-    InTurns.due(slot, command) <= turn(slot, command)
+    applying(slot, command) <= applied(slot) & log(slot, command) & notin(busy(_))
+    InRounds.due(slot, command) <= applying(slot, command)
     # A delivery is an event: if two equal commands follow each other, both take effect.
-    InTurns.due(slot, command) <= turn(slot, command) & Agreement.entry(_, slot, command)
-    applied(slot + 1) <+ turn(slot, _)
+    InRounds.due(slot, command) <= applying(slot, command) & Agreement.entry(_, slot, command)
+    applied(slot + 1) <+ applying(slot, _)
 
 
 class AgreedPeer(Agreed, AgreedOutbox):

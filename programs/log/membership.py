@@ -15,24 +15,32 @@ changes as commands; Ongaro, "Consensus: Bridging Theory and Practice" (2014), s
 steps.
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Any, Key, Max, Program, _, channel, collect, each, field, function, here, input, max_,
-    min_, notin, protocol, roster, scratch, table, use, variables,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, function, here, input,
+    max_, min_, notin, protocol, roster, scratch, table, use, variables,
 )
+from bloomish.notation.collections import named
 from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.log.interface import Configuration, Member
 
 beats, least, times, what = variables("beats least times what")
 after, epoch, joins, leader, member, name, node, now, replica, replicas, version, wish = variables(
     "after epoch joins leader member name node now replica replicas version wish"
 )
 
-Roll = (int, Any, str)
-"""An epoch: its first slot, its replicas as pairs (name, disk), and the program's version."""
-
+Roll = Configuration        # its name in earlier releases
 PATIENCE = 20
 """How many beats a leader may wait for the same thing."""
-Wish = (bool, Address, str)
-"""Whether a node joins (or leaves), the node, and its disk."""
+
+
+class Wish(NamedTuple):
+    """A replica shall join with this disk, or leave."""
+
+    joins: bool
+    replica: Address
+    disk: str
 
 
 @function
@@ -67,7 +75,7 @@ class Members(Program):
 
     replicas = roster("replica")
     detector = use(FailureDetector)
-    called = channel(to=Address, roll=Roll)
+    called = channel(to=Address, configuration=Configuration)
     failed = channel(to=Address, replica=Address, times=int)
 
     failures = table(replica=Key(Address), times=Max(int))
@@ -86,19 +94,20 @@ class Members(Program):
 class Watching(Members):
     """Lets a client watch the replicas, to find out which one leads."""
 
-    known = table(roll=Max(Roll))
+    known = table(configuration=Max(Configuration))
 
     known(now) <= Members.called(_, now)
     Members.detector.watched(replica) <= Members.replicas(replica) & notin(known(_))
-    Members.detector.watched(field(member, 0, Address)) <= (
-        known(now) & each(member, field(now, 1, Any))
+    Members.detector.watched(as_record(member, Member).replica) <= (
+        known(now) & each(member, now.members)
     )
 
 
 class Epochs(Members):
     """The replicas of the current epoch, as one of them knows them.
 
-    The leader of the log makes `proposed` an entry. A replica that applies it adds it to `roll`.
+    The leader of the log makes `proposed` an entry. A replica that applies it adds it to
+    `configuration`.
 
     To change the replicas, insert into `add` or `remove` at any of them. Repeat that if the replica
     crashes before `members` shows the result.
@@ -111,7 +120,7 @@ class Epochs(Members):
 
     disk = table(disk=Max(str), durable=True)
     running = table(one=Key(int), version=str, durable=True)
-    roll = table(roll=Max(Roll), durable=True)
+    configuration = named("roll", table(roll=Max(Configuration), durable=True))
     founders = scratch(replicas=Any)
     members = scratch(replica=Address)
     quorum = scratch(epoch=int, least=int)
@@ -120,18 +129,20 @@ class Epochs(Members):
     told = scratch(node=Address)        # nodes that want to know who leads
 
     disk <= [("",)]
-    disk(name) <= new_disk(name) & notin(roll(_))
+    disk(name) <= new_disk(name) & notin(configuration(_))
     running <= [(0, "")]
     running(0, version) <+- runs(version)
-    founders(collect((replica, ""))) <= Members.replicas(replica)
-    roll((1, replicas, version)) <+ (
-        founders(replicas) & disk("") & running(_, version) & notin(runs(_)) & notin(roll(_))
+    founders(collect(Member(replica, ""))) <= Members.replicas(replica)
+    configuration(Configuration(1, replicas, version)) <+ (
+        founders(replicas) & disk("") & running(_, version)
+        & notin(runs(_)) & notin(configuration(_))
     )
 
-    members(field(member, 0, Address)) <= roll(now) & each(member, field(now, 1, Any))
-    quorum(field(now, 0, int), majority(field(now, 1, Any))) <= roll(now)
-    voting(field(now, 0, int)) <= (
-        roll(now) & each(member, field(now, 1, Any)) & disk(name) & (member == (here, name))
+    members(as_record(member, Member).replica) <= configuration(now) & each(member, now.members)
+    quorum(now.epoch, majority(now.members)) <= configuration(now)
+    voting(now.epoch) <= (
+        configuration(now) & each(member, now.members) & disk(name)
+        & (member == Member(here, name))
     )
     peers(replica) <= members(replica) & voting(_)
 
@@ -142,7 +153,7 @@ class Epochs(Members):
     Members.detector.told(node) <= told(node) & voting(_)
     # The nodes of the roster need not be told.
     Members.called(node, now) <~ (
-        told(node) & roll(now) & voting(epoch) & (epoch > 1)
+        told(node) & configuration(now) & voting(epoch) & (epoch > 1)
     )
 
     # --- a leader that waits for the same thing for too long has failed
@@ -170,17 +181,19 @@ class Epochs(Members):
     chosen = scratch(wish=Wish)
     proposed = scratch(replicas=Any, version=str)
 
-    wishes((True, replica, name)) <= add(replica, name)
-    wishes((False, replica, "")) <= remove(replica)
+    wishes(Wish(True, replica, name)) <= add(replica, name)
+    wishes(Wish(False, replica, "")) <= remove(replica)
     wishes(wish) <- (
-        wishes(wish) & roll(now) & (replicas == field(now, 1, Any))
+        wishes(wish) & configuration(now) & (replicas == now.members)
         & (step(replicas, wish) == replicas)
     )
     # Grow before you shrink: until a new replica has the state, the old ones keep it safe.
     next(max_(wish)) <= wishes(wish)
     wished(leader, wish) <~ next(wish) & Members.detector.leader(leader)
     chosen(max_(wish)) <= wished(_, wish)
-    proposed(after, field(now, 2, str)) <= (
-        chosen(wish) & roll(now) & (replicas == field(now, 1, Any))
+    proposed(after, now.version) <= (
+        chosen(wish) & configuration(now) & (replicas == now.members)
         & (after == step(replicas, wish)) & (after != replicas)
     )
+
+    roll = configuration        # its name in earlier releases

@@ -7,9 +7,12 @@ is any tuple.
 - A sender numbers its commands, and repeats each one until it is in the log. Sender and number
   identify a command, so repeating it has no effect.
 - A sender is a node and a disk. A node with a new disk numbers from 0 again, in a new *session*:
-  the runtime writes `NODE#DISK` into `disk_session`. Without that, the session is the node's name.
+  the runtime writes its name into `disk_session`. Without that, the session is the node's name.
 - Each command carries a number below which all commands are in the log, or given up. So the memory
   that replicas need to recognise repetitions does not grow with the log.
+- A session expires when the log has `SESSIONS` later ones of the same node. Replicas then forget
+  it, and take no command of it again. A session's name begins with the time at which it began. So
+  a wrong clock can keep a new session out, but cannot let a command count twice.
 - No number is used twice, even after a crash, because numbers are reserved on disk in blocks. If a
   sender crashes, a command in `submit` that was not accepted is lost, like a message. A command in
   `keep` is sent again after the restart, for as long as the rule derives it.
@@ -27,13 +30,17 @@ Sources: Schneider, "Implementing Fault-Tolerant Services Using the State Machin
 and Practice" (2014), section 6.3, for sessions.
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Any, Key, Max, Program, _, channel, collect, count, each, field, function, here, index,
-    min_, notin, protocol, roster, scratch, table, use, variables,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, count, each, function, here,
+    index, min_, notin, protocol, roster, scratch, table, use, variables,
 )
+from bloomish.notation.collections import named
+from bloomish.programs.log.interface import DATED
 from bloomish.programs.log.membership import Watching
 from bloomish.programs.log.paxos import Log
-from bloomish.programs.log.rounds import InTurns, batched
+from bloomish.programs.log.rounds import Arranged, InRounds, Round, Waiting, batched
 
 command, count_, first, keys, limit, low, number, rank, replica, session, slot = variables(
     "command count_ first keys limit low number rank replica session slot"
@@ -41,7 +48,7 @@ command, count_, first, keys, limit, low, number, rank, replica, session, slot =
 block, entries, entry, leader, node, old, parts, row, sequencer, standing = variables(
     "block entries entry leader node old parts row sequencer standing"
 )
-turn_, turns, yes = variables("turn_ turns yes")
+least, made, one, sessions, yes = variables("least made one sessions yes")
 
 BLOCK = 1000
 """How many numbers are reserved on disk at once, beyond those in use."""
@@ -51,15 +58,49 @@ STEP = 8
 WINDOW = 500
 """How many numbers a block has. Commands of the first two blocks are sent at the same time."""
 SEEN, LOWS = "ordering: seen", "ordering: lows"
-"""The names of this module's own rows in an image."""
+"""The names of this module's own rows in a snapshot."""
 SHOWN = 64
 """How many delivered commands stay in the log for inspection."""
+SESSIONS = 16
+"""How many sessions of one node the replicas remember."""
+
+
+class Numbered(NamedTuple):
+    """An entry of the sequencer's log."""
+
+    session: Address
+    number: int
+    command: Any
+
+
+class Entry(NamedTuple):
+    """An entry of a replicated log. Its sender has settled all numbers below `low`."""
+
+    session: Address
+    number: int
+    low: int
+    command: Any
+
+
+class Saved(NamedTuple):
+    """A row of `seen` or `lows` in a snapshot."""
+
+    table: str
+    session: Address
+    number: int
 
 
 @function
 def node_of(session: Address) -> Address:
     """Return the node of a session."""
     return session.partition("#")[0]  # type: ignore[return-value]
+
+
+@function
+def oldest_kept(sessions: Any) -> str:
+    """Return the least session that has not expired, given those of one node in their order."""
+    dated = [session for session in sessions if DATED in session]
+    return str(dated[-SESSIONS]) if len(dated) >= SESSIONS else ""
 
 
 class Ordering(Program):
@@ -164,11 +205,41 @@ class Acknowledging(Ordering):
     Ordering.accepted(session, number) <~ addressed(session, session, number)
 
 
+class Remembering(Program):
+    """Which commands a replica has seen. Derive `speaking` to learn whether a session has expired.
+
+    Only later sessions make one expire, and these stay or give way to still later ones. So the
+    answer never changes back, and does not depend on when the rows of a session are deleted.
+    """
+
+    seen = table(session=Address, number=int, durable=True)
+    lows = table(session=Key(Address), low=Max(int), durable=True)      # all below are seen
+    speaking = scratch(session=Address)
+    expired = scratch(session=Address)
+    remembered = scratch(session=Address)
+    of_node = scratch(node=Address, sessions=Any)
+    horizon = scratch(node=Address, least=Address)
+    ended = scratch(session=Address)            # remembered, and expired
+    stranger = scratch(session=Address)
+
+    remembered(session) <= lows(session, _)
+    of_node(node_of(session), collect(session)) <= remembered(session)
+    horizon(node, oldest_kept(sessions)) <= of_node(node, sessions)
+    ended(session) <= remembered(session) & horizon(node_of(session), least) & (session < least)
+    stranger(session) <= speaking(session) & notin(remembered(session))
+    expired(session) <= stranger(session) & horizon(node_of(session), least) & (session < least)
+    expired(session) <= ended(session) & speaking(session)
+
+    seen(session, number) <- seen(session, number) & lows(session, low) & (number < low)
+    seen(session, number) <- ended(session) & seen(session, number)
+    lows(session, low) <- ended(session) & lows(session, low)
+
+
 # ------------------------------------------------------------------ a fixed sequencer
 
 
 class Sequencing(Ordering):
-    """The replica with the smallest address decides the order. A slot holds a turn of commands."""
+    """The replica with the smallest address decides the order. A slot holds a round of commands."""
 
     replicas = roster("replica")
     sequencer = scratch(node=Address)
@@ -187,12 +258,12 @@ class Outbox(Submitting, Sequencing):
     )
 
 
-class Sequenced(Sequencing, Acknowledging, InTurns):
+class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
     """A log that the first replica keeps.
 
-    It arranges the commands in turns, numbers these, and sends each turn to the others until they
+    It arranges the commands in rounds, numbers these, and sends each round to the others until they
     have stored it. With n replicas, a command takes 2n messages, and is first delivered after two
-    of them. The log stops while the sequencer is down. Turns are kept for a replica that is down.
+    of them. The log stops while the sequencer is down. Rounds are kept for a replica that is down.
     """
 
     busy = scratch(yes=bool)
@@ -201,44 +272,44 @@ class Sequenced(Sequencing, Acknowledging, InTurns):
     # --- the sequencer gives a slot to every command that it has not seen
 
     free = table(slot=Max(int), durable=True)
-    seen = table(session=Address, number=int, durable=True)
-    lows = table(session=Key(Address), low=Max(int), durable=True)      # all below are seen
     unstored = table(replica=Key(Address), slot=Key(int), entries=Any, durable=True)
     known = scratch(session=Address, number=int)
     fresh = scratch(session=Address, number=int, command=Any)
     gathered = scratch(entries=Any)
-    arranged = scratch(turns=Any)
+    arranged = scratch(made=Any)
     sequenced = scratch(slot=int, entries=Any)
     taken = scratch(session=Address, number=int)
 
     free <= [(1,)]
 
-    lows(session, low) <= Ordering.submission(_, session, _, low, _)
+    Remembering.lows(session, low) <= Ordering.submission(_, session, _, low, _)
+    Remembering.speaking(session) <= Ordering.submission(_, session, _, _, _)
     known(session, number) <= (
-        Ordering.submission(_, session, number, _, _) & seen(session, number)
+        Ordering.submission(_, session, number, _, _) & Remembering.seen(session, number)
     )
     known(session, number) <= (
-        Ordering.submission(_, session, number, _, _) & lows(session, low) & (number < low)
+        Ordering.submission(_, session, number, _, _) & Remembering.lows(session, low) & (number < low)
     )
     fresh(session, number, command) <= (
         Ordering.submission(_, session, number, _, command) & Sequencing.sequencer(here)
-        & notin(known(session, number))
+        & notin(known(session, number)) & notin(Remembering.expired(session))
     )
-    InTurns.entering((session, number, command), command) <= fresh(session, number, command)
-    gathered(collect((entry, keys))) <= InTurns.keyed(entry, keys)
+    InRounds.entering(Numbered(session, number, command), command) <= (
+        fresh(session, number, command)
+    )
+    gathered(collect(Waiting(entry, keys))) <= InRounds.keyed(entry, keys)
     arranged(batched(entries, slot)) <= gathered(entries) & free(slot)
-    sequenced(slot + field(turn_, 0, int), field(turn_, 1, Any)) <= (
-        arranged(turns) & each(turn_, field(turns, 1, Any)) & free(slot)
+    sequenced(slot + as_record(one, Round).rank, as_record(one, Round).commands) <= (
+        arranged(made) & each(one, as_record(made, Arranged).rounds) & free(slot)
     )
-    free(slot + field(turns, 0, int)) <+ free(slot) & arranged(turns)
+    free(slot + as_record(made, Arranged).size) <+ free(slot) & arranged(made)
 
     # By the end of the tick, a command is on the sequencer's disk. Those that did not fit into the
     # batch are sent again.
-    taken(field(entry, 0, Address), field(entry, 1, int)) <= (
+    taken(as_record(entry, Numbered).session, as_record(entry, Numbered).number) <= (
         sequenced(_, entries) & each(entry, entries)
     )
-    seen(session, number) <+ taken(session, number)
-    seen(session, number) <- seen(session, number) & lows(session, low) & (number < low)
+    Remembering.seen(session, number) <+ taken(session, number)
     Acknowledging.acknowledged(session, number) <= known(session, number)
     Acknowledging.acknowledged(session, number) <= taken(session, number)
 
@@ -254,7 +325,7 @@ class Sequenced(Sequencing, Acknowledging, InTurns):
 
     log = table(slot=Key(int), entries=Any, durable=True)
     applied = table(slot=Max(int), durable=True)            # the slot to deliver next
-    turn = scratch(slot=int, entries=Any)
+    applying = scratch(slot=int, entries=Any)
 
     applied <= [(1,)]
 
@@ -263,10 +334,12 @@ class Sequenced(Sequencing, Acknowledging, InTurns):
     Sequencing.stored(sequencer, here, slot) <~ (
         Sequencing.filled(_, slot, _) & Sequencing.sequencer(sequencer)
     )
-    turn(slot, entries) <= applied(slot) & log(slot, entries) & notin(busy(_))
-    InTurns.due(slot, field(entry, 2, Any)) <= turn(slot, entries) & each(entry, entries)
-    applied(slot + 1) <+ turn(slot, _)
-    log(old, entries) <- turn(slot, _) & log(old, entries) & (old == slot - SHOWN)
+    applying(slot, entries) <= applied(slot) & log(slot, entries) & notin(busy(_))
+    InRounds.due(slot, as_record(entry, Numbered).command) <= (
+        applying(slot, entries) & each(entry, entries)
+    )
+    applied(slot + 1) <+ applying(slot, _)
+    log(old, entries) <- applying(slot, _) & log(old, entries) & (old == slot - SHOWN)
 
 
 class SequencedPeer(Sequenced, Outbox):
@@ -309,23 +382,23 @@ class Replicating(Ordering):
     passed = channel(to=Address, session=Address, number=int, low=int, command=Any)
 
 
-class Replicated(Replicating, Acknowledging, InTurns):
+class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     """A log that Multi-Paxos keeps. It works while a majority of the replicas is up.
 
     A new leader proposes again what is not in the log yet. So a command may get into the log twice.
     Every replica skips the second one, because all replicas remember the same commands.
 
-    Images must also carry the state of the program that reads `deliver`. When `imaged` holds,
+    Snapshots must also carry the state of the program that reads `deliver`. When `copying` holds,
     derive `part` from that state, in rows that begin with a name. When `installed` holds, replace
     the state by its rows.
     """
 
     busy = scratch(yes=bool)
     installed = scratch(slot=int, parts=Any)
-    imaged = scratch(replica=Address)
+    copying = named("imaged", scratch(replica=Address))
     part = scratch(row=Any)
     submitters = scratch(node=Address)          # nodes that get heartbeats from this replica
-    turn = scratch(slot=int, session=Address, number=int, low=int, command=Any)
+    applying = named("turn", scratch(slot=int, session=Address, number=int, low=int, command=Any))
     protocol(by=("the log", "one slot per tick"), ordered=installed)
 
     log = use(Log)
@@ -334,8 +407,6 @@ class Replicated(Replicating, Acknowledging, InTurns):
 
     # --- into the log, at the leader; again when it has become the leader
 
-    seen = table(session=Address, number=int, durable=True)
-    lows = table(session=Key(Address), low=Max(int), durable=True)      # all below are seen
     waiting = table(session=Key(Address), number=Key(int), low=int, command=Any)
     incoming = scratch(session=Address, number=int, low=int, command=Any)
     known = scratch(session=Address, number=int)
@@ -349,9 +420,9 @@ class Replicated(Replicating, Acknowledging, InTurns):
     incoming(session, number, low, command) <= (
         Replicating.passed(_, session, number, low, command)
     )
-    known(session, number) <= incoming(session, number, _, _) & seen(session, number)
+    known(session, number) <= incoming(session, number, _, _) & Remembering.seen(session, number)
     known(session, number) <= (
-        incoming(session, number, _, _) & lows(session, low) & (number < low)
+        incoming(session, number, _, _) & Remembering.lows(session, low) & (number < low)
     )
     Acknowledging.acknowledged(session, number) <= known(session, number)
     Replicating.passed(leader, session, number, low, command) <~ (
@@ -364,18 +435,18 @@ class Replicated(Replicating, Acknowledging, InTurns):
         & notin(waiting(session, number, _, _))
     )
     waiting(session, number, low, command) <+ fresh(session, number, low, command)
-    InTurns.entering((session, number, low, command), command) <= (
+    InRounds.entering(Entry(session, number, low, command), command) <= (
         fresh(session, number, low, command)
     )
     rising(True) <= log.ready(_) & notin(was_ready(True))
-    InTurns.entering((session, number, low, command), command) <= (
+    InRounds.entering(Entry(session, number, low, command), command) <= (
         rising(_) & waiting(session, number, low, command)
     )
-    log.propose(entry, keys) <= InTurns.keyed(entry, keys)
+    log.propose(entry, keys) <= InRounds.keyed(entry, keys)
     was_ready(True) <+ log.ready(_)
     was_ready(yes) <- was_ready(yes) & notin(log.ready(_))
     waiting(session, number, low, command) <- (
-        waiting(session, number, low, command) & turn(_, session, number, _, _)
+        waiting(session, number, low, command) & applying(_, session, number, _, _)
     )
     # A replica that does not lead forgets commands, because senders repeat them.
     waiting(session, number, low, command) <- (
@@ -385,39 +456,49 @@ class Replicated(Replicating, Acknowledging, InTurns):
     # --- out of the log: each command the first time
 
     repeated = scratch(session=Address, number=int)
-    own = scratch(session=Address)              # its sender reads `turn`, and needs no message
+    own = scratch(session=Address)              # its sender reads `applying`, and needs no message
 
-    turn(
-        slot, field(entry, 0, Address), field(entry, 1, int), field(entry, 2, int),
-        field(entry, 3, Any),
+    applying(
+        slot, as_record(entry, Entry).session, as_record(entry, Entry).number,
+        as_record(entry, Entry).low, as_record(entry, Entry).command,
     ) <= log.apply(slot, entry)
-    repeated(session, number) <= turn(_, session, number, _, _) & seen(session, number)
+    Remembering.speaking(session) <= applying(_, session, _, _, _)
     repeated(session, number) <= (
-        turn(_, session, number, _, _) & lows(session, low) & (number < low)
+        applying(_, session, number, _, _) & Remembering.seen(session, number)
     )
-    InTurns.due(slot, command) <= (
-        turn(slot, session, number, _, command) & notin(repeated(session, number))
+    repeated(session, number) <= (
+        applying(_, session, number, _, _) & Remembering.lows(session, low) & (number < low)
+    )
+    InRounds.due(slot, command) <= (
+        applying(slot, session, number, _, command) & notin(repeated(session, number))
+        & notin(Remembering.expired(session))
     )
     Acknowledging.acknowledged(session, number) <= (
-        turn(_, session, number, _, _) & log.detector.leader(here) & notin(own(session))
+        applying(_, session, number, _, _) & log.detector.leader(here) & notin(own(session))
+        & notin(Remembering.expired(session))
     )
-    seen(session, number) <+ turn(_, session, number, _, _)
-    lows(session, low) <+ turn(_, session, _, low, _)
-    seen(session, number) <- seen(session, number) & lows(session, low) & (number < low)
+    Remembering.seen(session, number) <+ (
+        applying(_, session, number, _, _) & notin(Remembering.expired(session))
+    )
+    Remembering.lows(session, low) <+ (
+        applying(_, session, _, low, _) & notin(Remembering.expired(session))
+    )
 
-    # --- images include the commands that were seen
+    # --- snapshots include the commands that were seen
 
-    imaged(replica) <= log.imaged(replica)
+    copying(replica) <= log.copying(replica)
     installed(slot, parts) <= log.installed(slot, parts)
     log.part(row) <= part(row)
-    log.part((SEEN, session, number)) <= log.imaged(_) & seen(session, number)
-    log.part((LOWS, session, low)) <= log.imaged(_) & lows(session, low)
-    seen(field(row, 1, Address), field(row, 2, int)) <+ (
-        installed(_, parts) & each(row, parts) & (field(row, 0, str) == SEEN)
+    log.part(Saved(SEEN, session, number)) <= log.copying(_) & Remembering.seen(session, number)
+    log.part(Saved(LOWS, session, low)) <= log.copying(_) & Remembering.lows(session, low)
+    Remembering.seen(as_record(row, Saved).session, as_record(row, Saved).number) <+ (
+        installed(_, parts) & each(row, parts) & (as_record(row, Saved).table == SEEN)
     )
-    lows(field(row, 1, Address), field(row, 2, int)) <+ (
-        installed(_, parts) & each(row, parts) & (field(row, 0, str) == LOWS)
+    Remembering.lows(as_record(row, Saved).session, as_record(row, Saved).number) <+ (
+        installed(_, parts) & each(row, parts) & (as_record(row, Saved).table == LOWS)
     )
+
+    imaged = copying            # its name in earlier releases
 
 
 class ReplicatedPeer(Replicated, Windowed):
@@ -437,5 +518,6 @@ class ReplicatedPeer(Replicated, Windowed):
     )
     Windowed.taken(number) <= Replicated.waiting(session, number, _, _) & Submitting.sender(session)
     Submitting.done(number) <= (
-        Replicated.turn(_, session, number, _, _) & Submitting.sender(session)
+        Replicated.applying(_, session, number, _, _) & Submitting.sender(session)
+        & notin(Remembering.expired(session))
     )

@@ -10,12 +10,11 @@
   a replica is in the batch.
 - A read takes no slot. The leader answers it after a majority has confirmed that it still leads.
 - With each beat of the failure detector, a replica reports how far it has come. A replica that is
-  behind asks for the missing entries, or for an image of the state if they are deleted: see
+  behind asks for the missing entries, or for a snapshot of the state if they are deleted: see
   `snapshots.py`.
-- Votes and entries are deleted below the *floor*: the slots that every unsuspected replica has
-  applied. An acceptor promises nothing to a leader that would need deleted votes. That leader must
-  catch up first. So a wrong suspicion costs an image, and nothing else.
-
+- Votes and entries are deleted below the *truncation point*: the slots that every unsuspected
+  replica has applied. An acceptor promises nothing to a leader that would need deleted votes. That
+  leader must catch up first. So a wrong suspicion costs a snapshot, and nothing else.
 - The log decides who its replicas are: see `membership.py`. Each ballot begins with the epoch that
   it is for. Replicas only vote in their own epoch.
 
@@ -30,35 +29,55 @@ Sources: Lamport, "Paxos Made Simple" (2001), section 3; van Renesse, Altinbuken
 Moderately Complex" (Computing Surveys 2015).
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Any, Key, Lex, MapUnion, Max, Program, SetUnion, _, channel, collect, each, either,
-    field, function, here, min_, notin, protocol, scratch, size, table, variables,
+    Address, Any, Key, Lex, MapUnion, Max, Program, SetUnion, _, as_record, channel, collect, each,
+    either, field, function, here, min_, notin, protocol, scratch, size, table, variables,
 )
-from bloomish.programs.log.snapshots import Images
-from bloomish.programs.log.membership import Epochs, Roll
-from bloomish.programs.log.rounds import batched
+from bloomish.notation.collections import named
+from bloomish.programs.log.interface import Configuration, Reached
+from bloomish.programs.log.membership import Epochs
+from bloomish.programs.log.rounds import Arranged, Round, Waiting, batched
+from bloomish.programs.log.snapshots import Snapshots
 from bloomish.programs.log.versions import Versions
 
 acceptor, acceptors, ballot, base, batch, best, cast, command, commands, end = variables(
     "acceptor acceptors ballot base batch best cast command commands end"
 )
-first, floor_, higher, leader, mine, parts, reached, replica, row, slot = variables(
-    "first floor_ higher leader mine parts reached replica row slot"
+first, higher, leader, lowest, made, mine, parts, reached, replica, row, slot = variables(
+    "first higher leader lowest made mine parts reached replica row slot"
 )
-change, epoch, keys, least, next_, now, other, replicas, times, turn, turns = variables(
-    "change epoch keys least next_ now other replicas times turn turns"
+change, epoch, keys, least, next_, now, one, other, replicas, times = variables(
+    "change epoch keys least next_ now one other replicas times"
 )
 number, question, value, version, votes = variables("number question value version votes")
 
-Ballot = (int, int, Address)
-"""An epoch, a round, and the replica that leads it."""
+
+class Ballot(NamedTuple):
+    """One attempt of a replica to lead an epoch."""
+
+    epoch: int
+    attempt: int
+    leader: Address
+
+
+class Batch(NamedTuple):
+    """What a slot holds: `size` many `Round`s. Without any, its content may be a `Change`."""
+
+    size: int
+    content: Any
+
+
+class Change(NamedTuple):
+    """The members of the next epoch, and the version of the program that they run."""
+
+    members: Any
+    version: str
+
+
 NEVER = (0, 0, "")
 """The ballot of a vote that nobody cast."""
-Batch = (int, Any)
-"""A batch of commands: how many turns it has, and the turns as a tuple.
-
-If there are none, the tuple may begin a new epoch instead: its replicas, and their version.
-"""
 NO_OP = (0, ())
 Vote = Lex(Max(Ballot), Max(Batch))
 Votes = MapUnion(int, Vote)
@@ -72,7 +91,7 @@ IDENTITY = "log: identity"
 
 @function
 def above(ballot: tuple[int, int, Address], node: Address) -> tuple[int, int, Address]:
-    """Return the smallest ballot of a node in a higher round."""
+    """Return the smallest ballot of a node with a later attempt."""
     return (ballot[0], ballot[1] + 1, node)
 
 
@@ -110,13 +129,13 @@ class MultiPaxos(Program):
     entry = channel(to=Address, slot=int, batch=Batch)
 
 
-class Log(MultiPaxos, Images):
+class Log(MultiPaxos, Snapshots):
     """The log.
 
     A program that embeds or inherits it derives `propose`, which counts at the leader, and reads
-    `apply`. That gives one turn per tick, numbered from 1 without gaps. A command is proposed with
-    the keys that it touches: see `rounds.py`. For images, the program
-    derives `part` from its state when `imaged` holds, and replaces its state by `installed`. No
+    `apply`. That gives one round per tick, numbered from 1 without gaps. A command is proposed with
+    the keys that it touches: see `rounds.py`. For snapshots, the program
+    derives `part` from its state when `copying` holds, and replaces its state by `installed`. No
     command is applied in these ticks, nor while `busy` holds.
     """
 
@@ -127,20 +146,20 @@ class Log(MultiPaxos, Images):
     promised = table(ballot=Max(Ballot), durable=True)
     vote = table(slot=Key(int), vote=Vote, durable=True)
     log = table(slot=Key(int), batch=Batch, durable=True)       # decided batches
-    applied = table(number=Max(int), durable=True)              # the turn to apply next
+    applied = table(number=Max(int), durable=True)              # the round to apply next
     current = table(slot=Max(int), base=Max(int), durable=True) # its slot and base
-    floor = table(slot=Max(int), durable=True)                  # everything below is deleted
-    installed = scratch(number=int, parts=Any)                  # the parts of an image
+    truncated = named("floor", table(slot=Max(int), durable=True))  # all below is deleted
+    installed = scratch(number=int, parts=Any)                  # the parts of a snapshot
     protocol(
-        by=("ballot order", "majorities meet", "one turn per tick"),
-        regained=(log, apply, applied, current, floor, installed),
+        by=("ballot order", "majorities meet", "one round per tick"),
+        regained=(log, apply, applied, current, truncated, installed),
     )
 
     promised <= [(NEVER,)]
     vote <= [(0, (NEVER, NO_OP))]       # so that a promise has at least one row
     applied <= [(1,)]
     current <= [(1, 1)]
-    floor <= [(1,)]
+    truncated <= [(1,)]
 
     # --- the acceptor: as in single-decree Paxos, with one promise for all slots
 
@@ -151,19 +170,19 @@ class Log(MultiPaxos, Images):
 
     offered(leader, ballot) <= MultiPaxos.prepare(_, ballot, leader, _)
     offered(leader, ballot) <= MultiPaxos.accept(_, ballot, leader, _, _)
-    promised(ballot) <= offered(_, ballot) & Epochs.voting(field(ballot, 0, int))
-    promised(ballot) <= MultiPaxos.overtaken(_, ballot) & Epochs.voting(field(ballot, 0, int))
-    promised((epoch, 0, "")) <= Epochs.voting(epoch)
+    promised(ballot) <= offered(_, ballot) & Epochs.voting(ballot.epoch)
+    promised(ballot) <= MultiPaxos.overtaken(_, ballot) & Epochs.voting(ballot.epoch)
+    promised(Ballot(epoch, 0, "")) <= Epochs.voting(epoch)
     wanted(leader, ballot, slot, batch) <= MultiPaxos.accept(_, ballot, leader, slot, batch)
     accepted(leader, ballot, slot, batch) <= (
-        wanted(leader, ballot, slot, batch) & promised(ballot) & floor(first) & (slot >= first)
+        wanted(leader, ballot, slot, batch) & promised(ballot) & truncated(first) & (slot >= first)
     )
     vote(slot, (ballot, batch)) <= accepted(_, ballot, slot, batch)
     MultiPaxos.promise(leader, ballot, here, {slot: cast}) <~ (
         MultiPaxos.prepare(_, ballot, leader, first) & promised(ballot)
-        & floor(floor_) & (first >= floor_)
+        & truncated(lowest) & (first >= lowest)
         & vote(slot, cast) & either(slot >= first, slot == 0)
-        & either(slot == 0, field(cast.version(), 0, int) == field(ballot, 0, int))
+        & either(slot == 0, cast.version().epoch == ballot.epoch)
     )
     MultiPaxos.voted(leader, ballot, slot, here) <~ (
         accepted(leader, ballot, slot, _) & (leader != here)
@@ -219,7 +238,7 @@ class Log(MultiPaxos, Images):
     pending = scratch(command=Any, keys=Any)            # those for the next batch
     opened = scratch(ballot=Key(Ballot), slot=int)
     gathered = scratch(commands=Any)
-    arranged = scratch(turns=Any)
+    arranged = scratch(made=Any)
     closed = scratch(batch=Batch)
 
     ready(ballot) <= leading(ballot) & established(ballot)
@@ -230,18 +249,20 @@ class Log(MultiPaxos, Images):
     pending(command, keys) <= propose(command, keys) & leading(_)
     queue(command, keys) <+ pending(command, keys) & notin(opened(_, _))
     pending(command, keys) <= queue(command, keys) & opened(_, _)
-    gathered(collect((command, keys))) <= pending(command, keys) & opened(_, _)
+    gathered(collect(Waiting(command, keys))) <= pending(command, keys) & opened(_, _)
     arranged(batched(commands, slot)) <= gathered(commands) & opened(_, slot)
-    closed((field(turns, 0, int), field(turns, 1, Any))) <= arranged(turns)
+    closed(Batch(as_record(made, Arranged).size, as_record(made, Arranged).rounds)) <= (
+        arranged(made)
+    )
     proposal(ballot, slot, batch) <= opened(ballot, slot) & closed(batch)
     free(ballot, slot + 1) <+- opened(ballot, slot) & closed(_)
     queue(command, keys) <- queue(command, keys) & opened(_, _)
-    queue(field(row, 0, Any), field(row, 1, Any)) <+ (
-        arranged(turns) & each(row, field(turns, 2, Any))
+    queue(as_record(row, Waiting).command, as_record(row, Waiting).keys) <+ (
+        arranged(made) & each(row, as_record(made, Arranged).rest)
     )
     queue(command, keys) <- queue(command, keys) & notin(leading(_))
 
-    proposal(ballot, slot, (0, (replicas, version))) <= (
+    proposal(ballot, slot, Batch(0, Change(replicas, version))) <= (
         ready(ballot) & free(ballot, slot) & Epochs.proposed(replicas, version)
     )
     free(ballot, slot + 1) <+- ready(ballot) & free(ballot, slot) & Epochs.proposed(_, _)
@@ -260,14 +281,14 @@ class Log(MultiPaxos, Images):
     settled = scratch(slot=int, batch=Batch)
     learned = scratch(slot=int, batch=Batch)
     decided = scratch(ballot=Ballot, slot=int, batch=Batch)
-    turning = scratch(yes=bool)         # the next tick belongs to another epoch
+    new_epoch = scratch(yes=bool)         # the next tick belongs to another epoch
 
     tally(ballot, slot, {here}) <= accepted(here, ballot, slot, _) & proposal(ballot, slot, _)
     tally(ballot, slot, {acceptor}) <= (
         MultiPaxos.voted(_, ballot, slot, acceptor) & proposal(ballot, slot, _)
     )
     decided(ballot, slot, batch) <= (
-        tally(ballot, slot, acceptors) & Epochs.quorum(field(ballot, 0, int), least)
+        tally(ballot, slot, acceptors) & Epochs.quorum(ballot.epoch, least)
         & (size(acceptors) >= least) & proposal(ballot, slot, batch)
     )
     settled(slot, batch) <= decided(_, slot, batch)
@@ -276,12 +297,12 @@ class Log(MultiPaxos, Images):
     )
     settled(slot, cast.value()) <= (
         MultiPaxos.decide(_, ballot, slot) & vote(slot, cast) & (cast.version() >= ballot)
-        & Epochs.quorum(field(ballot, 0, int), _)
+        & Epochs.quorum(ballot.epoch, _)
     )
     # A decision is void if an earlier slot begins a new epoch. What another replica has applied is
     # certain, and replaces it.
     learned(slot, batch) <= (
-        settled(slot, batch) & notin(turning(_)) & notin(MultiPaxos.entry(_, slot, _))
+        settled(slot, batch) & notin(new_epoch(_)) & notin(MultiPaxos.entry(_, slot, _))
     )
     learned(slot, batch) <= MultiPaxos.entry(_, slot, batch)
     log(slot, batch) <+- learned(slot, batch) & current(first, _) & (slot >= first)
@@ -311,50 +332,52 @@ class Log(MultiPaxos, Images):
     established(ballot) <- established(ballot) & campaign(mine) & (ballot != mine)
     free(ballot, slot) <- free(ballot, slot) & campaign(mine) & (ballot != mine)
 
-    # --- one turn per tick
+    # --- one round per tick
 
     step = scratch(on=bool)
     due = scratch(slot=int, base=int, end=int)
     line = scratch(base=int, rank=int, commands=Any)
-    current_turn = scratch(number=int, commands=Any)
+    current_round = scratch(number=int, commands=Any)
 
-    due(slot, base, base + field(batch, 0, int)) <= (
+    due(slot, base, base + batch.size) <= (
         current(slot, base) & log(slot, batch) & notin(Versions.halted(_))
     )
-    line(base, field(turn, 0, int), field(turn, 1, Any)) <= (
-        current(slot, base) & log(slot, batch) & (field(batch, 0, int) > 0)
-        & each(turn, field(batch, 1, Any))
+    line(base, as_record(one, Round).rank, as_record(one, Round).commands) <= (
+        current(slot, base) & log(slot, batch) & (batch.size > 0)
+        & each(one, batch.content)
     )
-    current_turn(number, commands) <= (
+    current_round(number, commands) <= (
         step(_) & applied(number) & due(_, base, _) & line(base, number - base, commands)
-        & notin(Images.imaged(_)) & notin(installed(_, _)) & notin(busy(_))
+        & notin(Snapshots.copying(_)) & notin(installed(_, _)) & notin(busy(_))
     )
-    apply(number, command) <= current_turn(number, commands) & each(command, commands)
-    applied(number + 1) <+ current_turn(number, _)
-    current(slot + 1, end) <+ current_turn(number, _) & due(slot, _, end) & (number + 1 == end)
+    apply(number, command) <= current_round(number, commands) & each(command, commands)
+    applied(number + 1) <+ current_round(number, _)
+    current(slot + 1, end) <+ current_round(number, _) & due(slot, _, end) & (number + 1 == end)
     current(slot + 1, end) <+ due(slot, end, end)
 
     # A step is an event: its results vanish after the tick, so they need no maintenance.
     step(True) <+ learned(_, _)
-    step(True) <+ current_turn(_, _)
+    step(True) <+ current_round(_, _)
     step(True) <+ due(_, end, end)
-    step(True) <+ Images.imaged(_)
+    step(True) <+ Snapshots.copying(_)
     step(True) <+ installed(_, _)
     step(True) <+ busy(_)
-    # After a start. Not `<=`: if the turn failed, the beat would be rejected, and nothing skipped.
+    # After a start. Not `<=`: if the round failed, the beat would be rejected, and nothing skipped.
     step(True) <+ Epochs.detector.beat(_) & due(_, _, _)
 
     # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
 
     changed = scratch(slot=int, replicas=Any, version=str)
 
-    changed(slot, field(change, 0, Any), field(change, 1, str)) <= (
-        due(slot, end, end) & log(slot, batch) & (change == field(batch, 1, Any)) & (change != ())
+    changed(slot, as_record(change, Change).members, as_record(change, Change).version) <= (
+        due(slot, end, end) & log(slot, batch) & (change == batch.content) & (change != ())
     )
-    Epochs.roll((slot + 1, replicas, version)) <+ changed(slot, replicas, version)
-    turning(True) <= changed(_, _, _)
-    turning(True) <= installed(_, _)
-    log(slot, batch) <- turning(_) & current(first, _) & log(slot, batch) & (slot > first)
+    Epochs.configuration(Configuration(slot + 1, replicas, version)) <+ (
+        changed(slot, replicas, version)
+    )
+    new_epoch(True) <= changed(_, _, _)
+    new_epoch(True) <= installed(_, _)
+    log(slot, batch) <- new_epoch(_) & current(first, _) & log(slot, batch) & (slot > first)
 
     # --- catching up
 
@@ -376,60 +399,60 @@ class Log(MultiPaxos, Images):
         MultiPaxos.progress(_, replica, slot) & Epochs.members(replica) & (replica != here)
     )
     heard(here, slot) <+- current(slot, _)
-    heard(replica, slot) <- turning(_) & heard(replica, slot)
+    heard(replica, slot) <- new_epoch(_) & heard(replica, slot)
 
     MultiPaxos.fetch(replica, here, first) <~ (
         MultiPaxos.progress(_, replica, slot) & current(first, _) & (slot > first)
-        & notin(log(first, _)) & notin(Images.taking(_, _, _, _))
+        & notin(log(first, _)) & notin(Snapshots.taking(_, _, _, _))
     )
     MultiPaxos.entry(replica, slot, batch) <~ (
-        MultiPaxos.fetch(_, replica, first) & floor(floor_) & (first >= floor_)
+        MultiPaxos.fetch(_, replica, first) & truncated(lowest) & (first >= lowest)
         & log(slot, batch) & (slot >= first) & (slot < first + AT_ONCE)
         & current(next_, _) & (slot < next_)
     )
     # What a halted replica lacks is in no entry. It needs a state that the new version has made.
     MultiPaxos.fetch(replica, here, 0) <~ (
         MultiPaxos.progress(_, replica, slot) & current(first, _) & (slot > first)
-        & Versions.halted(_) & notin(Images.taking(_, _, _, _))
+        & Versions.halted(_) & notin(Snapshots.taking(_, _, _, _))
     )
 
-    # The leader gives no image if another replica can, because that takes time.
+    # The leader gives no snapshot if another replica can, because that takes time.
     helped(True) <= (
-        MultiPaxos.fetch(_, _, _) & leading(_) & floor(floor_) & heard(other, slot)
-        & (slot >= floor_) & (other != here) & notin(Epochs.detector.suspect(other))
+        MultiPaxos.fetch(_, _, _) & leading(_) & truncated(lowest) & heard(other, slot)
+        & (slot >= lowest) & (other != here) & notin(Epochs.detector.suspect(other))
     )
-    Images.takers(replica) <= (
-        MultiPaxos.fetch(_, replica, first) & floor(floor_) & (first < floor_) & notin(busy(_))
+    Snapshots.takers(replica) <= (
+        MultiPaxos.fetch(_, replica, first) & truncated(lowest) & (first < lowest) & notin(busy(_))
         & notin(helped(_)) & notin(Versions.halted(_))
     )
-    Images.reaches((number, slot, base, now)) <= (
-        Images.imaged(_) & applied(number) & current(slot, base) & Epochs.roll(now)
+    Snapshots.reaches(Reached(number, slot, base, now)) <= (
+        Snapshots.copying(_) & applied(number) & current(slot, base) & Epochs.configuration(now)
     )
-    Images.outdated(True) <= (
-        Epochs.detector.beat(_) & Images.giving(_, reached, _) & floor(first)
-        & (field(reached, 1, int) < first)
+    Snapshots.outdated(True) <= (
+        Epochs.detector.beat(_) & Snapshots.giving(_, reached, _) & truncated(first)
+        & (reached.slot < first)
     )
     # A replica that lacks the state should not lead.
     Epochs.failures(here, times + 1) <+ (
-        Images.best(_) & Epochs.detector.leader(here) & Epochs.failures(here, times)
+        Snapshots.best(_) & Epochs.detector.leader(here) & Epochs.failures(here, times)
     )
-    installed(field(reached, 0, int), parts) <= (
-        Images.finished(reached) & Images.whole(parts) & applied(number) & current(slot, _)
-        & either(field(reached, 0, int) > number, field(reached, 1, int) > slot)
+    installed(reached.position, parts) <= (
+        Snapshots.finished(reached) & Snapshots.whole(parts) & applied(number) & current(slot, _)
+        & either(reached.position > number, reached.slot > slot)
     )
     applied(number) <+ installed(number, _)
-    current(field(reached, 1, int), field(reached, 2, int)) <+ (
-        installed(_, _) & Images.finished(reached)
+    current(reached.slot, reached.first_of_slot) <+ (
+        installed(_, _) & Snapshots.finished(reached)
     )
-    floor(field(reached, 1, int)) <+ installed(_, _) & Images.finished(reached)
-    Epochs.roll(field(reached, 3, Roll)) <+ installed(_, _) & Images.finished(reached)
+    truncated(reached.slot) <+ installed(_, _) & Snapshots.finished(reached)
+    Epochs.configuration(reached.configuration) <+ installed(_, _) & Snapshots.finished(reached)
 
     # --- a restored log has an identity of its own, which a new replica learns from its snapshot
 
     identity = table(name=Max(str), durable=True)
 
     identity <= [("",)]
-    Images.part((IDENTITY, value)) <= Images.imaged(_) & identity(value) & (value != "")
+    Snapshots.part((IDENTITY, value)) <= Snapshots.copying(_) & identity(value) & (value != "")
     identity(field(row, 1, str)) <+ (
         installed(_, parts) & each(row, parts) & (field(row, 0, str) == IDENTITY)
     )
@@ -442,15 +465,17 @@ class Log(MultiPaxos, Images):
     bound(slot) <= (
         Epochs.detector.beat(_) & heard(replica, slot) & notin(Epochs.detector.suspect(replica))
     )
-    bound(slot) <= Epochs.detector.beat(_) & Images.needed(_, slot, _)
+    bound(slot) <= Epochs.detector.beat(_) & Snapshots.needed(_, slot, _)
     stable(min_(slot)) <= bound(slot) & notin(silent(_))
-    floor(slot) <+ stable(slot)
+    truncated(slot) <+ stable(slot)
     log(slot, batch) <- (
-        Epochs.detector.beat(_) & floor(first) & log(slot, batch) & (slot < first)
+        Epochs.detector.beat(_) & truncated(first) & log(slot, batch) & (slot < first)
     )
     vote(slot, cast) <- (
-        Epochs.detector.beat(_) & floor(first) & vote(slot, cast) & (slot < first) & (slot > 0)
+        Epochs.detector.beat(_) & truncated(first) & vote(slot, cast) & (slot < first) & (slot > 0)
     )
+
+    floor = truncated           # its name in earlier releases
 
 
 # ------------------------------------------------------------------ reads beside the log
@@ -462,8 +487,8 @@ class Reads(Log):
     A leader notes its next free slot, and asks the others whether they have promised nobody else.
     If a majority says so, no later leader can have decided anything before that moment. So
     everything decided by then is below the noted slot. Once the leader has applied all of that, its
-    state answers the read. Reads that arrive during a round share the next one, which costs 2(n -
-    1) messages for all of them.
+    state answers the read. Reads that arrive during a poll share the next one, which costs
+    2(n - 1) messages for all of them.
 
     A program that inherits it derives `ask`, which counts at the leader, and answers from its state
     when `granted` holds. A question is lost with its leader, and must be asked again.
@@ -479,7 +504,7 @@ class Reads(Log):
     granted = scratch(question=Any)
 
     asked = table(question=Any)
-    last = table(number=Max(int))                               # the last round
+    last = table(number=Max(int))                               # the last poll
     begun = scratch(ballot=Ballot, number=int, slot=int)
     round_ = table(ballot=Key(Ballot), number=int, slot=int)
     of_round = table(question=Any)
@@ -512,7 +537,7 @@ class Reads(Log):
     )
     backed(slot) <= (
         round_(ballot, number, slot) & backing(ballot, number, acceptors)
-        & Epochs.quorum(field(ballot, 0, int), least) & (size(acceptors) >= least)
+        & Epochs.quorum(ballot.epoch, least) & (size(acceptors) >= least)
     )
     granted(question) <= (
         backed(slot) & Log.current(first, _) & (first >= slot) & of_round(question)

@@ -1,17 +1,17 @@
-"""Turns: commands of a log that touch different keys are applied in one tick.
+"""Rounds: commands of a log that touch different keys are applied in one tick.
 
 A log gives all replicas the same commands in the same order. One tick for each command is the
 simplest way to apply them, and the slowest. Most commands touch different keys, so their order
-makes no difference. So the leader arranges the commands of a batch in turns. A replica applies one
-turn per tick.
+makes no difference. So the leader arranges the commands of a batch in rounds. A replica applies
+one round per tick.
 
 The *keys* of a command are values that stand for everything that it reads and writes. A command
-without keys may touch anything, so it has a turn of its own.
+without keys may touch anything, so it has a round of its own.
 """
 
 from itertools import accumulate, groupby
 from operator import itemgetter
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish import Program, _, function, index, input, notin, protocol, scratch, variables
 
@@ -21,14 +21,35 @@ LARGEST = 1 << 20
 """About how many bytes a batch may have, unless it is a single command."""
 
 
+class Round(NamedTuple):
+    """Commands that share a tick, and their place in the batch."""
+
+    rank: int
+    commands: Any
+
+
+class Arranged(NamedTuple):
+    """What `batched` returns: how many `Round`s, these, and each `Waiting` that did not fit."""
+
+    size: int
+    rounds: Any
+    rest: Any
+
+
+class Waiting(NamedTuple):
+    """A command with the keys that it touches."""
+
+    command: Any
+    keys: Any
+
+
 @function
 def batched(queue: Any, slot: int) -> Any:
-    """Return the number of turns of a batch, the turns, and what is left for the next batch.
+    """Return a batch as `Arranged`.
 
-    `queue` has pairs (command, tuple of keys), sorted. If a command has several pairs, all their
-    keys count. Each turn is a pair of its number and its commands. Commands with a common key keep
-    their order. If not all commands fit into the batch, another slot begins with other ones, so
-    that none waits for ever.
+    `queue` has `Waiting` pairs, sorted. If a command has several pairs, all their keys count.
+    Commands with a common key keep their order. If not all commands fit into the batch, another
+    slot begins with other ones, so that none waits for ever.
 
     The engine has a faster version of this function, in `turns.rs`.
     """
@@ -43,8 +64,8 @@ def batched(queue: Any, slot: int) -> Any:
         sizes = sizes[first:] + sizes[:first]
     fitting = sum(size <= LARGEST for size in accumulate(sizes)) or 1
     turns: list[list[Any]] = []
-    free: dict[Any, int] = {}       # the first turn after the last command with this key
-    free_for_all = 0                # the first turn after the last command without keys
+    free: dict[Any, int] = {}       # the first round after the last command with this key
+    free_for_all = 0                # the first round after the last command without keys
     for command, keys in commands[:fitting]:
         number = max(free_for_all, *(free.get(key, 0) for key in keys)) if keys else len(turns)
         if number == len(turns):
@@ -66,7 +87,7 @@ def size_of(value: Any) -> int:
     return 5 + len(value) if isinstance(value, bytes) else 9
 
 
-class InTurns(Program):
+class InRounds(Program):
     """Finds the keys of commands, and delivers all commands that are `due` in this tick.
 
     A program that reads `deliver` may derive `touched` from `entering`: the keys of a command, as a
@@ -96,3 +117,6 @@ class InTurns(Program):
     candidate(index(command), slot, command) <= due(slot, command) & skip(_, _)
     skipped(rank) <= candidate(rank, _, _) & skip(start, end) & (start <= rank) & (rank < end)
     deliver(slot, command) <= candidate(rank, slot, command) & notin(skipped(rank))
+
+
+InTurns = InRounds      # its name in earlier releases

@@ -1,52 +1,59 @@
-"""Images: the state of a replica, for another one that is too far behind to apply the log.
+"""Snapshots: the state of a replica, for another one that is too far behind for the log.
 
-- The image is made in one tick, and kept until nobody needs it. It travels in blocks of rows, each
-  when the taker asks for it. So no message is large, and a broken connection costs one block.
-- While it takes an image, a replica tells the others from which slot on it will need the log. They
-  keep the log from there on.
+- A snapshot is the state of one tick, and is kept until nobody needs it. It travels in blocks of
+  rows, each when the taker asks for it. So no message is large, and a broken connection costs one
+  block.
+- These rules derive and sort all rows at once. A real node only copies its tables, and derives a
+  block when it is asked for: see `runtime/node/snapshots.py`. Two such *copies* of the same state
+  may differ in their order, so a taker never mixes them.
+- While it takes a snapshot, a replica tells the others from which slot on it will need the log.
+  They keep the log from there on.
 - If the giver is silent for too long, the taker begins again with another one.
 
-Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 5, for images in parts.
+Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 5, for snapshots in parts.
 """
 
 from bloomish import (
-    Address, Any, Key, _, channel, collect, count, each, either, field, here, index, max_,
+    Address, Any, Key, _, as_record, channel, collect, count, each, either, here, index, max_,
     notin, protocol, scratch, table, variables,
 )
-from bloomish.programs.log.membership import Members, Roll
+from bloomish.notation.collections import named
+from bloomish.programs.log.interface import BLOCK, Member, Reached
+from bloomish.programs.log.membership import Members
 from bloomish.programs.log.versions import Versions
 
 beats, block, giver, member, mine, n, number, reached = variables(
     "beats block giver member mine n number reached"
 )
-replica, row, rows, slot, version = variables("replica row rows slot version")
+copy, other, replica, row, rows, slot, version = variables(
+    "copy other replica row rows slot version"
+)
 
-Reached = (int, int, int, Roll)
-"""How far an image goes: its next command, slot and base, and the replicas then."""
-BLOCK = 100
-"""How many rows travel together."""
 PATIENCE = 50
 """How many beats a taker waits for a block, and the others for a taker."""
 
 
-class Images(Versions):
-    """Derive `part` from the state when `imaged` holds, and replace the state by `whole`.
+class Snapshots(Versions):
+    """Derive `part` from the state when `copying` holds, and replace the state by `whole`.
 
-    `reached` says how far the state goes. It is needed in the ticks of `imaged`. `whole` comes in
+    `reached` says how far the state goes. It is needed in the ticks of `copying`. `whole` comes in
     the tick of `finished`.
     """
 
-    protocol(by=("the log", "one image at a time"))
+    protocol(by=("the log", "one snapshot at a time"))
 
-    offer = channel(to=Address, giver=Address, reached=Reached, rows=int)
+    # A replica that still runs earlier rules gets these two, under their earlier names.
+    offer = named(
+        "offer", channel(to=Address, giver=Address, reached=Reached, rows=int), "Images.offer"
+    )
+    needs = named("needs", channel(to=Address, replica=Address, slot=int), "Images.needs")
     more = channel(to=Address, taker=Address, reached=Reached, block=int)
-    piece = channel(to=Address, reached=Reached, block=int, number=int, row=Any)
-    needs = channel(to=Address, replica=Address, slot=int)
+    piece = channel(to=Address, reached=Reached, block=int, number=int, row=Any, copy=str)
 
     # --- the giver
 
-    takers = scratch(replica=Address)   # replicas that want an image from this one
-    imaged = scratch(replica=Address)
+    takers = scratch(replica=Address)   # replicas that want a snapshot from this one
+    copying = named("imaged", scratch(replica=Address))
     part = scratch(row=Any)
     reaches = scratch(reached=Reached)
     ranked = scratch(number=int, row=Any)
@@ -54,18 +61,18 @@ class Images(Versions):
     kept = table(block=Key(int), number=Key(int), row=Any)
     giving = table(one=Key(int), reached=Reached, rows=int)
     offered_to = scratch(replica=Address)
-    outdated = scratch(yes=bool)        # the image is no longer of use
+    outdated = scratch(yes=bool)        # the snapshot is no longer of use
 
-    part(("",)) <= imaged(_)            # an empty state has an image too
+    part(("",)) <= copying(_)            # an empty state has a snapshot too
     ranked(index(row), row) <= part(row)
     counted(count()) <= part(_)
     kept(number // BLOCK, number, row) <+ ranked(number, row)
-    giving(0, reached, rows) <+ imaged(_) & reaches(reached) & counted(rows)
-    imaged(replica) <= takers(replica) & notin(giving(_, _, _))
+    giving(0, reached, rows) <+ copying(_) & reaches(reached) & counted(rows)
+    copying(replica) <= takers(replica) & notin(giving(_, _, _))
     offered_to(replica) <= takers(replica)
-    offered_to(replica) <+ imaged(replica)
+    offered_to(replica) <+ copying(replica)
     offer(replica, here, reached, rows) <~ offered_to(replica) & giving(_, reached, rows)
-    piece(replica, reached, block, number, row) <~ (
+    piece(replica, reached, block, number, row, "") <~ (
         more(_, replica, reached, block) & giving(_, reached, _) & kept(block, number, row)
     )
     kept(block, number, row) <- outdated(_) & kept(block, number, row)
@@ -76,6 +83,8 @@ class Images(Versions):
     taking = table(one=Key(int), giver=Address, reached=Reached, rows=int)
     place = table(one=Key(int), block=int)
     taken = table(block=Key(int), number=Key(int), row=Any)
+    copies = table(copy=str)
+    mixed = scratch(yes=bool)
     idle = table(one=Key(int), beats=int)
     made_by = scratch(giver=Address, version=str)
     best = scratch(offer=(Reached, Address, int))
@@ -85,7 +94,7 @@ class Images(Versions):
     whole = scratch(parts=Any)
     ended = scratch(yes=bool)
 
-    made_by(giver, field(field(reached, 3, Roll), 2, str)) <= offer(_, giver, reached, _)
+    made_by(giver, reached.configuration.version) <= offer(_, giver, reached, _)
     best(max_((reached, giver, rows))) <= (
         offer(_, giver, reached, rows) & notin(taking(_, _, _, _))
         & made_by(giver, version) & Versions.running(_, version)
@@ -98,8 +107,10 @@ class Images(Versions):
     idle(0, 0) <+ best(_)
     more(giver, here, reached, block) <~ taking(_, giver, reached, _) & place(_, block)
     taken(block, number, row) <= (
-        piece(_, reached, block, number, row) & taking(_, _, reached, _)
+        piece(_, reached, block, number, row, _) & taking(_, _, reached, _) & notin(mixed(_))
     )
+    copies(copy) <= piece(_, reached, _, _, _, copy) & taking(_, _, reached, _)
+    mixed(True) <= copies(copy) & copies(other) & (copy < other)
     filled(count()) <= place(_, block) & taken(block, _, _)
     next_block(block + 1) <= (
         place(_, block) & filled(n) & taking(_, _, _, rows)
@@ -115,9 +126,11 @@ class Images(Versions):
     )
     whole(collect(row)) <= finished(_) & taken(_, _, row)
     ended(True) <= finished(_)
+    ended(True) <= mixed(_)
     ended(True) <= idle(_, beats) & (beats > PATIENCE)
     taking(n, giver, reached, rows) <- ended(_) & taking(n, giver, reached, rows)
     place(n, block) <- ended(_) & place(n, block)
+    copies(copy) <- ended(_) & copies(copy)
     idle(n, beats) <- ended(_) & idle(n, beats)
     taken(block, number, row) <- ended(_) & taken(block, number, row)
 
@@ -126,12 +139,12 @@ class Images(Versions):
     needed = table(replica=Key(Address), slot=int, beats=int)
     latest = scratch(replica=Address, slot=int)
 
-    needs(field(member, 0, Address), here, field(reached, 1, int)) <~ (
-        best((reached, giver, rows)) & each(member, field(field(reached, 3, Roll), 1, Any))
+    needs(as_record(member, Member).replica, here, reached.slot) <~ (
+        best((reached, giver, rows)) & each(member, reached.configuration.members)
     )
-    needs(field(member, 0, Address), here, field(reached, 1, int)) <~ (
+    needs(as_record(member, Member).replica, here, reached.slot) <~ (
         Members.detector.beat(_) & taking(_, _, reached, _)
-        & each(member, field(field(reached, 3, Roll), 1, Any))
+        & each(member, reached.configuration.members)
     )
     latest(replica, max_(slot)) <= needs(_, replica, slot)
     needed(replica, slot, 0) <+- latest(replica, slot)
@@ -143,3 +156,8 @@ class Images(Versions):
         Members.detector.beat(_) & needed(replica, slot, beats) & (beats > PATIENCE)
         & notin(needs(_, replica, _))
     )
+
+    imaged = copying            # its name in earlier releases
+
+
+Images = Snapshots              # the same

@@ -11,17 +11,17 @@ for good. So all replicas change to a new version at the same slot:
   installed a still newer one meanwhile.
 - A replica that runs another version than the epoch demands applies nothing. It still votes. The
   runtime sees a row in `switch`, and starts the node again with that version if it has it.
-- A replica that was away may get an image of the state from a newer version. It cannot read that.
-  So it also switches first, and then asks again.
-- A new replica does not know which version the old commands are for. So it begins with an image.
+- A replica that was away may get a snapshot of the state from a newer version. It cannot read
+  that. So it also switches first, and then asks again.
+- A new replica does not know which version the old commands are for. So it begins with a
+  snapshot.
 
 Source: Ajmani, Liskov, Shrira, "Modular Software Upgrades for Distributed Systems" (ECOOP 2006),
 for upgrades of nodes that keep their state.
 """
 
 from bloomish import (
-    Address, Any, Key, _, channel, field, here, input, notin, output, scratch, table,
-    variables,
+    Address, Key, _, channel, here, input, notin, output, scratch, table, variables,
 )
 from bloomish.programs.log.membership import Epochs
 
@@ -56,7 +56,7 @@ class Versions(Epochs):
     offering(replica, here, version) <~ (
         Epochs.detector.heartbeat(_, replica) & newest(_, version) & notin(in_use(version))
     )
-    in_use(field(now, 2, str)) <= Epochs.roll(now)
+    in_use(now.version) <= Epochs.configuration(now)
     consents(here, version) <= newest(_, version)
     consents(replica, version) <= offering(_, replica, version)
     lacking(replica) <= (
@@ -64,14 +64,14 @@ class Versions(Epochs):
     )
     Epochs.proposed(replicas, version) <= (
         Epochs.detector.beat(_) & newest(_, version) & notin(lacking(_))
-        & Epochs.roll(now) & (version != field(now, 2, str))
-        & (replicas == field(now, 1, Any)) & notin(Epochs.chosen(_))
+        & Epochs.configuration(now) & (version != now.version)
+        & (replicas == now.members) & notin(Epochs.chosen(_))
     )
 
-    demanded(field(now, 2, str)) <= (
-        Epochs.roll(now) & Epochs.running(_, mine) & (field(now, 2, str) != mine)
+    demanded(now.version) <= (
+        Epochs.configuration(now) & Epochs.running(_, mine) & (now.version != mine)
     )
     switch(version) <= Epochs.detector.beat(_) & demanded(version)
     halted(True) <= demanded(_)
-    halted(True) <= notin(Epochs.roll(_))
+    halted(True) <= notin(Epochs.configuration(_))
     halted(True) <= Epochs.runs(_)

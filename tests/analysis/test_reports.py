@@ -60,7 +60,7 @@ def test_a_guarded_protocol_is_one_line() -> None:
     said = text.render(check("bloomish.programs.multipaxos"))
     replica, client, summary = said.splitlines()
     assert replica.startswith(
-        "replica  protocol            15 collections, guarded by the log, one image at a time, "
+        "replica  protocol            15 collections, guarded by the log, one snapshot at a time, "
     )
     assert client.startswith("client   protocol            1 collection, guarded by")
     assert summary == "16 verdicts, none needs coordination"

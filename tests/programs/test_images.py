@@ -80,7 +80,7 @@ def test_a_replica_takes_one_image_at_a_time_and_only_of_its_own_version() -> No
     tick = taker.tick()
     assert tick.events["switch"] == [("v2",)]
     at_rest(taker, "offer", ("replica-1", "replica-0", IMAGE, 2))
-    at_rest(taker, "piece", ("replica-1", OTHER, 0, 0, ("store", "k", "v")))
+    at_rest(taker, "piece", ("replica-1", OTHER, 0, 0, ("store", "k", "v"), ""))
     assert taker.contents("taking") == [(0, "replica-0", IMAGE, 2)]
     assert taker.contents("taken") == []
     taker.insert("offer", [("replica-1", "replica-2", IMAGE, 2)])
@@ -99,7 +99,7 @@ def test_a_long_image_may_take_its_time() -> None:
         taker.insert("detector.beat", [(PATIENCE,)])
         at_rest(
             taker, "piece",
-            *(("replica-1", IMAGE, block, n, ("store", f"{n}", "v")) for n in rows),
+            *(("replica-1", IMAGE, block, n, ("store", f"{n}", "v"), "") for n in rows),
         )  # fmt: skip
     assert len(taker.contents("store")) == 2 * BLOCK
     assert taker.contents("taking") == taker.contents("idle") == []
@@ -143,7 +143,7 @@ def test_an_image_that_ends_in_a_batch_counts_if_the_taker_is_not_further(
     taker.gets("entry", (1, batch(*"abcd")))
     for _ in range(ticks):
         taker.tick()
-    taker.hears("piece", (reached, 0, 0, ("store", "k", "A")))
+    taker.hears("piece", (reached, 0, 0, ("store", "k", "A"), ""))
     assert value(taker) == result
 
 
@@ -156,7 +156,7 @@ def test_a_giver_goes_on_with_its_batch() -> None:
 def test_rows_that_an_image_lacks_are_gone() -> None:
     taker = having(batch("a"))
     taker.hears("offer", (C, REACHED, 1))
-    taker.hears("piece", (REACHED, 0, 0, ("",)))
+    taker.hears("piece", (REACHED, 0, 0, ("",), ""))
     assert taker.keeps("store", "sessions") == []
 
 
@@ -173,7 +173,7 @@ def test_a_taker_gives_up_a_silent_giver_and_begins_again() -> None:
     taker = replica()
     needs = [(to, B, 2) for to in FIVE]
     assert taker.hears("offer", (C, REACHED, 2))["needs"] == needs
-    taker.hears("piece", (REACHED, 0, 0, ("store", "k", "first")))
+    taker.hears("piece", (REACHED, 0, 0, ("store", "k", "first"), ""))
     for _ in range(PATIENCE + 1):  # only beats count, however many ticks there are
         assert taker.hears("offer", (D, REACHED, 2)) == {}
     assert taker.beat(FIVE, PATIENCE)["needs"] == needs
@@ -181,12 +181,12 @@ def test_a_taker_gives_up_a_silent_giver_and_begins_again() -> None:
     taker.beat(FIVE)
     assert taker.repeats()["more"] == []
     assert taker.hears("offer", (D, REACHED, 2))["more"] == [(D, B, REACHED, 0)]
-    taker.hears("piece", (REACHED, 0, 1, ("",)))
+    taker.hears("piece", (REACHED, 0, 1, ("",), ""))
     assert value(taker) == ""
 
 
 @pytest.mark.parametrize(
-    ("collection", "row"), [("detector.beat", (1,)), ("piece", (REACHED, 0, 0, ("",)))]
+    ("collection", "row"), [("detector.beat", (1,)), ("piece", (REACHED, 0, 0, ("",), ""))]
 )
 def test_what_comes_while_a_taker_gives_up_leaves_nothing(collection: str, row: Row) -> None:
     taker = replica()

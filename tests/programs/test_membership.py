@@ -56,7 +56,7 @@ def take_image(node: Scripted, slot: int, members: Any) -> None:
     """Let a replica learn that an epoch begins with this slot."""
     reached = (1, slot, 1, (slot, members, ""))
     node.hears("offer", (C, reached, 1))
-    node.hears("piece", (reached, 0, 0, ("",)))
+    node.hears("piece", (reached, 0, 0, ("",), ""))
 
 
 def test_a_replica_with_a_new_disk_votes_once_this_disk_is_added() -> None:

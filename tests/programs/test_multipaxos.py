@@ -405,7 +405,7 @@ def test_an_image_that_comes_too_late_changes_nothing() -> None:
     image = (20, 9, 20, FIRST_EPOCH["roll"][0][0])
     at_rest(taker, "offer", ("replica-0", "replica-1", image, 1))
     assert taker.contents("taking") != []
-    at_rest(taker, "piece", ("replica-0", image, 0, 0, ("store", "k", "old")))
+    at_rest(taker, "piece", ("replica-0", image, 0, 0, ("store", "k", "old"), ""))
     assert taker.contents("taking") == []
     assert taker.contents("store") == store
 

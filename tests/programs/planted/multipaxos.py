@@ -105,7 +105,7 @@ SEVERAL_AT_ONCE = Bug(
     "log.membership",
     [
         ("    joins, node, disk = wish\n", SEVERAL_STEPS),
-        ("Wish = (bool, Address, str)", "Wish = Any"),
+        ("wish=Wish", "wish=Any"),
         ("next(max_(wish))", "next(collect(wish))"),
     ],
     "settled",
@@ -127,7 +127,7 @@ GOES_ON = Bug(
 AMNESIA = Bug(
     "a vote for a replica without its disk",
     "log.membership",
-    [("(member == (here, name))", "(field(member, 0, Address) == here)")],
+    [("(member == Member(here, name))", "(as_record(member, Member).replica == here)")],
     "torn",
     seed=28,
 )

@@ -3,9 +3,8 @@
 from tests.programs.planted import Bug
 
 FRESH = """Sequencing.sequencer(here)
-        & notin(known(session, number))
-"""
-SKIPPED = "turn(slot, session, number, _, command) & notin(repeated(session, number))"
+        & notin(known(session, number))"""
+SKIPPED = "applying(slot, session, number, _, command) & notin(repeated(session, number))"
 RESERVED = "reserved = table(number=Max(int), durable=True)"
 KNOWN = """    Acknowledging.acknowledged(session, number) <= known(session, number)
     Replicating.passed"""
@@ -19,7 +18,7 @@ SEQUENCED = [
     Bug(
         "repetitions in the log",
         "log.ordering",
-        [(FRESH, "Sequencing.sequencer(here)\n")],
+        [(FRESH, "Sequencing.sequencer(here)")],
         "appended_twice",
     ),
     Bug(
@@ -76,13 +75,13 @@ REPLICATED = [
     Bug(
         "repetitions delivered",
         "log.ordering",
-        [(SKIPPED, "turn(slot, session, number, _, command)")],
+        [(SKIPPED, "applying(slot, session, number, _, command)")],
         "appended_twice",
     ),
     Bug(
         "what was seen not in the image",
         "log.ordering",
-        [("    log.part((SEEN, session, number)) <= log.imaged(_) & seen(session, number)\n", "")],
+        [("log.part(Saved(SEEN, session, number))", "log.part(Saved('', session, number))")],
         "appended_twice",
         seed=12,
     ),

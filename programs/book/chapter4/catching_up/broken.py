@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "store"
 DIFFERENCE = """
--     MultiPaxos.fetch(_, replica, first) & floor(floor_) & (first < floor_) & notin(busy(_))
+-     MultiPaxos.fetch(_, replica, first) & truncated(lowest) & (first < lowest) & notin(busy(_))
 -     & notin(helped(_)) & notin(Versions.halted(_))
 +     MultiPaxos.fetch(_, replica, 0)
 """
