@@ -148,9 +148,11 @@ class NativeEvaluator:
             setattr(self, method, getattr(self._engine, method))
         self._engine.wake_after(waking)
 
-    def select(self, selections: Sequence[Selection]) -> list[Iterator[list[Row]]]:
+    def select(
+        self, selections: Sequence[Selection], work: int = 0
+    ) -> list[Iterator[list[Row]]]:
         """Return the steps of each selection, or raise TooBig."""
-        found, work = [], WORK
+        found, work = [], work or WORK
         for collection, tests, limit in selections:
             given = [(column, HOLDS[op], value) for column, op, value in tests]
             begun = self._engine.select(collection, given, limit, work, STEP)

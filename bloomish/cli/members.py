@@ -7,13 +7,21 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import Any
 
 import click
 
 from bloomish.cli.options import Seconds
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
+from bloomish.programs.log.interface import (
+    ADD,
+    CONFIGURATION,
+    DISK,
+    NEW_DISK,
+    REMOVE,
+    Configuration,
+)
 from bloomish.runtime.client.client import (
     LEAVE,
     NodeUnavailable,
@@ -24,7 +32,6 @@ from bloomish.runtime.client.client import (
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.membership import ADD, NEW_DISK, REMOVE, ROLL
 
 POLL = 0.1
 """Seconds between two looks at the members."""
@@ -122,10 +129,8 @@ class _Log:
 
     async def members(self) -> Disks:
         """Return the current members; none if the node has not heard of them yet."""
-        rolls = cast(
-            "list[tuple[tuple[int, Any, str]]]", await self.node.contents(self.path + ROLL)
-        )
-        return dict(replica for ((_, replicas, _),) in rolls for replica in replicas)
+        rows: list[Any] = await self.node.contents(self.path + CONFIGURATION)
+        return dict(member for (one,) in rows for member in Configuration(*one).members)
 
     async def state(self) -> Mapping[str, Any]:
         """Return the `LogState`."""
@@ -229,7 +234,7 @@ async def _add(file: ClusterFile, log: _Log, name: str, replaces: bool) -> None:
     async with AsyncExitStack() as stack:
         node = await _connected(file, name)
         stack.push_async_callback(node.close)
-        ((disk,),) = await node.contents(f"{log.path}disk")
+        ((disk,),) = await node.contents(log.path + DISK)
         before = await log.members()
         if before.get(name, disk) != disk and not replaces:
             raise BloomishError(

@@ -20,6 +20,7 @@ from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
 from bloomish.deprecated.running import directory_option
+from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.api.entry import require
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.cluster.cluster import Restart, RunningCluster, launch
@@ -28,7 +29,7 @@ from bloomish.runtime.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.input.feeds import BadOption, Feed, Selection, feed, parse_feed, select
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
-from bloomish.runtime.node.membership import SWITCH, membership_inputs
+from bloomish.runtime.node.membership import membership_inputs
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
 

@@ -89,7 +89,9 @@ BUSY, INSTALLED = "busy", "installed"
 
 DUE, DELIVER, SKIP = "due", "deliver", "skip"
 """Have the commands of this tick, those that take effect, and the ranks of those that must not."""
-ENTRANCES = ("submit", "keep", "propose", "touched", BUSY)
+KEEP = "keep"
+"""Has the commands that a sender sends once, for as long as they are derived."""
+ENTRANCES = ("submit", KEEP, "propose", "touched", BUSY)
 """Where a program hands rows to a log or a sender. These stay safe if some rows are missing."""
 
 # --- senders: see `ordering.py`

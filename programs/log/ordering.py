@@ -288,7 +288,8 @@ class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
         Ordering.submission(_, session, number, _, _) & Remembering.seen(session, number)
     )
     known(session, number) <= (
-        Ordering.submission(_, session, number, _, _) & Remembering.lows(session, low) & (number < low)
+        Ordering.submission(_, session, number, _, _) & Remembering.lows(session, low)
+        & (number < low)
     )
     fresh(session, number, command) <= (
         Ordering.submission(_, session, number, _, command) & Sequencing.sequencer(here)

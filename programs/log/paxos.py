@@ -33,7 +33,7 @@ from typing import NamedTuple
 
 from bloomish import (
     Address, Any, Key, Lex, MapUnion, Max, Program, SetUnion, _, as_record, channel, collect, each,
-    either, field, function, here, min_, notin, protocol, scratch, size, table, variables,
+    either, function, here, min_, notin, protocol, scratch, size, table, variables,
 )
 from bloomish.notation.collections import named
 from bloomish.programs.log.interface import Configuration, Reached
@@ -74,6 +74,13 @@ class Change(NamedTuple):
 
     members: Any
     version: str
+
+
+class Named(NamedTuple):
+    """A single value in a snapshot."""
+
+    name: str
+    value: str
 
 
 NEVER = (0, 0, "")
@@ -134,9 +141,9 @@ class Log(MultiPaxos, Snapshots):
 
     A program that embeds or inherits it derives `propose`, which counts at the leader, and reads
     `apply`. That gives one round per tick, numbered from 1 without gaps. A command is proposed with
-    the keys that it touches: see `rounds.py`. For snapshots, the program
-    derives `part` from its state when `copying` holds, and replaces its state by `installed`. No
-    command is applied in these ticks, nor while `busy` holds.
+    the keys that it touches: see `rounds.py`. For snapshots, the program derives `part` from its
+    state when `copying` holds, and replaces its state by `installed`. No command is applied in
+    these ticks, nor while `busy` holds.
     """
 
     propose = scratch(command=Any, keys=Any)
@@ -281,7 +288,7 @@ class Log(MultiPaxos, Snapshots):
     settled = scratch(slot=int, batch=Batch)
     learned = scratch(slot=int, batch=Batch)
     decided = scratch(ballot=Ballot, slot=int, batch=Batch)
-    new_epoch = scratch(yes=bool)         # the next tick belongs to another epoch
+    new_epoch = scratch(yes=bool)       # the next tick belongs to another epoch
 
     tally(ballot, slot, {here}) <= accepted(here, ballot, slot, _) & proposal(ballot, slot, _)
     tally(ballot, slot, {acceptor}) <= (
@@ -343,8 +350,7 @@ class Log(MultiPaxos, Snapshots):
         current(slot, base) & log(slot, batch) & notin(Versions.halted(_))
     )
     line(base, as_record(one, Round).rank, as_record(one, Round).commands) <= (
-        current(slot, base) & log(slot, batch) & (batch.size > 0)
-        & each(one, batch.content)
+        current(slot, base) & log(slot, batch) & (batch.size > 0) & each(one, batch.content)
     )
     current_round(number, commands) <= (
         step(_) & applied(number) & due(_, base, _) & line(base, number - base, commands)
@@ -452,9 +458,11 @@ class Log(MultiPaxos, Snapshots):
     identity = table(name=Max(str), durable=True)
 
     identity <= [("",)]
-    Snapshots.part((IDENTITY, value)) <= Snapshots.copying(_) & identity(value) & (value != "")
-    identity(field(row, 1, str)) <+ (
-        installed(_, parts) & each(row, parts) & (field(row, 0, str) == IDENTITY)
+    Snapshots.part(Named(IDENTITY, value)) <= (
+        Snapshots.copying(_) & identity(value) & (value != "")
+    )
+    identity(as_record(row, Named).value) <+ (
+        installed(_, parts) & each(row, parts) & (as_record(row, Named).name == IDENTITY)
     )
 
     # --- truncation

@@ -32,6 +32,7 @@ from bloomish.runtime.network.framing import channels_in_frame, unpack
 from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
+from bloomish.runtime.node.snapshots import Snapshots
 from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
 from bloomish.runtime.store.changes import pack_changes
@@ -106,6 +107,7 @@ class Core:
         self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
         """Whether all effects of a row are committed together, although they take several ticks."""
         self._nodes = nodes
+        self._snapshots = Snapshots(evaluator, stream)
         self._has_disk = has_disk
         self._send_early = send_early
         self._timer = timer
@@ -159,7 +161,7 @@ class Core:
             done = alone(recovery.tick)
             self._keep(done)
         self.tick_number = done.number
-        again = done.again or bool(delivery.waiting)
+        again = self._snapshots.serve() or done.again or bool(delivery.waiting)
         ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
         if abs(now - self._looked) >= LOOK_EVERY:
             ready.departed = self._look(now)

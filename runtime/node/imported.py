@@ -14,10 +14,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.interface import DISK, OWN_TO_A_DISK, RESERVED
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.membership import membership_inputs
-from bloomish.runtime.node.sessions import RESERVED, senders
+from bloomish.runtime.node.sessions import senders
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows
 from bloomish.runtime.store.upgrade import saved_program
@@ -26,7 +27,7 @@ from bloomish.runtime.store.upgrade import saved_program
 def signed(lines: Iterable[str], store: Path) -> Iterator[str]:
     """Yield the lines of an export.  That with the disk of a replica also names the replica."""
     program = saved_program(store)
-    disks = membership_inputs(program, "disk") if program is not None else ()
+    disks = membership_inputs(program, DISK) if program is not None else ()
     starts = tuple(json.dumps({"table": name})[:-1] for name in disks)
     for line in lines:
         is_disk = line.startswith(starts)
@@ -35,7 +36,7 @@ def signed(lines: Iterable[str], store: Path) -> Iterator[str]:
 
 def own_rows(lines: Iterable[str], store: Path, program: ir.Program) -> Iterable[str]:
     """Return the lines of an import.  Raise BloomishError if they are not those of this replica."""
-    tables = membership_inputs(program, "disk", "promised", "applied")
+    tables = membership_inputs(program, *OWN_TO_A_DISK)
     if not tables:
         return lines
     tables += tuple(sender + RESERVED for sender in senders(program))

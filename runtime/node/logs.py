@@ -1,10 +1,7 @@
 """What the runtime knows about the replicated logs of a node, and about its senders of commands.
 
-A log is what `programs/log/paxos.py` keeps: the program `Log`, inherited or embedded.  A sender is
-`Submitting` in `programs/log/ordering.py`.  Their collections are read after the last tick.
-The names that appear here are fixed, because replicas also run the stored rules of older releases.
-Any other log declares the same with `LogStatus` in `programs/log/status.py`.
-No other file of a running node reads the rows of a log.
+`programs/log/interface.py` declares the collections that are read here, as they are after the last
+tick.  Any other log declares the same with `LogStatus` in `programs/log/status.py`.
 """
 
 from __future__ import annotations
@@ -15,23 +12,36 @@ from math import inf, isfinite
 from typing import Any
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Evaluator, Row, Tick
-from bloomish.runtime.node.membership import (
+from bloomish.programs.log.interface import (
     ABLE,
+    BASE,
+    CONFIGURATION,
+    COUNTED,
+    CURRENT,
     DEMANDED,
+    FREE,
+    HEARD,
+    HEARTBEATS,
+    LEADER,
+    LOWEST,
     MEMBERS,
     NEWEST,
-    ROLL,
+    OLDEST,
+    READY,
+    RUNNING,
+    SUSPECT,
     SWITCH,
-    log_prefixes,
+    VOTING,
 )
+from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.sessions import senders
 
 LAGS = 1000
 """A replica that is this many slots behind is not ready."""
 STUCK = 5.0
 """A node is not ready if one of its commands has waited for so many seconds."""
-HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress", "Clocks.clock_reading")
+AT_REST = (*HEARTBEATS, "Clocks.clock_reading")
 """How the channels end on which nodes send all the time, whether anything happens or not."""
 DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
 """The collections of `LogStatus`."""
@@ -78,7 +88,7 @@ class Logs:
         self._names = {collection.name for collection in program.collections}
         self.prefixes = log_prefixes(program)
         self._senders = senders(program)
-        last = (name.removesuffix(DECLARED[-1]) for name in self._names)
+        last = (x.removesuffix(DECLARED[-1]) for x in self._names if x.endswith(DECLARED[-1]))
         self._declared = sorted(p for p in last if self._names >= {p + name for name in DECLARED})
         self.sends_commands = bool(self._senders or self._declared)
         scopes = tuple(guard.scope for guard in program.guards if guard.regained)
@@ -89,7 +99,7 @@ class Logs:
         listing = {prefix + DECLARED[-1] for prefix in self._declared}
         listed = {row[0] for one in program.facts if one.collection in listing for row in one.rows}
         self.heartbeats = {
-            c.wire for c in program.collections if c.wire.endswith(HEARTBEATS) or c.name in listed
+            c.wire for c in program.collections if c.wire.endswith(AT_REST) or c.name in listed
         }
         self._oldest: dict[str, tuple[float, float]] = {}
         """For each sender: its oldest undecided command, and since when that is the oldest."""
@@ -110,26 +120,26 @@ class Logs:
         """Yield the state of each log."""
         yield from map(self._declared_state, self._declared)
         for log in self.prefixes:
-            slot = max(self._column(log, "current"), default=0)
-            furthest = max(self._column(log, "heard", 1), default=slot)
-            leading = set(self._column(log, "leading")) & set(self._column(log, "established"))
+            slot = max(self._column(log, CURRENT), default=0)
+            furthest = max(self._column(log, HEARD, 1), default=slot)
+            leading = self._rows(log, READY)
             members = set(self._column(log, MEMBERS))
-            silent = members.intersection(self._column(log, "detector.suspect"))
+            silent = members.intersection(self._column(log, SUSPECT))
             yield LogState(
                 log.rstrip("."),
                 slot,
                 max(0, furthest - slot),
-                min(self._column(log, "detector.leader"), default=""),
+                min(self._column(log, LEADER), default=""),
                 bool(leading),
                 tuple(sorted(members)),
                 2 * len(members - silent) > len(members),
                 tuple(sorted(silent)),
-                max(self._column(log, "running", 1), default=""),
+                max(self._column(log, RUNNING, 1), default=""),
                 max(self._column(log, NEWEST, 1), default=""),
                 max(self._column(log, DEMANDED), default=""),
-                bool(self._rows(log, "voting")),
-                max((epoch for epoch, _, _ in self._column(log, ROLL)), default=0),
-                max(self._column(log, "free", 1), default=0) if leading else 0,
+                bool(self._rows(log, VOTING)),
+                max((epoch for epoch, _, _ in self._column(log, CONFIGURATION)), default=0),
+                max(self._column(log, FREE, 1), default=0) if leading else 0,
             )
 
     def _declared_state(self, log: str) -> LogState:
@@ -158,18 +168,15 @@ class Logs:
         """Yield each sender with its lowest undecided number: infinite if there is none."""
         for sender in self._senders:
             # If `oldest` has a row and `lowest` has none, the next tick knows more.
-            unknown = -inf if self._rows(sender, "oldest") else inf
-            yield sender, min(self._column(sender, "lowest"), default=unknown)
+            unknown = -inf if self._rows(sender, OLDEST) else inf
+            yield sender, min(self._column(sender, LOWEST), default=unknown)
         for log in self._declared:
             yield log, min(self._column(log, "undecided"), default=inf)
 
     def next_numbers(self) -> list[int]:
         """Return the number that the next command of each sender will get."""
         return [
-            *(
-                sum(self._column(one, "base") + self._column(one, "counted"))
-                for one in self._senders
-            ),
+            *(sum(self._column(one, BASE) + self._column(one, COUNTED)) for one in self._senders),
             *(max(self._column(log, "next_command"), default=0) for log in self._declared),
         ]
 

@@ -29,6 +29,7 @@ from bloomish.checks.ephemeral import has_standing_sends
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
+from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.evaluator import (
     FRAME_MAXIMUM,
     Evaluator,
@@ -52,7 +53,7 @@ from bloomish.runtime.node.core import Core, Ready, Sync
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.logs import demanded_version
-from bloomish.runtime.node.membership import SWITCH, membership_inputs
+from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.reading import RequestError
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
 from bloomish.runtime.node.service_status import service_status

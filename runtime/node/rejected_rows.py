@@ -28,20 +28,24 @@ from bloomish import ir
 from bloomish.ir.errors import where
 from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.ir.service import SERVING
+from bloomish.programs.log.interface import SKIP
 from bloomish.runtime.evaluator import Arrival, Evaluator, Row, Tick, TickFailed
 
 LIMIT = 64
 """Rows that are rejected one by one, before the rest of the batch is rejected at once."""
-SKIP = "skip"
-"""Name of the input that makes a log skip some of the commands it would deliver."""
 LOCAL_SKIP = f"{SERVING}.{SKIP}"
 """The same for the queries and early calls of a service, which concern only this replica."""
 BLAME = "blame"
 """A service has this input beside each `SKIP`.  It gets the rank and the message of a failure."""
+NEEDS = " needs "
+"""Is in the name of a rule that fails on purpose, between another rule and a suspended view."""
 ALL = 1 << 32
 """More commands than a log delivers in one tick."""
 KEEP = 10_000
 """Rejected rows that a node keeps.  It forgets the oldest ones first."""
+
+Suspend = Callable[[TickFailed, bool], list[Arrival]]
+"""See `SuspendedViews.suspend`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +119,7 @@ def recover(
     now: float,
     number: int,
     skips: Sequence[str] = (),
-    suspend: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
+    suspend: Suspend = lambda failure, last_resort: [],
 ) -> Recovery:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
@@ -134,7 +138,8 @@ def recover(
     rejected: list[RejectedRow] = []
     failures: list[TickFailed] = []
     while True:
-        if len(rejected) == LIMIT or _too_large(failure):
+        if len(rejected) == LIMIT or is_too_large(failure):
+            failure = _explained(failure)
             failures.append(failure)
             reason = str(failure)
             if len(rejected) == LIMIT:
@@ -143,6 +148,7 @@ def recover(
             arrivals = []
         else:
             length, why = _shortest_failing_prefix(evaluator, now, skipping, arrivals, failure)
+            why = _explained(why)
             failures.append(why)
             rejected += rejected_rows.add([arrivals.pop(length - 1)], number, str(why))
         evaluator.set_arrivals([*skipping, *arrivals])
@@ -154,26 +160,34 @@ def recover(
             failure = again
 
 
-def _too_large(failure: TickFailed) -> bool:
+def is_too_large(failure: TickFailed) -> bool:
+    """Return whether a tick has failed because of its size."""
     return failure.message.startswith(TOO_MANY_ROWS)
+
+
+def _explained(failure: TickFailed) -> TickFailed:
+    """Return a failure in plain words, if it only says that a suspended view was needed."""
+    rule, needs, view = failure.rule.partition(NEEDS)
+    message = f"it needs {view}, which is suspended because it fails on the stored rows"
+    return TickFailed(rule, (), message, failure.span) if needs else failure
 
 
 def _remedies(
     evaluator: Evaluator,
     now: float,
     skips: Sequence[str],
-    suspend: Callable[[TickFailed], list[Arrival]],
+    suspend: Suspend,
 ) -> tuple[list[Arrival], TickFailed | None]:
     """Return the rows with which a tick without arrivals succeeds, and why commands are skipped."""
     suspending: list[Arrival] = []
     while (failure := evaluator.probe(now, suspending)) is not None:
-        more = [row for row in suspend(failure) if row not in suspending]
+        more = [row for row in suspend(failure, False) if row not in suspending]
         if not more:
             try:
                 skipping = _skipping_rows(evaluator, now, failure, skips, suspending)
-                return suspending + skipping, failure
+                return suspending + skipping, _explained(failure)
             except UnrecoverableTick as stuck:  # a view may fail as well
-                more = [row for row in suspend(stuck.failure) if row not in suspending]
+                more = [row for row in suspend(stuck.failure, True) if row not in suspending]
                 if not more:
                     raise
         suspending += more
@@ -193,11 +207,11 @@ def _skipping_rows(
     def succeeds(name: str, skipped: list[tuple[int, int]]) -> bool:
         rows = _rows_of({**ranges, name: skipped})
         found = evaluator.probe(now, [*suspending, *rows])
-        if found is not None and _too_large(found) and name != LOCAL_SKIP:
+        if found is not None and is_too_large(found) and name != LOCAL_SKIP:
             raise UnrecoverableTick(found)
         return found is None
 
-    if not skips or (_too_large(failure) and LOCAL_SKIP not in skips):
+    if not skips or (is_too_large(failure) and LOCAL_SKIP not in skips):
         raise UnrecoverableTick(failure)
     if (without_commands := evaluator.probe(now, [*suspending, *_rows_of(ranges)])) is not None:
         raise UnrecoverableTick(without_commands)
@@ -208,6 +222,7 @@ def _skipping_rows(
         for blamed in ranges[name]:
             others = _rows_of({**ranges, name: [one for one in ranges[name] if one != blamed]})
             if (why := evaluator.probe(now, [*suspending, *others])) is not None:
+                why = _explained(why)
                 place = f"{where(why.span)}: " if why.span.file else ""
                 blames.append((name.removesuffix(SKIP) + BLAME, (blamed[0], place + why.message)))
     return _rows_of(ranges) + blames

@@ -14,7 +14,8 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.walk import walk
-from bloomish.runtime.node.membership import FOUNDERS, MEMBERS, ROLL, log_prefixes
+from bloomish.programs.log.interface import CONFIGURATION, FOUNDERS, MEMBERS
+from bloomish.runtime.node.membership import log_prefixes
 
 CURRENT = "-replicas"
 """The view that takes the place of the rosters."""
@@ -44,7 +45,7 @@ def following_members(program: ir.Program) -> ir.Program:
         return literal
 
     node = (ir.Var("node"),)
-    unknown = ir.Atom(log + ROLL, (ir.Wild(),), negated=True)
+    unknown = ir.Atom(log + CONFIGURATION, (ir.Wild(),), negated=True)
     rules = (
         *(replace(rule, body=tuple(map(following, rule.body))) for rule in program.rules),
         ir.Rule("-members", CURRENT, node, "<=", (ir.Atom(log + MEMBERS, node),)),

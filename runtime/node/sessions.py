@@ -9,13 +9,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.programs.log.interface import OUTSTANDING, RESERVED, SESSION
 
 NEW_SESSION = "-new_session"
 """The input that gets the session before the first tick.  No other collection is named so."""
-SESSION, RESERVED = "disk_session", "reserved"
-"""Durable tables of a sender: the session of its disk, and the numbers that it may have used."""
-OUTSTANDING = "outstanding"
-"""The commands of a sender that no log has yet."""
 
 
 def senders(program: ir.Program) -> list[str]:
@@ -30,11 +27,6 @@ def session_tables(program: ir.Program) -> list[str]:
     """Return the tables that hold the session.  The senders of older releases have none."""
     names = {collection.name for collection in program.collections}
     return [one + SESSION for one in senders(program) if one + SESSION in names]
-
-
-def session_of(node: str, disk: str) -> str:
-    """Return the session of a node with this disk."""
-    return f"{node}#{disk}"
 
 
 def with_sessions(program: ir.Program) -> ir.Program:

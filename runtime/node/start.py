@@ -20,6 +20,7 @@ from secrets import token_hex
 from bloomish import ir
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.interface import NEW_DISK, OFFERS, RUNS, session_of
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.context import Context, Limits
@@ -28,10 +29,11 @@ from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.kept_plans import with_kept_plan
-from bloomish.runtime.node.membership import NEW_DISK, OFFERS, RUNS, membership_inputs
+from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.rosters import following_members
-from bloomish.runtime.node.sessions import NEW_SESSION, session_of, session_tables, with_sessions
+from bloomish.runtime.node.sessions import NEW_SESSION, session_tables, with_sessions
+from bloomish.runtime.node.snapshots import giving_in_steps
 from bloomish.runtime.node.suspended import SuspendedViews, suspendable
 from bloomish.runtime.node.versions import Version, open_version, version_of
 from bloomish.runtime.store.errors import StoreError
@@ -97,7 +99,7 @@ def make_node(
     if store is None:
         evaluator.keep_to_itself()
     if session_tables(program) and (store is None or store.is_new):
-        evaluator.insert(NEW_SESSION, [(session_of(name, token_hex(8)),)])
+        evaluator.insert(NEW_SESSION, [(session_of(name, token_hex(8), time.time()),)])
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",
@@ -123,7 +125,7 @@ def make_node(
 
 def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with the rules that the runtime adds, and the views that it may suspend."""
-    return suspendable(following_members(with_sessions(program)))
+    return suspendable(giving_in_steps(following_members(with_sessions(program))))
 
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Loaded:

@@ -3,29 +3,47 @@
 A row can do its harm a tick after it was accepted: it enters a table, and then a sum over the table
 overflows.  No row is left to reject.  So the node *suspends* the view: it leaves out the rules of
 the view, and all rules that read it, directly or through other views.  No rule mistakes the view
-for empty.  Everything else goes on, and the node tries the view again every second.
+for empty.  Everything else goes on, and the node tries the view again every second.  The rules for
+a table or a channel are suspended in the same way.
 
 For this, a node runs its program with one more condition in each of these rules.
 
-A view is not suspended if a protocol depends on it, or the state of a replica.  Replicas would not
-suspend it at the same place of their log, and so would differ for good.
+More is needed if a protocol or the state of a replica depends on the view:
+
+- A row or a command that needs the view makes its tick fail.  So the row is rejected and the
+  command is skipped as a whole, and none of them takes effect in part.
+- A replica tries the view again in each round of its log, and after it.  So whether the view is
+  suspended follows from the state, and all replicas skip the same commands.
+- A log goes on without the rows.  Any other protocol pauses at this node, as if it were cut off.
+
+The rules of a protocol itself are never suspended, unless only views depend on them.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
+from functools import partial, reduce
+from itertools import count
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES, VIEWS
+from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import variables_of, walk
+from bloomish.programs.log.interface import BUSY, DELIVER, DUE, ENTRANCES, INSTALLED, KEEP, SKIP
 from bloomish.runtime.evaluator import Arrival, Evaluator, TickFailed
+from bloomish.runtime.node.rejected_rows import NEEDS, is_too_large, skip_inputs
+from bloomish.runtime.node.sessions import senders
 
-SUSPEND, RESUME, SUSPENDED, HELD = "-suspend", "-resume", "-suspended", "-held"
-"""Two inputs with the name of a view, the views that this tick leaves out, and their table."""
+SCOPE = "-views"
+SUSPEND, RESUME = f"{SCOPE}.suspend", f"{SCOPE}.resume"
+"""Two inputs with the name of a view."""
+HELD, TRIED, SUSPENDED = f"{SCOPE}.held", f"{SCOPE}.tried", f"{SCOPE}.suspended"
+"""The table of suspended views, those that this tick tries again, and those that it leaves out."""
+FAILING = f"{SCOPE}.failing"
+"""The head of the rules that make a tick fail."""
 RETRY = 1.0
 """Seconds between two tries of a suspended view."""
 
@@ -38,12 +56,19 @@ class SuspendedViews:
     """For each rule that may fail without an arrived row: its view."""
     readers: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """For each of these views: the views that are suspended with it, itself included."""
+    needed: Set[str] = frozenset()
+    """The views on which a protocol or the state of a replica depends."""
     views: dict[str, TickFailed] = field(default_factory=dict)
     """The suspended views, with their failures."""
 
-    def suspend(self, failure: TickFailed) -> list[Arrival]:
-        """Return the rows that suspend the views to blame; none if that is not possible."""
+    def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
+        """Return the rows that suspend the views to blame; none if that is not possible.
+
+        `last_resort` says that it does not help to skip the commands of this tick.
+        """
         blamed = {self.view_of[rule] for rule in failure.rule.split(", ") if rule in self.view_of}
+        if not last_resort or is_too_large(failure):  # the size of a tick differs between replicas
+            blamed -= self.needed
         self.views |= dict.fromkeys(blamed, failure)
         return [(SUSPEND, (view,)) for view in sorted(blamed)]
 
@@ -65,46 +90,204 @@ class SuspendedViews:
         return ""
 
 
+@dataclass
+class _Suspension:
+    """What happens while one view is suspended."""
+
+    views: set[str] = field(default_factory=set)
+    stopped: dict[str, ir.Rule] = field(default_factory=dict)
+    refusing: dict[str, ir.Rule] = field(default_factory=dict)
+    """Rules that make the tick fail if a row or a command comes for them."""
+
+
 def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return the program with the conditions that suspend its views, and these views."""
-    declared = {collection.name: collection for collection in program.collections}
-    reading: dict[str, list[ir.Rule]] = defaultdict(list)
-    for rule in program.rules:
-        for name in {one.collection for one in rule.body if isinstance(one, ir.Atom)}:
-            reading[name].append(rule)
-    protocols = tuple(f"{guard.scope}." if guard.scope else "" for guard in program.guards)
-    has_log = any(guard.ordered or guard.regained for guard in program.guards)
-    delivered = _same_tick({name for guard in program.guards for name in guard.ordered}, reading)
-
-    def can_stop(rule: ir.Rule) -> bool:
-        reads = {one.collection for one in rule.body if isinstance(one, ir.Atom)}
-        if reads & delivered and _may_fail(rule, declared):
-            return False  # it decides whether a log skips a command
-        return declared[rule.head].kind in VIEWS or not (has_log or rule.head.startswith(protocols))
-
+    graph = _Graph(program)
+    failing: dict[str, list[ir.Rule]] = defaultdict(list)
+    for rule in filter(graph.may_fail_later, program.rules):
+        failing[rule.head].append(rule)
+    found: dict[str, _Suspension] = {}
     view_of: dict[str, str] = {}
-    readers: dict[str, frozenset[str]] = {}
-    stopped_by: dict[str, list[str]] = defaultdict(list)
-    for view in dict.fromkeys(r.head for r in program.rules if _may_fail_later(r, declared)):
-        own = [rule for rule in program.rules if rule.head == view]
-        if declared[view].kind not in VIEWS:
-            continue
-        views, rules = _downstream(view, reading, declared)
-        if all(map(can_stop, (*own, *rules))):
-            view_of |= dict.fromkeys((rule.name for rule in own), view)
-            readers[view] = views
-            for name in {rule.name for rule in (*own, *rules)}:
-                stopped_by[name].append(view)
-    if not readers:
+    needed = set()
+    for view, rules in failing.items():
+        own = graph.deriving[view] if graph.is_view(view) else rules
+        if (suspension := graph.alone(view, own)) is None:
+            if (suspension := graph.with_refusals(view, own)) is None:
+                continue
+            needed.add(view)
+        found[view] = suspension
+        view_of |= dict.fromkeys((rule.name for rule in own), view)
+    if not found:
         return program, SuspendedViews()
-    return _with_conditions(program, stopped_by), SuspendedViews(view_of, readers)
+    brief = {view for view in found if all(map(graph.is_passing, failing[view]))}
+    rules = (*_guarded(program, found), *_holding(graph, sorted(needed), sorted(brief)))
+    refusals = (
+        graph.refusal(rule, view) for view in found for rule in found[view].refusing.values()
+    )
+    columns = (ir.Column("view", ir.Plain("str")),)
+    kinds: dict[str, ir.Kind] = {
+        SUSPEND: "input", RESUME: "input", HELD: "table", TRIED: "scratch", SUSPENDED: "scratch"
+    }  # fmt: skip
+    added = (
+        *(ir.Collection(name, kind, columns) for name, kind in kinds.items()),
+        ir.Collection(FAILING, "scratch", (ir.Column("never", ir.Plain("int")),)),
+    )
+    changed = replace(
+        program,
+        collections=(*program.collections, *added),
+        rules=(*rules, *refusals),
+        guards=(*program.guards, ir.Guard(SCOPE, ())),  # it wakes itself, so no tick looks at it
+    )
+    readers = {view: frozenset(one.views) for view, one in found.items()}
+    return changed, SuspendedViews(view_of, readers, needed)
 
 
-def _may_fail_later(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> bool:
-    """Return whether a rule can fail in a tick in which no row arrives."""
-    if any(is_positive(one) and declared[one.collection].kind in SOURCES for one in rule.body):
-        return False
-    return _may_fail(rule, declared)
+class _Graph:
+    """Which rules read and derive each collection, and what may become of them."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self.declared = {collection.name: collection for collection in program.collections}
+        self.reading: dict[str, list[ir.Rule]] = defaultdict(list)
+        self.deriving: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in program.rules:
+            self.deriving[rule.head].append(rule)
+            for name in _reads(rule):
+                self.reading[name].append(rule)
+        paths = {guard: f"{guard.scope}." if guard.scope else "" for guard in program.guards}
+        self._protocols = sorted(set(paths.values()))
+        keeping = [path for guard, path in paths.items() if guard.ordered or guard.regained]
+        self._has_log = bool(keeping)
+        self._logs = (*keeping, *senders(program))
+        self._ephemeral = ephemeral_collections(program)
+        self._delivered = self._same_tick(n for guard in program.guards for n in guard.ordered)
+        skipping = [name.removesuffix(SKIP) for name in skip_inputs(program)]
+        self.rounds = [one + DUE for one in skipping if one + DUE in self.declared]
+        steps = (one + name for one in skipping for name in (BUSY, INSTALLED))
+        self.steps = [name for name in steps if name in self.declared]
+        """The state of a replica changes only in a tick with a row here or in `rounds`."""
+        commands = [one + DELIVER for one in skipping]
+        self._prompt = self._following(commands, SOURCES)
+        self._refusable = self._following(commands, SOURCES - {"periodic"})
+
+    def is_view(self, name: str) -> bool:
+        return self.declared[name].kind in VIEWS
+
+    def is_passing(self, rule: ir.Rule) -> bool:
+        """Return whether a rule needs an event, and so fails for one tick only."""
+        return bool(_events(rule, self._ephemeral))
+
+    def may_fail_later(self, rule: ir.Rule) -> bool:
+        """Return whether a rule can fail in a tick without rows to reject or commands to skip."""
+        if _events(rule, self._prompt) or not _may_fail(rule, self.declared):
+            return False
+        # Rows of a snapshot, or others that a log has agreed on, must never be left out.
+        return self.is_view(rule.head) or not any(x.startswith(self._logs) for x in _reads(rule))
+
+    def alone(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
+        """Return how to suspend a view on which no protocol and no replica's state depends."""
+        found, work = _Suspension(), list(own)
+        while work:
+            rule = work.pop()
+            if _reads(rule) & self._delivered and _may_fail(rule, self.declared):
+                return None  # it decides whether a log skips a command
+            found.stopped[rule.name] = rule
+            if not self.is_view(rule.head):
+                if self._has_log or self._protocol_of(rule.head) is not None:
+                    return None
+            elif rule.head not in found.views:
+                found.views.add(rule.head)
+                work += self.reading[rule.head]
+        return found
+
+    def with_refusals(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
+        """Return how to suspend any other view, if that is possible."""
+        if self._protocol_of(view) is not None:
+            return None
+        found, paused, work = _Suspension(), set(), list(own)
+        while work:
+            rule = work.pop()
+            head, protocol = rule.head, self._protocol_of(rule.head)
+            if rule.name in found.stopped:
+                continue
+            if head != view and self._triggers(rule, paused):
+                found.refusing[rule.name] = rule
+                continue
+            found.stopped[rule.name] = rule
+            if head.startswith(self._logs):
+                if head.rpartition(".")[2] in ENTRANCES:
+                    if head.endswith(KEEP):  # or its commands would be sent anew afterwards
+                        forgetting = (one for one in self.reading[head] if one.op == "<-")
+                        found.stopped |= {one.name: one for one in forgetting}
+                    continue
+                if not self.is_view(head):
+                    return None
+            elif protocol is not None and protocol not in paused:
+                paused.add(protocol)
+                inside = (name for name in self.declared if name.startswith(protocol))
+                work += [one for name in inside for one in self.deriving[name]]
+            if self.is_view(head) and head not in found.views:
+                found.views.add(head)
+                work += self.reading[head]
+        at_once = (rule.head for rule in found.stopped.values() if rule.op == "<=")
+        return found if self._same_tick(at_once).isdisjoint(self.rounds) else None
+
+    def refusal(self, rule: ir.Rule, view: str) -> ir.Rule:
+        """Return the rule that fails if something comes for a rule that needs a suspended view."""
+        events = _events(rule, self._refusable)
+        known = {name for atom in events for name in variables_of(atom)}
+        tests = (x for x in rule.body if isinstance(x, ir.Condition) and variables_of(x) <= known)
+        plain = (replace(atom, args=tuple(map(_plain, atom.args))) for atom in events)
+        body: tuple[ir.Literal, ...] = (ir.Atom(SUSPENDED, (ir.Var("-view"),)), *plain, *tests)
+        body += (ir.Condition(ir.Binary("==", ir.Var("-view"), ir.Const(view))),)
+        never = ir.Field(ir.TupleExpr((ir.Var("-view"),)), 1, ir.Plain("int"))
+        return ir.Rule(f"{rule.name}{NEEDS}{view}", FAILING, (never,), "<=", body, span=rule.span)
+
+    def _triggers(self, rule: ir.Rule, paused: Set[str]) -> bool:
+        """Return whether a rule needs a row that can be refused.  Protocols expect lost ones."""
+        return any(
+            self.declared[atom.collection].durable or not atom.collection.startswith(tuple(paused))
+            for atom in _events(rule, self._refusable)
+        )
+
+    def _protocol_of(self, name: str) -> str | None:
+        return next((path for path in self._protocols if name.startswith(path)), None)
+
+    def _same_tick(self, given: Iterable[str]) -> set[str]:
+        """Return these collections, and all that `<=` rules derive from them."""
+        names = set(given)
+        work = list(names)
+        while work:
+            new = {rule.head for rule in self.reading[work.pop()] if rule.op == "<="} - names
+            names |= new
+            work += new
+        return names
+
+    def _following(self, commands: Iterable[str], kinds: Set[str]) -> set[str]:
+        """Return the collections that are empty in a tick without these commands and arrivals."""
+        names = {*commands, *(name for name, one in self.declared.items() if one.kind in kinds)}
+        work = list(names)
+        while work:
+            for head in {rule.head for rule in self.reading[work.pop()]} - names:
+                if self.is_view(head) and all(
+                    rule.op == "<=" and _events(rule, names) for rule in self.deriving[head]
+                ):
+                    names.add(head)
+                    work.append(head)
+        return names
+
+
+def _reads(rule: ir.Rule) -> set[str]:
+    return {one.collection for one in rule.body if isinstance(one, ir.Atom)}
+
+
+def _events(rule: ir.Rule, names: Set[str]) -> list[ir.Atom]:
+    """Return the positive atoms of a rule for these collections."""
+    return [one for one in rule.body if is_positive(one) and one.collection in names]
+
+
+def _plain(arg: ir.Expr) -> ir.Expr:
+    """Return an argument that needs no other literal."""
+    return arg if isinstance(arg, (ir.Var, ir.Const, ir.Here)) else ir.Wild()
 
 
 def _may_fail(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> bool:
@@ -113,7 +296,7 @@ def _may_fail(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> bool:
         column.key or isinstance(column.type, ir.Lattice) or isinstance(arg, ir.Aggregate)
         for column, arg in zip(columns, rule.args, strict=True)
     )
-    return can_conflict or any(map(_computes, walk(rule)))
+    return (can_conflict and rule.op != "<-") or any(map(_computes, walk(rule)))
 
 
 def _computes(part: ir.HeadArg) -> bool:
@@ -125,47 +308,38 @@ def _computes(part: ir.HeadArg) -> bool:
     return isinstance(part, (ir.Call, ir.Method, ir.Field, ir.Unary))
 
 
-def _same_tick(names: set[str], reading: Mapping[str, Iterable[ir.Rule]]) -> set[str]:
-    """Return these collections, and all that `<=` rules derive from them."""
-    work = list(names)
-    while work:
-        new = {rule.head for rule in reading[work.pop()] if rule.op == "<="} - names
-        names |= new
-        work += new
-    return names
+def _guarded(program: ir.Program, found: Mapping[str, _Suspension]) -> Iterator[ir.Rule]:
+    """Yield the rules of the program, each with a condition for every view that stops it."""
+    stopped_by: dict[str, list[ir.Atom]] = defaultdict(list)
+    for view, suspension in found.items():
+        for name in suspension.stopped:
+            stopped_by[name].append(ir.Atom(SUSPENDED, (ir.Const(view),), negated=True))
+    for rule in program.rules:
+        tests = stopped_by.get(rule.name)
+        yield replace(rule, body=(*rule.body, *tests)) if tests else rule
 
 
-def _downstream(
-    view: str, reading: Mapping[str, Iterable[ir.Rule]], declared: Mapping[str, ir.Collection]
-) -> tuple[frozenset[str], list[ir.Rule]]:
-    """Return a view with all views that depend on it, and the rules that read one of them."""
-    views, work, rules = {view}, [view], []
-    while work:
-        for rule in reading[work.pop()]:
-            rules.append(rule)
-            if declared[rule.head].kind in VIEWS and rule.head not in views:
-                views.add(rule.head)
-                work.append(rule.head)
-    return frozenset(views), rules
+def _holding(graph: _Graph, needed: Iterable[str], brief: Iterable[str]) -> Iterator[ir.Rule]:
+    """Yield the rules that say which views are suspended."""
 
+    def rule(head: str, view: ir.Expr, op: ir.Operator, *body: ir.Literal) -> ir.Rule:
+        return ir.Rule(f"{head} {next(numbers)}", head, (view,), op, body)
 
-def _with_conditions(program: ir.Program, stopped_by: Mapping[str, Iterable[str]]) -> ir.Program:
-    columns, row = (ir.Column("view", ir.Plain("str")),), (ir.Var("view"),)
-    kinds: dict[str, ir.Kind] = {
-        SUSPEND: "input", RESUME: "input", HELD: "table", SUSPENDED: "scratch"
-    }  # fmt: skip
+    def any_row(name: str) -> ir.Atom:
+        return ir.Atom(name, (ir.Wild(),) * len(graph.declared[name].columns))
 
-    def guarded(rule: ir.Rule) -> ir.Rule:
-        views = stopped_by.get(rule.name, ())
-        tests = (ir.Atom(SUSPENDED, (ir.Const(view),), negated=True) for view in views)
-        return replace(rule, body=(*rule.body, *tests))
-
-    held, resumed = ir.Atom(HELD, row), ir.Atom(RESUME, row)
-    rules = (
-        *map(guarded, program.rules),
-        ir.Rule(SUSPEND, HELD, row, "<=", (ir.Atom(SUSPEND, row),)),
-        ir.Rule(RESUME, HELD, row, "<-", (held, resumed)),
-        ir.Rule(SUSPENDED, SUSPENDED, row, "<=", (held, replace(resumed, negated=True))),
-    )
-    added = (ir.Collection(name, kind, columns) for name, kind in kinds.items())
-    return replace(program, collections=(*program.collections, *added), rules=rules)
+    numbers, view = count(), ir.Var("view")
+    held, suspend, resume = (ir.Atom(name, (view,)) for name in (HELD, SUSPEND, RESUME))
+    yield rule(HELD, view, "<=", suspend)
+    yield rule(HELD, view, "<-", held, resume)
+    yield rule(TRIED, view, "<=", resume)
+    yield rule(SUSPENDED, view, "<=", held, ir.Atom(TRIED, (view,), negated=True))
+    for name in map(ir.Const, brief):
+        yield rule(HELD, name, "<-", ir.Atom(HELD, (name,)))
+    is_needed = [ir.Binary("==", view, ir.Const(name)) for name in needed]
+    if is_needed:
+        test = ir.Condition(reduce(partial(ir.Binary, "or"), is_needed))
+        for round_ in map(any_row, graph.rounds):
+            yield rule(TRIED, view, "<=", held, test, round_, replace(suspend, negated=True))
+        for step in map(any_row, (*graph.rounds, *graph.steps)):
+            yield rule(HELD, view, "<-", held, test, step)

@@ -20,10 +20,11 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, to_json
 from bloomish.lattices.values import Values
+from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.node.digests import PREFIX, code_digest, digest
 from bloomish.runtime.node.durable_delivery import TABLES
-from bloomish.runtime.node.membership import NEW_DISK, ROLL, membership_inputs
+from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.store import Store
@@ -136,10 +137,10 @@ def adopt(version: Version) -> dict[str, Callable[[Row], Row]]:
     """Return what to change in the tables of a replica so that its log demands this version."""
 
     def change(row: Row) -> Row:
-        epoch, replicas, _ = cast("tuple[int, Any, str]", row[0])
-        return ((epoch, replicas, version.name),)
+        known = Configuration(*cast("Any", row[0]))
+        return (tuple(known._replace(version=version.name)),)
 
-    return dict.fromkeys(membership_inputs(version.program, ROLL), change)
+    return dict.fromkeys(membership_inputs(version.program, CONFIGURATION), change)
 
 
 def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]) -> Externals:

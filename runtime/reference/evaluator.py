@@ -299,9 +299,11 @@ class ReferenceEvaluator:
         relation = self._state.contents.get(collection)
         return relation.ordered() if relation is not None else []
 
-    def select(self, selections: Sequence[Selection]) -> list[Iterator[list[Row]]]:
+    def select(
+        self, selections: Sequence[Selection], work: int = 0
+    ) -> list[Iterator[list[Row]]]:
         copies: dict[str, list[Row]] = {}
-        work = WORK
+        work = work or WORK
         for name in dict.fromkeys(one.collection for one in selections):
             rows = self._state.contents.get(name, ())
             if (work := work - 16 * len(rows)) < 0:  # a reference to a row takes as long

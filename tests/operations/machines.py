@@ -2,18 +2,24 @@
 
 Each machine drives the core of the real node, with the rules that the real node adds.  It syncs as
 late as the core allows, and may crash between the early frames of a tick and its sync.
+
+In three of four runs, all timers fire together and ticks begin on a grid.  So more rows share each
+tick, and a run takes half the time.  In the others, each machine has its own phase.
 """
 
 from __future__ import annotations
 
 import random
+import re
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import asdict
+from dataclasses import replace
 from heapq import heappop, heappush
 from itertools import count
 from typing import Any
 
+from bloomish.programs.log import interface
+from bloomish.programs.log.interface import session_of
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
@@ -21,7 +27,7 @@ from bloomish.runtime.node import logs, membership, start
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.node import COMMIT_DELAY
-from bloomish.runtime.node.sessions import NEW_SESSION, session_of
+from bloomish.runtime.node.sessions import NEW_SESSION
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
@@ -36,6 +42,8 @@ RATES = FaultRates(loss=0.03, duplicate=0.02, delay=0.01, reorder=0.1)
 RESEND = 0.2
 VOTES = ("prepare", "promise", "accept", "voted")
 """Channels on which only a member may send.  A leader counts its own vote."""
+HAS_VOTE = re.compile(f"MultiPaxos[.]({'|'.join(VOTES)})".encode())
+GRID = 0.004
 
 
 class Software:
@@ -43,7 +51,7 @@ class Software:
 
     def __init__(self, version: Version) -> None:
         self.program, self._externals = version.program, version.externals
-        self.rules, _ = start.rules_of_node(self.program)
+        self.rules, self.suspended = start.rules_of_node(self.program)
         (self.log,) = membership.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
         self._plans = SharedPlans({"replica": FOUNDERS})
@@ -72,6 +80,7 @@ class Machines:
         self.software = software
         self.now = 0.0
         self.chance = random.Random(seed)
+        self.in_step = seed % 4 != 0
         self.network = VirtualNetwork(seed, RATES)
         self.cut: set[tuple[str, str]] = set()
         """Links that lose everything."""
@@ -84,19 +93,28 @@ class Machines:
         self._queue: list[Any] = []
         self._order = count()
 
-    def after(self, seconds: float, event: Callable[..., None], *arguments: Any) -> None:
-        heappush(self._queue, (self.now + seconds, next(self._order), event, arguments))
+    def after(
+        self, seconds: float, event: Callable[..., None], *arguments: Any, on: Machine | None = None
+    ) -> None:
+        """Plan an event.  One `on` a machine does not happen if that crashes before."""
+        life = on and on.life
+        heappush(self._queue, (self.now + seconds, next(self._order), event, arguments, on, life))
+
+    def until_next(self, period: float) -> float:
+        """Return the seconds until a timer with this period fires."""
+        return period - (self.now + 1e-9) % period + 1e-9 if self.in_step else period
 
     def run(self, seconds: float) -> None:
         end, queue = self.now + seconds, self._queue
         while queue and queue[0][0] <= end:
-            self.now, _, event, arguments = heappop(queue)
-            event(*arguments)
+            self.now, _, event, arguments, machine, life = heappop(queue)
+            if machine is None or machine.life == life:
+                event(*arguments)
         self.now = end
 
     def send(self, sender: Machine, frames: Frames) -> None:
         for name, body in frames:
-            if any(f"MultiPaxos.{channel}".encode() in body for channel in VOTES):
+            if HAS_VOTE.search(body):
                 self._check_vote(sender, body)
             if name in self.all and (sender.name, name) not in self.cut:
                 now = round(self.now * SECOND)
@@ -147,19 +165,21 @@ class Machine:
             str(self.life),
             has_disk=True,
             send_early=lambda frames: self.world.send(self, frames),
+            suspended=replace(software.suspended, views={}),
         )
         if self.disk.is_new:
-            self.evaluator.insert(NEW_SESSION, [(session_of(self.name, str(self.life)),)])
+            session = session_of(self.name, str(self.life), EPOCH + self.world.now)
+            self.evaluator.insert(NEW_SESSION, [(session,)])
             if self.disk_name:
-                self.evaluator.insert(software.log + membership.NEW_DISK, [(self.disk_name,)])
+                self.evaluator.insert(software.log + interface.NEW_DISK, [(self.disk_name,)])
         else:
             self.core.load(self.disk.stored(software.program))
-        self.evaluator.insert(software.log + membership.RUNS, [(self.runs,)])
-        self.evaluator.insert(software.log + membership.OFFERS, [(self.installed,)])
+        self.evaluator.insert(software.log + interface.RUNS, [(self.runs,)])
+        self.evaluator.insert(software.log + interface.OFFERS, [(self.installed,)])
         self._tick_wanted = self._sync_wanted = False
         for periodic in software.periodics:
-            self._later(periodic.period, self._fire, periodic, 1)
-        self._later(RESEND, self._repeat)
+            self._every(periodic.period, self._fire, periodic, 1)
+        self._every(RESEND, self._repeat)
         self._tick()
         if self.up:
             self.world.send(self, self.core.delivery.due())
@@ -168,9 +188,8 @@ class Machine:
         self.up, self.dies_at_sync, self.life = False, False, next(self.world.names)
         self.disk.crash()
 
-    def _later(self, seconds: float, event: Callable[..., None], *arguments: Any) -> None:
-        life = self.life
-        self.world.after(seconds, lambda: event(*arguments) if self.life == life else None)
+    def _every(self, period: float, event: Callable[..., None], *arguments: Any) -> None:
+        self.world.after(self.world.until_next(period), event, *arguments, on=self)
 
     # -- events
 
@@ -188,25 +207,29 @@ class Machine:
 
     def _fire(self, periodic: Any, number: int) -> None:
         self.insert(periodic.name, (number,))
-        self._later(periodic.period, self._fire, periodic, number + 1)
+        self._every(periodic.period, self._fire, periodic, number + 1)
 
     def _repeat(self) -> None:
         delivery = self.core.delivery
         delivery.repeat(delivery.unacknowledged())
         standing = self.evaluator.frames() if self.evaluator.resend_stood()[0] else []
         self.world.send(self, standing + delivery.due())
-        self._later(RESEND, self._repeat)
+        self._every(RESEND, self._repeat)
 
     def _wake(self) -> None:
         if not self._tick_wanted:
             self._tick_wanted = True
-            self._later(self.world.chance.random() * 0.003, self._tick)
+            world = self.world
+            wait = world.until_next(GRID) if world.in_step else world.chance.random() * GRID
+            world.after(wait, self._tick, on=self)
 
     def _tick(self) -> None:
         self._tick_wanted = False
         world, core = self.world, self.core
         ready = core.tick(EPOCH + world.now, lambda done: bool(done.shown))
-        assert ready.recovery is None, ready.recovery
+        if ready.recovery is not None:
+            assert not ready.recovery.rejected and core.suspended.views, ready.recovery
+            world.happened["suspended view"] += 1
         self.disk.write(core.writes())
         if ready.sync is Sync.NOW:
             self.sync()
@@ -214,15 +237,18 @@ class Machine:
             self._sync_soon()
         if not self.up:
             return
-        world.send(self, core.frames(ready))
+        if frames := core.frames(ready):
+            world.send(self, frames)
         if self.rows("taking"):
             self.snapshot_at = world.now
         for tick in ready.done.shown:
             for output, rows in (*tick.events.items(), *tick.added.items()):
                 for row in rows:
                     world.on_output(self, output, row)
-        switch = [world.software.log + membership.SWITCH]
-        version, possible = logs.demanded_version(switch, ready.done.shown, self.evaluator)
+        version, possible = "", False
+        if ready.done.shown:
+            switch = [world.software.log + interface.SWITCH]
+            version, possible = logs.demanded_version(switch, ready.done.shown, self.evaluator)
         if possible:
             world.happened["switch"] += 1
             self.sync()
@@ -236,7 +262,7 @@ class Machine:
     def _sync_soon(self) -> None:
         if not self._sync_wanted:
             self._sync_wanted = True
-            self._later(COMMIT_DELAY, self.sync)
+            self.world.after(COMMIT_DELAY, self.sync, on=self)
 
     def sync(self) -> None:
         self._sync_wanted = False
@@ -268,5 +294,5 @@ class Machine:
             "identity": self.identity,
             "unreachable": [to for sender, to in self.world.cut if sender == self.name],
             "undecided_seconds": self.core.logs.waited(EPOCH + self.world.now),
-            "logs": [asdict(log) for log in self.core.logs.states()],
+            "logs": [vars(log) for log in self.core.logs.states()],
         }

@@ -12,11 +12,13 @@ from bloomish import (
     input,
     output,
     roster,
+    scratch,
+    sum_,
     table,
     variables,
 )
 
-node, number, request, word = variables("node number request word")
+amount, node, number, request, word = variables("amount node number request word")
 
 
 class Numbered(Program):
@@ -32,6 +34,21 @@ class Numbered(Program):
     numbers(word, number + 1) <+ ask(_, _, _, word) & last(number)  # fmt: skip
     last(number + 1) <+ ask(_, _, _, _) & last(number)  # fmt: skip
     taken(request, number + 1) <= ask(_, here, request, _) & last(number)
+
+    # Two large pledges make `total` overflow, a tick after the second one is applied.
+    pledge = input(number=int, amount=int)
+    audit = input(word=str)
+    pledged = channel(to=Address, number=int, amount=int)
+    audited = channel(to=Address, word=str)
+    pledges = table(number=Key(int), amount=int)
+    total = scratch(amount=int)
+    audits = table(word=str, amount=int)
+
+    pledged(node, number, amount) <~ pledge(number, amount) & replicas(node)  # fmt: skip
+    audited(node, word) <~ audit(word) & replicas(node)  # fmt: skip
+    pledges(number, amount) <+- pledged(_, number, amount)  # fmt: skip
+    total(sum_(amount)) <= pledges(_, amount)
+    audits(word, amount) <+ audited(_, word) & total(amount)  # fmt: skip
 
 
 cluster = Cluster(replica=Numbered * 3)

@@ -6,7 +6,8 @@ The operator follows docs/how-to/operate.md, and trusts `bloomish status`.  A ru
 - every request is answered, unless its replica was restarted or took a snapshot meanwhile,
 - all replicas end equal, and each answers a new request,
 - only members vote, and a cluster that is called healthy has all its votes,
-- fencing tokens only rise.
+- fencing tokens only rise,
+- no value of a client stops a node, and no message waits for a replica that has left.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.node import restoring
 from bloomish.runtime.node.health import health
-from bloomish.runtime.node.membership import ADD, REMOVE
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.changes import pack_changes
 from tests.operations.machines import FOUNDERS, NAMES, Machine, Machines, Software
@@ -66,7 +67,7 @@ class Run:
         actions = [self.replace, self.add, self.remove, self.back_up, self.restore, self.upgrade]
         for _ in range(STEPS):
             self._wait("health", self._is_healthy)
-            self.world.run(self.chance.random())
+            self.world.run(self.chance.random() / 2)
             self.chance.choice(actions)()
         self._judge()
         return self.world.happened
@@ -102,13 +103,20 @@ class Run:
     # -- clients
 
     def _client(self) -> None:
-        self.world.after(self.chance.uniform(0, 0.2), self._client)
-        machine = self.chance.choice(self._machines())
+        """Write a little.  In a run in step, several clients do so when the timers fire."""
+        world, chance = self.world, self.chance
+        world.after(world.until_next(0.3) if world.in_step else chance.uniform(0, 0.2), self._client)
+        for _ in range(chance.randint(1, 3) if world.in_step else 1):
+            self._request(chance.choice(self._machines()))
+
+    def _request(self, machine: Machine) -> None:
         if self.writing and machine.up and machine.name not in self.spared and self._ready(machine):
             if self.workload.has_locks and self.chance.random() < 0.2:
                 word = f"lock {next(self.world.names)}"
                 self.locking[word] = self.token
                 machine.insert("lock.hold", (word, word, word, "", 1.0))
+            elif self.workload.hostile and self.chance.random() < 0.2:
+                machine.insert(*self.workload.hostile(self.chance, f"{next(self.world.names)}"))
             else:
                 self._write(machine, self.chance.choice(self.workload.writes))
 
@@ -284,7 +292,7 @@ class Run:
 
     def _judge(self) -> None:
         self._wait("health", self._is_healthy)
-        self.world.run(1)
+        self.world.run(0.5)
         self.faulty = self.writing = False
         self.world.network.healed = True
         machines = self._machines()
@@ -299,13 +307,20 @@ class Run:
             "acknowledged write",
             lambda: not any(self._missing(one, self.acknowledged) for one in machines),
         )
-        tables = [write.table for write in self.workload.writes]
+        tables = [*(write.table for write in self.workload.writes), *self.workload.more_tables]
         self._wait(
             "agreement",
             lambda: all(
                 one.evaluator.contents(table) == machines[0].evaluator.contents(table)
                 for one in machines
                 for table in tables
+            ),
+        )
+        self._wait(
+            "end of the messages for those who have left",
+            lambda: all(
+                self.world.all.keys() >= one.core.delivery.unacknowledged().keys()
+                for one in machines
             ),
         )
         for write in self.workload.writes:

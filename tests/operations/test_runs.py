@@ -51,12 +51,12 @@ def test_nothing_is_lost_in_a_campaign(name: str) -> None:
 
 
 def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(machines, "session_of", lambda node, disk: node)
+    patch.setattr(machines, "session_of", lambda node, disk, now: node)
 
 
 def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
     sessions_by_name_alone(patch)
-    patch.setattr(restoring, "session_of", lambda node, disk: node)
+    patch.setattr(restoring, "session_of", lambda node, disk, now: node)
 
 
 def fixed_rosters(patch: pytest.MonkeyPatch) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from bloomish.analysis.load import load_target
@@ -42,6 +43,10 @@ class Workload:
     has_locks: bool = False
     pending: str = ""
     """The view of local writes that no other replica has yet, besides durable messages."""
+    hostile: Callable[[Random, str], tuple[str, Any]] | None = None
+    """Returns an input, and a row with this word that may make a view fail."""
+    more_tables: tuple[str, ...] = ()
+    """Must end equal, too."""
 
 
 def _version(target: str, coordinate: bool) -> Version:
@@ -62,7 +67,14 @@ def shared_state() -> Workload:
 @cache
 def coordinated() -> Workload:
     write = Write("take", lambda word: (word, word), "numbers", 0)
-    return Workload(_version(f"{HERE}/numbered.py", True), (write,))
+
+    def hostile(chance: Random, word: str) -> tuple[str, Any]:
+        if chance.random() < 0.4:
+            return "audit", (word,)
+        return "pledge", (chance.randrange(2), chance.choice([1, 1 << 62, 1 << 62]))
+
+    version = _version(f"{HERE}/numbered.py", True)
+    return Workload(version, (write,), hostile=hostile, more_tables=("pledges", "audits"))
 
 
 @cache

@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish.ir.service import SERVING
+from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.programs.serving import records
-from bloomish.runtime.node.membership import ADD, REMOVE
 from bloomish.runtime.simulation.services.history import Entry, ServiceHistory, Sight
 from bloomish.runtime.simulation.services.judge import Finding
 from bloomish.runtime.simulation.services.machine import Call, Machine, State

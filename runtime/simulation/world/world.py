@@ -23,19 +23,13 @@ from heapq import heappop, heappush
 from typing import Any
 
 from bloomish.ir.text import row_text
+from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row, Tick
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.logs import demanded_version
-from bloomish.runtime.node.membership import (
-    NEW_DISK,
-    NEWEST,
-    OFFERS,
-    RUNS,
-    SWITCH,
-    membership_inputs,
-)
+from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
-from bloomish.runtime.node.sessions import NEW_SESSION, session_of, session_tables
+from bloomish.runtime.node.sessions import NEW_SESSION, session_tables
 from bloomish.runtime.reference.series import SERIES_TICKS
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks

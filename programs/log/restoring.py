@@ -1,0 +1,75 @@
+"""The tables with which a restored log and its senders begin.
+
+These functions get the rows of each durable table of one replica, and return the tables that
+change. `log` and `sender` are the paths of these in the program, with their dots.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from bloomish.programs.log.interface import (
+    ABLE, APPLIED, CONFIGURATION, CURRENT, DISK, NEWEST, RUNNING, SESSION, Configuration,
+)
+
+Tables = Mapping[str, Sequence[tuple[Any, ...]]]
+
+NOT_TO_SEND = -1
+"""The number of a kept command that its node must not send."""
+
+
+def has_state(log: str, tables: Tables) -> bool:
+    """Return whether the replica ever had the state of its log."""
+    return bool(tables.get(log + CONFIGURATION))
+
+
+def new_epoch(
+    log: str,
+    tables: Tables,
+    disks: Mapping[str, str],
+    version: str,
+    identity: str,
+    raised: Callable[[int], int],
+) -> Tables:
+    """Return the tables with which these members begin after the last applied command."""
+    ((last_slot, _),), ((applied,),) = tables[log + CURRENT], tables[log + APPLIED]
+    slot, number = last_slot + 1, raised(applied)
+    new: Tables = {
+        CONFIGURATION: [(tuple(Configuration(slot, tuple(disks.items()), version)),)],
+        "identity": [(identity,)],
+        CURRENT: [(slot, number)],
+        APPLIED: [(number,)],
+        "floor": [(slot,)],
+        "log": [],
+        "vote": [row for row in tables[f"{log}vote"] if row[0] == 0],
+        RUNNING: [(0, version)],
+        NEWEST: [(0, version)],
+        ABLE: [(version,)],
+    }
+    return {log + name: rows for name, rows in new.items()}
+
+
+def new_disk(log: str, disk: str) -> Tables:
+    """Return the tables that name a replica's disk."""
+    return {log + DISK: [(disk,)]}
+
+
+def new_sender(sender: str, tables: Tables, session: str, to_send: set[int]) -> Tables:
+    """Return the tables of a sender with a new session, which sends only these kept commands."""
+    kept = [
+        (command, number if number in to_send else NOT_TO_SEND, low)
+        for command, number, low in tables.get(f"{sender}kept", ())
+    ]
+    return {sender + SESSION: [(session,)], f"{sender}kept": kept}
+
+
+def undecided(sender: str, logs: Sequence[str], tables: Tables, source: str) -> set[int]:
+    """Return the numbers of the kept commands of the replica `source` that its state lacks."""
+    ((session,),) = tables.get(sender + SESSION) or [(source,)]
+    if not session:
+        return set()  # an old export does not say whose it is, and most commands are decided
+    numbers = {number for _, number, _ in tables.get(f"{sender}kept", ())}
+    for ordering in (log.removesuffix("log.") for log in logs):
+        low = dict(tables.get(f"{ordering}lows", ())).get(session, 0)
+        numbers -= {number for one, number in tables.get(f"{ordering}seen", ()) if one == session}
+        numbers = {number for number in numbers if number >= low}
+    return numbers
