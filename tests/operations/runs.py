@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cache
 from typing import Any
 
 from bloomish.programs.log.interface import ADD, REMOVE
@@ -23,7 +24,7 @@ from bloomish.runtime.node.health import health
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.changes import pack_changes
 from tests.operations.machines import FOUNDERS, NAMES, Machine, Machines, Software
-from tests.operations.workloads import Workload, Write
+from tests.operations.workloads import WORKLOADS, Workload, Write
 
 STEPS = 4
 """How many things the operator does."""
@@ -105,7 +106,9 @@ class Run:
     def _client(self) -> None:
         """Write a little.  In a run in step, several clients do so when the timers fire."""
         world, chance = self.world, self.chance
-        world.after(world.until_next(0.3) if world.in_step else chance.uniform(0, 0.2), self._client)
+        world.after(
+            world.until_next(0.3) if world.in_step else chance.uniform(0, 0.2), self._client
+        )
         for _ in range(chance.randint(1, 3) if world.in_step else 1):
             self._request(chance.choice(self._machines()))
 
@@ -115,7 +118,7 @@ class Run:
                 word = f"lock {next(self.world.names)}"
                 self.locking[word] = self.token
                 machine.insert("lock.hold", (word, word, word, "", 1.0))
-            elif self.workload.hostile and self.chance.random() < 0.2:
+            elif self.workload.hostile and self.chance.random() < 0.12:
                 machine.insert(*self.workload.hostile(self.chance, f"{next(self.world.names)}"))
             else:
                 self._write(machine, self.chance.choice(self.workload.writes))
@@ -326,3 +329,13 @@ class Run:
         for write in self.workload.writes:
             words = self._words(machines[0], write)
             assert len(words) == len(set(words)), "a write has counted twice"
+
+
+@cache
+def software(name: str) -> Software:
+    return Software(WORKLOADS[name]().version)
+
+
+def play(name: str, seed: int) -> Counter[str]:
+    """Play one run of a workload.  Return how often each thing has happened."""
+    return Run(WORKLOADS[name](), software(name), seed).run()

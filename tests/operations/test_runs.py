@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
-from functools import cache
 
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.node import core, logs, restoring, start
+from bloomish.runtime.node import core, durable_delivery, logs, restoring, start, suspended
+from bloomish.runtime.node.rejected_rows import UnrecoverableTick
 from tests.operations import machines
+from tests.operations.__main__ import main
 from tests.operations.machines import Software
-from tests.operations.runs import Run
+from tests.operations.runs import Run, play, software
 from tests.operations.workloads import WORKLOADS
 
 pytestmark = pytest.mark.slow
@@ -20,34 +21,26 @@ LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
 """What a run waits for in vain if a write is lost."""
 
 
-@cache
-def software(name: str) -> Software:
-    return Software(WORKLOADS[name]().version)
-
-
-def campaign(name: str, seeds: range) -> None:
+@pytest.mark.parametrize(
+    ("name", "seeds"), [("coordinated", 150), ("shared_state", 25), ("service", 25)]
+)
+def test_nothing_is_lost(name: str, seeds: int) -> None:
     happened: Counter[str] = Counter()
-    for seed in seeds:
+    for seed in range(seeds):
         try:
-            happened += Run(WORKLOADS[name](), software(name), seed).run()
+            happened += play(name, seed)
         except AssertionError as failure:
             raise AssertionError(f"seed {seed}: {failure}") from failure
     everything = {"replace", "add", "remove", "restore", "switch", "crash before a sync", "write"}
     assert everything <= happened.keys()
-
-
-@pytest.mark.parametrize(
-    ("name", "seeds"), [("coordinated", 40), ("shared_state", 12), ("service", 12)]
-)
-def test_nothing_is_lost(name: str, seeds: int) -> None:
-    campaign(name, range(seeds))
+    assert name != "coordinated" or happened["suspended view"]
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-@pytest.mark.parametrize("name", WORKLOADS)
-def test_nothing_is_lost_in_a_campaign(name: str) -> None:
-    campaign(name, range(100, 3_434))
+def test_nothing_is_lost_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> None:
+    with capsys.disabled():
+        assert main(["--seeds", "10000"]) == 0
 
 
 def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:
@@ -91,6 +84,23 @@ def answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(core, "regained_tables", lambda program: frozenset(_durable(program)))
 
 
+def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(durable_delivery.DurableDelivery, "drop", lambda self, nodes: None)
+
+
+def no_view_is_suspended(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(suspended.SuspendedViews, "suspend", lambda self, failure, last_resort: [])
+
+
+def views_resume_by_the_clock(patch: pytest.MonkeyPatch) -> None:
+    """Let a replica that restarts try a view again at another place of the log than the others."""
+    holding = suspended._holding
+    patch.setattr(suspended, "_holding", lambda graph, needed, brief: holding(graph, (), brief))
+
+
+OTHER_RULES = (fixed_rosters, any_member_may_lead, views_resume_by_the_clock)
+
+
 def _durable(program: ir.Program) -> list[str]:
     return [one.name for one in program.collections if one.durable]
 
@@ -102,16 +112,20 @@ def _durable(program: ir.Program) -> list[str]:
         (restored_senders_keep_their_sessions, "coordinated", 0, LOST),
         (fixed_rosters, "shared_state", 0, LOST),
         (tokens_begin_again, "shared_state", 0, "fencing token"),
-        (health_counts_no_votes, "coordinated", 0, "a member has no vote"),
-        (any_member_may_lead, "coordinated", 1, "is no member"),
-        (answers_before_the_sync, "coordinated", 16, LOST),
+        (health_counts_no_votes, "coordinated", 3, "a member has no vote"),
+        (any_member_may_lead, "coordinated", 3, "is no member"),
+        (answers_before_the_sync, "coordinated", 20, LOST),
+        (messages_wait_for_who_has_left, "shared_state", 4, "those who have left"),
+        (no_view_is_suspended, "coordinated", 2, "total"),
+        (views_resume_by_the_clock, "coordinated", 20, "no agreement"),
     ],
 )
 def test_a_fault_that_is_put_back_in_is_found(plant, name, seed, symptom, monkeypatch) -> None:
     """The search begins at a seed that has shown the fault."""
+    workload, planted = WORKLOADS[name](), software(name)
     plant(monkeypatch)
-    workload = WORKLOADS[name]()
-    planted = Software(workload.version)
-    with pytest.raises(AssertionError, match=symptom):
+    if plant in OTHER_RULES:
+        planted = Software(workload.version)
+    with pytest.raises((AssertionError, UnrecoverableTick), match=symptom):
         for one in range(seed, seed + 100):
             Run(workload, planted, one).run()

@@ -5,7 +5,8 @@ from __future__ import annotations
 from itertools import product
 from random import Random
 
-from bloomish.programs.multipaxos import Client
+from bloomish.programs import multipaxos
+from bloomish.programs.multipaxos import SWEEP, Client
 from tests.programs.scripted import Row, Scripted
 from tests.programs.test_multipaxos_scripts import (
     CLIENT,
@@ -133,3 +134,29 @@ def test_each_session_of_a_client_has_its_own_turn() -> None:
     calls = [(session, number, "put", "k", "v", "") for session, number in ((7, 1), (7, 2), (8, 2))]
     said = Scripted(Client, CLIENT, ROSTERS).hears("invoke", *calls)
     assert sorted(said["request"]) == [(A, CLIENT, *one, CLIENT) for one in (calls[0], calls[2])]
+
+
+def test_the_least_sessions_of_a_client_expire_and_none_of_their_commands_runs_again(
+    monkeypatch,
+) -> None:
+    monkeypatch.setattr(multipaxos, "SESSIONS", 2)  # the rule still asks for more than 10,000
+    calls = [(CLIENT, session, 1, "append", f"{session}", "a", "") for session in range(10_001)]
+    others = [(OTHER, 0, number, "put", "k", "", "") for number in range(1, SWEEP)]
+    rounds = [tuple(calls), *((one,) for one in others)]
+    giver, taker = replica(), replica("replica-3")
+    giver.hears("entry", (1, (SWEEP, tuple(enumerate(rounds)))))
+    assert [row[:2] for row in giver.rows("sessions")] == [
+        (CLIENT, 9_999), (CLIENT, 10_000), (OTHER, 0),
+    ]  # fmt: skip
+    taker.hears("offer", (A, reached := giver.hears("fetch", (A, 0))["offer"][0][2], 1))
+    (saved,) = (row for *_, row in giver.rows("kept") if row[0] == "first_session")
+    taker.hears("piece", (reached, 0, 0, saved, ""))
+    for node, old in ((giver, [("0", "a")]), (taker, [])):
+        assert node.hears("request", (*calls[0], A)) == {"too_old": [(CLIENT, 0, 1)]}
+        node.hears("entry", (2, (1, ((0, (calls[0],)),))))
+        assert [row for row in node.rows("store") if row[0] == "0"] == old
+
+    client = Scripted(Client, CLIENT, ROSTERS)
+    client.hears("invoke", calls[0][1:])
+    assert client.hears("too_old", (0, 1)) == {"session_expired": [(0, 1)]}
+    assert client.keeps("waiting") == []

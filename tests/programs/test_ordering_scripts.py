@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from bloomish import Address, Any, input, output, table, variables
+from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.ordering import (
     BLOCK,
+    SESSIONS,
     SHOWN,
     STEP,
     WINDOW,
@@ -204,3 +206,12 @@ def test_old_slots_leave_the_log_and_do_not_come_back() -> None:
     assert len(listener.hears("filled", *slots)["heard"]) == SHOWN + 1
     listener.hears("filled", slots[0])
     assert listener.rows("log") == slots[1:]
+
+
+def test_the_sequencer_forgets_an_expired_session_and_gives_its_commands_no_slot() -> None:
+    sequencer = Scripted(Listener, A, ROSTERS)
+    old, *later = [(session_of(S, "disk", now), 0, 0, "a") for now in range(SESSIONS + 1)]
+    assert sequencer.hears("submission", old)["filled"]
+    sequencer.hears("submission", *later)
+    assert sequencer.hears("submission", old) == {}
+    assert len(sequencer.rows("lows")) == len(sequencer.rows("seen")) == SESSIONS

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from bloomish import Any, input, output, table, variables
 from bloomish.programs.failure_detector import FIRST_PATIENCE
-from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
+from bloomish.programs.log.interface import session_of
+from bloomish.programs.log.ordering import SESSIONS, Replicated, ReplicatedPeer, Submitting
 from bloomish.programs.multipaxos import NEVER, NO_OP
 from tests.programs.scripted import Row, Said, Scripted
 
@@ -160,3 +161,21 @@ def test_a_replica_sends_its_own_command_to_each_leader_until_it_is_delivered() 
     assert follower.repeats()["submission"] == [(B, *own)]
     learn(follower, 2, own)
     assert follower.repeats()["submission"] == []
+
+
+def test_old_sessions_of_a_node_expire_and_their_commands_never_count_again() -> None:
+    leader, taker = leading(), peer(C)
+    first = [(session, 0, 0, "old") for session in (S, session_of(S, "f"), session_of(S, "z", 1))]
+    later = [(session_of(S, "a", 2 + n), 0, 0, "new") for n in range(SESSIONS)]
+    assert len(learn(leader, 1, *first, (OTHER, 0, 0, "other"), *later[1:])["heard"]) == 19
+    assert len(leader.rows("lows")) == SESSIONS + 1
+    assert learn(leader, 2, later[0], *first)["heard"] == [("new",)]
+    kept = [(session, 0) for session, *_ in later] + [(OTHER, 0)]
+    assert leader.rows("lows") == leader.rows("seen") == kept
+    leader.write()
+    ((_, *offer),) = leader.hears("log.fetch", (C, 0))["offer"]
+    ((_, *more),) = taker.hears("log.offer", tuple(offer))["more"]
+    taker.hears("log.piece", *[one[1:] for one in leader.hears("log.more", tuple(more))["piece"]])
+    unseen = (first[2][0], 1, 0, "unseen")
+    for node in (leader, taker):
+        assert learn(node, 3, *first, unseen) == {} and node.rows("seen") == kept

@@ -1,6 +1,6 @@
 """Programs whose ticks fail."""
 
-from bloomish import Key, Program, function, input, output, table, variables
+from bloomish import Key, Program, function, input, output, protocol, table, variables
 
 # fmt: off
 divisor, name, number, request, text = variables("divisor name number request text")
@@ -39,7 +39,12 @@ def share(divisor: int) -> int:
 
 
 class Hopeless(Program):
-    """An inserted 0 makes the *next* tick fail, which has no arrived row that could be rejected."""
+    """An inserted 0 makes the *next* tick fail, which has no arrived row that could be rejected.
+
+    The rule cannot be suspended either, because it belongs to a protocol.
+    """
+
+    protocol(by="a test")
 
     arm = input(divisor=int)
     armed = table(divisor=int)

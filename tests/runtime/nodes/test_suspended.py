@@ -10,6 +10,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    field,
     input,
     notin,
     output,
@@ -22,10 +23,12 @@ from bloomish import (
 )
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
+from bloomish.programs.log.ordering import SequencedPeer
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.suspended import suspendable
 from tests.runtime.nodes.support import in_virtual_time
@@ -88,29 +91,134 @@ async def test_only_the_view_and_its_readers_fail_until_the_rows_fit_again(which
     await node.close()
 
 
-class Log(Program):
-    command = input(amount=int)
-    deliver = scratch(amount=int)
-    protocol(by="a test", ordered=deliver)
+class Stepped:
+    """The core of one node, which runs until it is at rest after each row."""
 
-    deliver(amount) <= command(amount)
+    def __init__(self, program: type, which: str) -> None:
+        made = compile(program)
+        rules, self.suspended = suspendable(made.program)
+        rosters = {"replica": ("x-0",)}
+        self.node = make_evaluator(rules, made.externals, node="x-0", rosters=rosters, which=which)
+        self.core = Core(
+            made.program, self.node, ("x-0",), "", has_disk=False, send_early=id,
+            suspended=self.suspended,
+        )  # fmt: skip
+        self.failures: list[str] = []
+        self.rest()
+
+    def gets(self, collection: str, *rows: tuple[object, ...]) -> None:
+        for row in rows:
+            self.node.insert(collection, [row])
+            self.rest()
+
+    def rest(self) -> None:
+        for _tick in range(100):
+            ready = self.core.tick(0.0, bool)
+            if ready.recovery is not None:
+                failures = filter(None, (*ready.recovery.failures, ready.recovery.skipped))
+                self.failures += [failure.message for failure in failures]
+            frames = self.core.frames(ready)
+            for _to, body in frames:
+                self.node.receive(body)
+            if not (ready.again or frames):
+                return
+        raise AssertionError("the node does not come to rest")
+
+    def try_again(self) -> None:
+        self.suspended.try_again(self.node, 0.0)
+        self.rest()
+
+
+NEEDS_TOTAL = "it needs total, which is suspended because it fails on the stored rows"
+both = pytest.mark.parametrize("which", ["engine", "reference"])
+
+
+class Squares(Program):
+    put = input(name=str, amount=int)
+    amounts = table(name=Key(str), amount=int)
+    squares = table(amount=int)
+    later = scratch(amount=int)
+    doubles = table(amount=int)
+
+    amounts(name, amount) < +-put(name, amount)
+    squares(amount * amount) < +amounts(_, amount)
+    later(amount) < +put(_, amount)
+    doubles(amount * 2) <= later(amount)
+
+
+@both
+def test_the_rules_of_a_table_are_suspended_and_those_for_an_event_only_for_its_tick(which) -> None:
+    node = Stepped(Squares, which)
+    node.gets("put", ("a", HUGE), ("b", 3))
+    assert (node.node.contents("squares"), node.node.contents("doubles")) == ([], [(6,)])
+    node.gets("put", ("a", 2))
+    node.try_again()
+    assert node.node.contents("squares") == [(4,), (9,)] and not node.suspended.views
 
 
 class Replica(Program):
-    log = use(Log)
-    amounts = table(amount=int)
-    shown = output(amount=int)
+    log = use(SequencedPeer)
+    put = input(name=str, amount=int)
+    amounts = table(name=Key(str), amount=int)
     total = scratch(amount=int)
-    totals = table(amount=int)
-    doubled = output(amount=int)
+    noted = scratch(name=str)
+    notes = table(name=str)
+    totals = table(name=str, amount=int)
+    told = table(amount=int)
 
-    amounts(amount) < +log.deliver(amount)
-    shown(sum_(amount)) <= amounts(amount)
-    total(sum_(amount)) <= amounts(amount)
-    totals(amount) < +total(amount) & log.deliver(_)
-    doubled(amount * 2) <= log.deliver(amount)
+    log.submit((name, amount)) <= put(name, amount)
+    noted(field(request, 0, str)) <= log.deliver(_, request) & (field(request, 1, int) == 0)
+    amounts(field(request, 0, str), field(request, 1, int)) < +-(
+        log.deliver(_, request) & (field(request, 1, int) > 0)
+    )
+    total(sum_(amount)) <= amounts(_, amount)
+    notes(name) < +noted(name)
+    totals(name, amount) < +(noted(name) & total(amount))
+    log.keep(("sum", 0 - amount)) <= total(amount) & (amount == HUGE)
+    told(field(request, 1, int)) < +(log.deliver(_, request) & (field(request, 1, int) < 0))
 
 
-def test_no_view_is_suspended_that_could_let_replicas_differ() -> None:
-    _, suspended = suspendable(compile(Replica).program)
-    assert set(suspended.readers) == {"shown"}
+@both
+def test_a_replica_skips_the_whole_command_that_needs_a_failing_view_and_no_other(which) -> None:
+    """No clock resumes the view, so all replicas resume it at the same command."""
+    node = Stepped(Replica, which)
+    node.gets("put", ("a", HUGE), ("b", HUGE), ("early", 0), ("b", 1), ("late", 0))
+    assert node.failures == [NEEDS_TOTAL]
+    assert node.node.contents("notes") == [("late",)]
+    assert node.node.contents("totals") == [("late", HUGE + 1)]
+    assert node.node.contents("told") == [(-HUGE,)]
+
+
+class Vote(Program):
+    unable = scratch(name=str)
+    asked = table(name=str)
+    yes = table(name=str)
+    protocol(by="a test")
+
+    yes(name) < +(asked(name) & notin(unable(name)))
+
+
+class Voter(Program):
+    vote = use(Vote)
+    put = input(name=str, amount=int)
+    ask = input(name=str)
+    amounts = table(name=Key(str), amount=int)
+    total = scratch(amount=int)
+
+    amounts(name, amount) < +-put(name, amount)
+    total(sum_(amount)) <= amounts(_, amount)
+    vote.asked(name) <= ask(name)
+    vote.unable(name) <= vote.asked(name) & total(amount) & (amount > 10)
+
+
+@both
+def test_a_protocol_pauses_instead_of_taking_a_failing_view_for_empty(which: str) -> None:
+    node = Stepped(Voter, which)
+    node.gets("put", ("a", HUGE))
+    node.gets("ask", ("early",))
+    node.gets("put", ("b", HUGE))
+    node.gets("ask", ("refused",))
+    assert node.failures == [NEEDS_TOTAL] and node.node.contents("vote.yes") == []
+    node.gets("put", ("a", 1), ("b", 1))
+    node.try_again()
+    assert node.node.contents("vote.yes") == [("early",)]
