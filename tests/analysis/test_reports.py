@@ -60,10 +60,10 @@ def test_a_guarded_protocol_is_one_line() -> None:
     said = text.render(check("bloomish.programs.multipaxos"))
     replica, client, summary = said.splitlines()
     assert replica.startswith(
-        "replica  protocol            15 collections, guarded by the log, one snapshot at a time, "
+        "replica  protocol            16 collections, guarded by the log, one snapshot at a time, "
     )
-    assert client.startswith("client   protocol            1 collection, guarded by")
-    assert summary == "16 verdicts, none needs coordination"
+    assert client.startswith("client   protocol            2 collections, guarded by")
+    assert summary == "18 verdicts, none needs coordination"
 
 
 def test_a_large_program_has_a_report_that_fits_on_a_screen(tmp_path: Path) -> None:
