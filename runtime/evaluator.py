@@ -214,9 +214,7 @@ class Evaluator(Protocol):
         This includes rows that the end of the tick clears, and leaves out rows of `<+`.
         """
 
-    def select(
-        self, selections: Sequence[Selection], work: int = 0
-    ) -> list[Iterator[list[Row]]]:
+    def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         """Return the steps of each selection from `contents`.
 
         Raise TooBig if that takes more than `work`, or else `WORK`.  Later ticks do not change what

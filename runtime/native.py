@@ -148,9 +148,7 @@ class NativeEvaluator:
             setattr(self, method, getattr(self._engine, method))
         self._engine.wake_after(waking)
 
-    def select(
-        self, selections: Sequence[Selection], work: int = 0
-    ) -> list[Iterator[list[Row]]]:
+    def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         """Return the steps of each selection, or raise TooBig."""
         found, work = [], work or WORK
         for collection, tests, limit in selections:

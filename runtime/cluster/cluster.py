@@ -29,6 +29,7 @@ from bloomish.deprecated.running import DirectoryFile, former_launch
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
+from bloomish.programs.log.interface import ADD
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.cluster.launcher import (
     Launcher,
@@ -40,7 +41,7 @@ from bloomish.runtime.cluster.launcher import (
 from bloomish.runtime.network.cluster_file import ClusterFile, located
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.node.membership import ADD, log_prefixes
+from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.trace.tables import replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.roles import Roles, roles

@@ -2,7 +2,7 @@
 
 A digest covers what the code does: its syntax tree, and the constants, functions and classes of its
 own package that it uses.  It does not depend on its own name, its layout, comments or annotations,
-the version of Python, or the hash seed.  Stores keep digests, so this calculation must not change.
+the version of Python, or the hash seed.  Stores keep digests, so `known_digests` must find them.
 """
 
 from __future__ import annotations
@@ -13,10 +13,9 @@ import sys
 from collections.abc import Iterator
 from hashlib import blake2b
 from itertools import groupby
-from typing import Any, get_args, get_type_hints
+from typing import Any
 
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.lattices.records import fields_of
 
 PREFIX = "ast:"
 """Tells these digests from those of `token_digests.py`."""
@@ -33,26 +32,18 @@ def digest(text: str) -> str:
 
 def code_digest(external: Any) -> str:
     """Return the digest of a function or class."""
+    return known_digests(external)[0]
+
+
+def known_digests(external: Any) -> tuple[str, str]:
+    """Return the digest of a function or class, and the one that earlier releases may have stored.
+
+    That one leaves out the values of constants such as Decimals, times and UUIDs.
+    """
     seen: set[object] = set()
-    parts = [*_code(external, seen)]
-    # Stored digests leave out constants such as Decimals.  No such function took or gave one.
-    if inspect.isfunction(external) and _names_scalars(external, []):
-        parts += sorted(one for one in seen if isinstance(one, str))
-    return PREFIX + digest("\n".join(parts))
-
-
-def _names_scalars(written: Any, seen: list[Any]) -> bool:
-    """Return whether the annotations of a function have a type of `scalars.TABLE` in them."""
-    if written in seen:
-        return False
-    seen.append(written)
-    inside = get_args(written)
-    if inspect.isfunction(written) or (inspect.isclass(written) and fields_of(written)):
-        try:
-            inside = tuple(get_type_hints(written).values())
-        except Exception:
-            return False
-    return any(written is cls for cls in BY_CLASS) or any(_names_scalars(x, seen) for x in inside)
+    code = [*_code(external, seen)]
+    scalars = sorted(one for one in seen if isinstance(one, str))
+    return PREFIX + digest("\n".join(code + scalars)), PREFIX + digest("\n".join(code))
 
 
 def package_of(external: object) -> str:
@@ -75,7 +66,10 @@ def syntax_of(external: Any) -> ast.AST:
 
 
 def _code(external: Any, seen: set[object]) -> Iterator[str]:
-    """Yield the meaning of a function or class, and of everything that it uses in its package."""
+    """Yield the meaning of a function or class, and of everything that it uses in its package.
+
+    `seen` gets the code that was visited, and a text for each constant of a type in `BY_CLASS`.
+    """
     external = inspect.unwrap(external)
     if external in seen:
         return

@@ -22,7 +22,7 @@ from bloomish.ir.json import from_json, to_json
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.node.digests import PREFIX, code_digest, digest
+from bloomish.runtime.node.digests import PREFIX, code_digest, digest, known_digests
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
@@ -179,7 +179,7 @@ def _unchanged(declared: Declared, wanted: str, present: Sequence[Any]) -> Any:
         return at_path[0]
     for found in (*at_path, *present):
         if wanted.startswith(PREFIX):
-            if code_digest(found) == wanted:
+            if wanted in known_digests(found):
                 return found
         elif found.__name__ == declared.path.rpartition(":")[2].rpartition(".")[2]:
             if not wanted or had_digest(found, wanted):

@@ -299,9 +299,7 @@ class ReferenceEvaluator:
         relation = self._state.contents.get(collection)
         return relation.ordered() if relation is not None else []
 
-    def select(
-        self, selections: Sequence[Selection], work: int = 0
-    ) -> list[Iterator[list[Row]]]:
+    def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         copies: dict[str, list[Row]] = {}
         work = work or WORK
         for name in dict.fromkeys(one.collection for one in selections):

@@ -12,7 +12,7 @@ from __future__ import annotations
 import random
 import re
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from heapq import heappop, heappush
 from itertools import count
@@ -36,8 +36,6 @@ from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 
-NAMES = tuple(f"replica-{number}" for number in range(6))
-FOUNDERS = NAMES[:3]
 RATES = FaultRates(loss=0.03, duplicate=0.02, delay=0.01, reorder=0.1)
 RESEND = 0.2
 VOTES = ("prepare", "promise", "accept", "voted")
@@ -49,12 +47,17 @@ GRID = 0.004
 class Software:
     """A program as nodes run it.  Its evaluators serve one run after the other."""
 
-    def __init__(self, version: Version) -> None:
+    def __init__(self, version: Version, role: str = "replica", roles: Sequence[str] = ()) -> None:
+        """`roles` are all groups of a partitioned service."""
+        every = {one: tuple(f"{one}-{number}" for number in range(6)) for one in (*roles, role)}
+        self.names, self.founders = every[role], every[role][:3]
+        self.all_names = [name for names in every.values() for name in names]
+        self._rosters = every | {role: self.founders}
         self.program, self._externals = version.program, version.externals
         self.rules, self.suspended = start.rules_of_node(self.program)
         (self.log,) = membership.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
-        self._plans = SharedPlans({"replica": FOUNDERS})
+        self._plans = SharedPlans(self._rosters)
         self._evaluators: dict[str, tuple[Any, object]] = {}
 
     def evaluator(self, node: str) -> Any:
@@ -64,7 +67,7 @@ class Software:
                 self.rules,
                 self._externals,
                 node=node,
-                rosters={"replica": FOUNDERS},
+                rosters=self._rosters,
                 plans=self._plans,
             )
             self._evaluators[node] = made, made.snapshot()
@@ -161,7 +164,7 @@ class Machine:
         self.core = Core(
             software.program,
             self.evaluator,
-            NAMES,
+            software.all_names,
             str(self.life),
             has_disk=True,
             send_early=lambda frames: self.world.send(self, frames),

@@ -23,7 +23,7 @@ from bloomish.runtime.node import restoring
 from bloomish.runtime.node.health import health
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.changes import pack_changes
-from tests.operations.machines import FOUNDERS, NAMES, Machine, Machines, Software
+from tests.operations.machines import Machine, Machines, Software
 from tests.operations.workloads import WORKLOADS, Workload, Write
 
 STEPS = 4
@@ -43,7 +43,7 @@ class Request:
 
 class Run:
     def __init__(self, workload: Workload, software: Software, seed: int) -> None:
-        self.workload, self.world = workload, Machines(software, seed)
+        self.workload, self.software, self.world = workload, software, Machines(software, seed)
         self.chance = self.world.chance
         self.world.on_output = self._output
         self.version = "1"
@@ -59,7 +59,7 @@ class Run:
 
     def run(self) -> Counter[str]:
         """Return how often each thing has happened."""
-        for name in FOUNDERS:
+        for name in self.software.founders:
             Machine(self.world, name, "", "", self.version)
         for machine in self._machines():
             machine.start()
@@ -90,7 +90,8 @@ class Run:
         elif kind == "crash at sync":
             machine.dies_at_sync = True
         else:
-            links = {(machine.name, other) for other in NAMES if other != machine.name}
+            links = {(machine.name, other) for other in self.software.all_names}
+            links.remove((machine.name, machine.name))
             links |= {(b, a) for a, b in links} if kind == "partition" else set()
             world.cut |= links
             world.after(lasts, world.cut.difference_update, links)
@@ -222,7 +223,8 @@ class Run:
         if len(self.world.all) >= 5:
             return self.remove()
         self.world.happened["add"] += 1
-        return self._join(self.chance.choice([one for one in NAMES if one not in self.world.all]))
+        unused = [one for one in self.software.names if one not in self.world.all]
+        return self._join(self.chance.choice(unused))
 
     def remove(self) -> None:
         if len(self.world.all) <= 2:
@@ -264,7 +266,7 @@ class Run:
         world.epochs.clear()
         self.acknowledged = dict(owed)
         self.locking.clear()
-        names = sorted(self.chance.sample(NAMES, self.chance.choice([1, 3, 3, 4])))
+        names = sorted(self.chance.sample(self.software.names, self.chance.choice([1, 3, 3, 4])))
         disks = {name: f"disk {next(world.names)}" for name in names}
         identity, now = f"cluster {next(world.names)}", EPOCH + world.now
         program = world.software.program

@@ -2,7 +2,7 @@
 
 from decimal import Decimal
 
-from bloomish.runtime.node.digests import code_digest
+from bloomish.runtime.node.digests import code_digest, known_digests
 
 TAX = Decimal("1.19")
 
@@ -15,7 +15,11 @@ def cents(price: int) -> int:
     return int(price * TAX)
 
 
-def test_a_constant_counts_unless_an_earlier_release_has_left_it_out(monkeypatch):
+def test_a_constant_counts_whatever_the_signature_says(monkeypatch):
     before = code_digest(gross), code_digest(cents)
     monkeypatch.setitem(globals(), "TAX", Decimal("1.07"))
-    assert code_digest(gross) != before[0] and code_digest(cents) == before[1]
+    assert code_digest(gross) != before[0] and code_digest(cents) != before[1]
+
+
+def test_the_digests_that_release_0_2_has_stored_are_recognised():
+    assert "ast:f8af1565cf31" in known_digests(gross) and "ast:2ce5c59b0aa3" in known_digests(cents)
