@@ -9,6 +9,9 @@ here, because an order and its lines share one row of `delivered`. Conditions 11
 the benchmark's first rows, and about a column that is left out. Nothing proves that `payment` keeps
 the sums equal, so it is ordered, and each check adds up the rows of its group.
 
+It can be split with `partition(by="warehouse", groups=n)`. For that, a warehouse keeps the prices
+of its stock, so that no order needs the common table of items.
+
 Source: Transaction Processing Performance Council, "TPC Benchmark C", revision 5.11, clauses 2.4 to
 2.8 and 3.3.2.
 """
@@ -39,6 +42,7 @@ class Wholesale(Service):
 
     items = table(item=Key(int), price=int)
     stock = table(warehouse=Key(int), item=Key(int), qty=int)
+    prices = table(warehouse=Key(int), item=Key(int), price=int)
     customers = table(warehouse=int, district=int, customer=int)
     last_order = counter(warehouse=int, district=int)
     orders = table(
@@ -50,7 +54,7 @@ class Wholesale(Service):
     )
     new_orders = table(warehouse=int, district=int, order=int)
     delivered = table(warehouse=Key(int), district=Key(int), order=Key(int), carrier=int, at=float)
-    history = table(payment=Key(str), warehouse=int, district=int, customer=int, amount=int)
+    history = table(warehouse=Key(int), payment=Key(str), district=int, customer=int, amount=int)
     warehouse_ytd = counter(warehouse=int)
     district_ytd = counter(warehouse=int, district=int)
     balance = counter(warehouse=int, district=int, customer=int)
@@ -64,6 +68,7 @@ class Wholesale(Service):
     items(i, price) <+ add_item(i, price)
     add_stock.refuse("no such item") <= add_stock(_, i, _) & notin(items(i, _))
     stock(w, i, qty) <+ add_stock(w, i, qty)
+    prices(w, i, price) <+ add_stock(w, i, _) & items(i, price)
     customers(w, d, c) <+ add_customer(w, d, c)
     last_order.add(w, d, 0) <+ add_customer(w, d, _)
 
@@ -81,16 +86,18 @@ class Wholesale(Service):
     new_order.refuse("no such customer") <= new_order(w, d, c, _) & notin(customers(w, d, c))
     new_order.refuse("empty") <= new_order(lines=lines) & (size(lines) == 0)
     new_order.refuse("bad quantity") <= wanted(_, _, qty) & either(qty < 1, qty > 10)
-    new_order.refuse("no such item") <= wanted(i, s, _) & notin(stock(s, i, _))
+    new_order.refuse("no such item") <= wanted(i, s, _) & notin(prices(s, i, _))
     last_order.add(w, d, 1) <+ number(w, d, _)
     orders(w, d, o, c, size(lines), now()) <+ new_order(w, d, c, lines) & number(w, d, o)
     new_orders(w, d, o) <+ number(w, d, o)
     order_lines(w, d, o, Supply(i, s), qty, qty * price) <+ (
-        number(w, d, o) & wanted(i, s, qty) & items(i, price)
+        number(w, d, o) & wanted(i, s, qty) & prices(s, i, price)
     )
     stock(s, i, n - qty) <+- wanted(i, s, qty) & stock(s, i, n) & (n - qty >= 10)
     stock(s, i, n - qty + 91) <+- wanted(i, s, qty) & stock(s, i, n) & (n - qty < 10)
-    new_order.answer(o, sum_(qty * price)) <= number(_, _, o) & wanted(i, _, qty) & items(i, price)
+    new_order.answer(o, sum_(qty * price)) <= (
+        number(_, _, o) & wanted(i, s, qty) & prices(s, i, price)
+    )
 
     # --- payment
 
@@ -101,7 +108,7 @@ class Wholesale(Service):
     warehouse_ytd.add(w, amount) <+ payment(w, _, _, amount)
     district_ytd.add(w, d, amount) <+ payment(w, d, _, amount)
     balance.add(w, d, c, -amount) <+ payment(w, d, c, amount)
-    history(x, w, d, c, amount) <+ payment(w, d, c, amount) & payment.id(x)
+    history(w, x, d, c, amount) <+ payment(w, d, c, amount) & payment.id(x)
 
     # --- delivery
 
@@ -155,9 +162,9 @@ class Wholesale(Service):
     term(1, (w, 0, 0), "ytd", amount) <= warehouse_ytd(w, amount)
     term(1, (w, 0, 0), d, -amount) <= district_ytd(w, d, amount)
     term(8, (w, 0, 0), "ytd", amount) <= warehouse_ytd(w, amount)
-    term(8, (w, 0, 0), x, -amount) <= history(x, w, _, _, amount)
+    term(8, (w, 0, 0), x, -amount) <= history(w, x, _, _, amount)
     term(9, (w, d, 0), "ytd", amount) <= district_ytd(w, d, amount)
-    term(9, (w, d, 0), x, -amount) <= history(x, w, d, _, amount)
+    term(9, (w, d, 0), x, -amount) <= history(w, x, d, _, amount)
 
     # 2 and 3: the last number is that of the last order, and new orders have no gaps
     inconsistent(2, (w, d, n)) <= last_order(w, d, n) & (n > 0) & notin(orders(w, d, n, _, _, _))
@@ -178,7 +185,7 @@ class Wholesale(Service):
 
     # 10: a customer owes what was delivered, less the payments
     term(10, (w, d, c), "balance", amount) <= balance(w, d, c, amount)
-    term(10, (w, d, c), x, amount) <= history(x, w, d, c, amount)
+    term(10, (w, d, c), x, amount) <= history(w, x, d, c, amount)
     term(10, (w, d, c), (o, line), -amount) <= (
         delivered(w, d, o, _, _) & orders(w, d, o, c, _, _) & order_lines(w, d, o, line, _, amount)
     )

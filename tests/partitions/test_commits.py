@@ -5,6 +5,7 @@ import pytest
 from bloomish import Ok, Refused, partition
 from bloomish.programs.services.accounts import Accounts
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.partitions.simulated import Run, keys_in
 
 (A, A2), (B, B2), (C,) = keys_in(0, 3, 2), keys_in(1, 3, 2), keys_in(2, 3)
@@ -22,9 +23,16 @@ def opened(run):
     return run
 
 
+def stalled(until, more=""):
+    """Return a run in which the last group has just lost its majority."""
+    run = opened(Run(Bank, 3, f"pause s2-0 1.0-{until};pause s2-1 1.0-{until}{more}"))
+    run.go(1.0 - run.world.now / SECOND)
+    return run
+
+
 def test_a_transfer_takes_effect_in_both_groups_or_in_neither():
-    run = opened(Run(Bank))
-    for node in run.nodes:
+    run = opened(Run(Bank, 3))
+    for node in ("s0-0", "s1-1", "s2-2"):
         run.ask("transfer", C, A, 30, at=node)
     with pytest.raises(Refused, match=rf"overdrawn: \('{C}',\)"):
         run.ask("transfer", C, B, 11)
@@ -42,9 +50,9 @@ def test_a_transfer_takes_effect_in_both_groups_or_in_neither():
 
 
 def test_copies_of_a_call_take_effect_once_and_get_one_answer():
-    run = opened(Run(Bank))
+    run = opened(Run(Bank, 3))
     copies = run.finish(*(run.call("transfer", A, C, 60, at=node, key="k") for node in run.nodes))
-    assert [type(one) for one in copies] == [Ok] * 3
+    assert [type(one) for one in copies] == [Ok] * 9
     refused = run.finish(run.call("transfer", A, C, 60, key="other"))
     run.ask("deposit", A, 100)
     refused += run.finish(run.call("transfer", A, C, 60, key="other"))
@@ -53,8 +61,7 @@ def test_copies_of_a_call_take_effect_once_and_get_one_answer():
 
 
 def test_calls_and_queries_wait_for_a_lock_while_the_log_goes_on():
-    run = opened(Run(Bank, faults="pause s2-0 3.0-4.2"))
-    run.go(3.0 - run.world.now / 1e6)
+    run = stalled(2.0)
     first = run.call("transfer", A, C, 100, at="s0-0")
     run.go(0.1)
     waiting = [run.call("statement", A, at="s0-0"), run.call("transfer", A, A2, 1, at="s0-0")]
@@ -63,6 +70,45 @@ def test_calls_and_queries_wait_for_a_lock_while_the_log_goes_on():
     assert [one.outcome for one in (first, *waiting)] == [None] * 3
     _, seen, second = run.finish(first, *waiting)
     assert (seen.rows, second.reason) == ([(0,)], "overdrawn")
+
+
+def test_a_snapshot_carries_locks_queues_and_debts_to_the_next_leader():
+    run = stalled(4.5, ";restart s0-1 0.9-2.5;crash s0-0 3.6;pause s0-2 3.6-3.7")
+    calls = [run.call("transfer", A, C, amount, at="s0-0") for amount in (1, 2, 4)]
+    run.go(2.5)
+    for name in AT_REST:
+        assert run.world.rows("s0-1", name) == run.world.rows("s0-0", name) != []
+    assert [type(one) for one in run.finish(*calls)] == [Ok] * 3
+    assert run.ask("total", {C}, at="s0-1") == [(107,)]
+
+
+def test_a_pause_is_confirmed_only_without_locks_and_turns_calls_away():
+    run = stalled(1.8)
+    world, first = run.world, run.call("transfer", A, C, 7, at="s0-0")
+    run.go(0.1)
+    world.insert("s0-1", "serving.pause", [("stop", "backup", 60.0)])
+    run.go(0.3)
+    late = run.call("deposit", A2, 1, at="s0-0")
+    assert not world.outputs("s0-1", "serving.resting")
+    run.go(5, lambda: world.outputs("s0-1", "serving.resting"))
+    assert dict(world.rows("s0-1", "balance")) == {A: 93, A2: 100}
+    assert run.ask("statement", A2, at="s0-0") == [(100,)]
+    assert late.attempts.problem == "a backup is being made"
+    world.insert("s0-1", "serving.pause", [("go", "backup", 0.0)])
+    assert [type(one) for one in run.finish(first, late)] == [Ok] * 2
+
+
+@pytest.mark.campaign
+def test_a_full_queue_turns_new_calls_away():
+    run = stalled(2.5)
+    first = run.call("transfer", A, C, 7, at="s0-0")
+    run.go(0.1)
+    calls = [run.call("deposit", A, 1, at="s0-0") for _ in range(1005)]
+    run.go(1.0)
+    assert len(run.rows("serving.parked")) == 1000
+    assert sum("1,000 calls wait" in one.attempts.problem for one in calls) == 5
+    run.finish(first, *calls)
+    assert run.ask("statement", A) == [(1098,)]
 
 
 def crashes(seed):
@@ -82,7 +128,7 @@ def test_the_total_never_changes_while_a_replica_of_each_group_dies(seed):
     rates = parse_rates("loss=0.03,duplicate=0.05")
     run = opened(Run(Bank, 3, crashes(seed), seed, rates))
     transfers, totals = [], []
-    while run.world.now < 5_000_000:
+    while run.world.now < 5 * SECOND:
         source, target = run.chance.sample(ALL, 2)
         amount = run.chance.randint(1, 70)
         transfers.append((source, target, amount, run.call("transfer", source, target, amount)))

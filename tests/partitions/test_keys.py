@@ -1,0 +1,102 @@
+"""Which services can be partitioned, and what their plans say."""
+
+import re
+
+import pytest
+
+
+from bloomish import ProgramError, compile, partition
+from bloomish.analysis.report.service import text
+from bloomish.analysis.services.partitioned import explained
+from bloomish.ir.service import Written
+from bloomish.programs.services.tpcc import Wholesale
+from bloomish.targets.load import load as load_target
+from tests.partitions.library import Library
+
+HEAD = """
+from bloomish import *
+from bloomish import _
+a, b, n, m, x = variables("a b n m x")
+class S(Service):
+    partition(by="user", groups=2)
+    cash = counter(user=str)
+    friends = table(user=str, other=str)
+    limit = table(most=int)
+    bad = invariant(what=str)
+    view = scratch(one=str, two=str)
+    total = scratch(user=str, amount=int)
+    do = operation(user=str, anything=Any, number=int)
+    tick = timer(user=str)
+"""
+
+
+def load(rules, tmp_path):
+    (tmp_path / "s.py").write_text(HEAD + "".join(f"    {one}\n" for one in rules.split("; ")))
+    return load_target(str(tmp_path / "s.py"))
+
+
+@pytest.mark.parametrize(
+    ("rules", "why"),
+    [
+        ("cash.add(b, 1) <+ do(a, _, _) & friends(a, b)", "`cash.add_1`.* writes `cash` under"),
+        ("do.refuse('no') <= do(a, _, _) & friends(_, a)", "reads `friends` under"),
+        ("cash.add(a + 'x', 1) <+ do(a, _, _)", "does not follow from the arguments of `do`"),
+        ("do.refuse('no') <= do(_, x, _) & cash(x, _)", "whose type is not str"),
+        (
+            "view(a, b) <= friends(a, b); view(a, x) <= view(a, b) & friends(b, x); "
+            "do.refuse('no') <= do(a, _, _) & view(a, a)",
+            "`view_2`.* reads `friends`",
+        ),
+        (
+            "total(a, index(n)) <= cash(a, n); do.refuse('no') <= do(a, _, _) & total(a, 0)",
+            "`total_1`.* reads `cash`",
+        ),
+        ("bad(a) <= friends(a, b) & notin(cash(b, _))", "joins `friends` and `cash` under any"),
+        ("bad(a) <= cash(a, n) & limit(m) & (n > m)", "of which only one is split"),
+        ("total('all', sum_(n)) <= cash(_, n); bad(a) <= total(a, 7)", "aggregates over all"),
+        ("view(b, b) <= friends(_, b); bad(a) <= view(a, _)", "`view` do not keep their `user`"),
+        ("bad('none') <= notin(cash(_, _))", "absence of rows in all groups"),
+        ("tick.due(b) <= friends(_, b)", "`tick.due` must keep to one `user`"),
+    ],
+)
+def test_the_rule_that_prevents_partitioning_is_named(rules, why, tmp_path):
+    with pytest.raises(ProgramError) as raised:
+        load(rules, tmp_path)
+    assert "prevents partitioning by `user`" in str(raised.value)
+    assert re.search(why, str(raised.value))
+
+
+@pytest.mark.parametrize(
+    ("rules", "word"),
+    [
+        ("bad(b) <= friends(a, b) & notin(cash(x, _)) & (x == a); cash.add(a, 1) <+ do(a, _, _)", "ordered"),
+        ("bad('limit') <= limit(n) & (n < 0); limit(n) <+ do(_, _, n)", "ordered"),
+        ("cash.add(x, 1) <+ do.id(x)", "ordered"),
+        ("cash.add(when(n > 0, a, 'bank'), n) <+ do(a, _, n)", "commit"),
+        ("cash.add(a, n) <+ do(a, _, _) & limit(n)", "commit"),
+        (
+            "view(a, b) <= friends(a, b); view(a, x) <= view(a, b) & view(a, x) & (b < x); "
+            "bad(a) <= view(a, a); friends(a, 'me') <+ do(a, _, _)",
+            "ordered",
+        ),
+    ],
+)
+def test_the_class_follows_from_the_keys(rules, word, tmp_path):
+    (service,) = load(rules, tmp_path).programs
+    assert explained(Written(service.program)).operations[0].word == word
+
+
+def test_tpcc_is_split_by_warehouse_and_orders_need_no_common_key():
+    class ByWarehouse(Wholesale):
+        partition(by="warehouse", groups=4)
+
+    plan = {o.operation.name: o for o in explained(Written(compile(ByWarehouse).program)).operations}
+    assert [name for name, one in plan.items() if one.word == "commit"] == ["add_stock", "new_order"]
+    assert [name for name, one in plan.items() if one.notes] == ["add_item", "add_stock"]
+
+
+def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
+    report = " ".join(text(explained(Written(compile(Library).program))).split())
+    assert "which each call takes for banned, moved; such calls run one after the other" in report
+    assert "a commit may carry all rows of books under `each(moves)[1]`" in report
+    assert report.endswith("3 ordered, 5 commit")
