@@ -58,8 +58,7 @@ class Partitioning:
     def __init__(self, service: Written, span: ir.Span | None = None) -> None:
         assert service.service.partition is not None
         self._service, self.by = service, service.service.partition.by
-        firsts = {name: service.collections[name].columns[0] for name in service.tables}
-        self.split = [n for n, one in firsts.items() if one.name == self.by and service.key_size(n)]
+        self.split = [*filter(service.is_split, service.tables)]
         self._check_type(span or service.program.span)
         self._paths: dict[str, Path | None] = {}
         self.due: dict[str, Path] = {}

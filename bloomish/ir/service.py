@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Literal as OneOf
 
 from bloomish import ir
@@ -66,6 +67,11 @@ class Written:
         columns = self.collections[table].columns
         keys = sum(column.key for column in columns)
         return keys if keys or table in self.counters or self.merges(table) else len(columns)
+
+    def is_split(self, table: str) -> bool:
+        """Return whether `partition` splits a table among the groups."""
+        partition, first = self.service.partition, self.collections[table].columns[0]
+        return partition is not None and first.name == partition.by and self.key_size(table) > 0
 
     def merges(self, table: str) -> bool:
         """Return whether a table has lattice columns."""
@@ -144,3 +150,33 @@ def _binds(body: tuple[ir.Literal, ...], args: tuple[ir.HeadArg, ...]) -> bool:
         return False
     bound = {name for literal in body for way in bindings(literal) for name in way.binds}
     return all(variables_of(arg) <= bound for arg in args)
+
+
+def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield why an upgrade would look for stored rows in the wrong group."""
+    sources = [one.service and one.service.source for one in (old, new)]
+    if sources[0] is None or sources[1] is None:
+        return
+    before, after = Written(sources[0]), Written(sources[1])
+    counts = [
+        one.service.partition.groups if one.service.partition else 0 for one in (before, after)
+    ]
+    if counts[0] != counts[1]:
+        yield (
+            f"the data is split among {counts[0] or 'no'} groups, and this version has "
+            f"{counts[1] or 'none'}\n  help: keep `partition` as it was, or copy the rows into a "
+            "new cluster with calls"
+        )
+        return
+    for name in after.tables:
+        table = after.collections[name]
+        stored = name if name in before.tables else table.was
+        if stored not in before.tables:
+            continue
+        was, first = before.collections[stored].columns[0], table.columns[0]
+        kept = was.name in (first.name, first.was) and was.type == first.type
+        if before.is_split(stored) != after.is_split(name) or (after.is_split(name) and not kept):
+            yield (
+                f"{name} is split by another column than before\n"
+                "  help: keep its first column, and the column that `partition` names"
+            )

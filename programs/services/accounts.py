@@ -6,20 +6,8 @@ accounts, because its keys must follow from its arguments. So `total` is told wh
 """
 
 from bloomish import (
-    Cluster,
-    Service,
-    SetUnion,
-    _,
-    counter,
-    each,
-    invariant,
-    notin,
-    operation,
-    partition,
-    query,
-    sum_,
-    table,
-    variables,
+    Cluster, Service, SetUnion, _, counter, each, invariant, notin, operation, partition, query,
+    sum_, table, variables,
 )
 
 account, amount, names, source, target = variables("account amount names source target")
@@ -42,18 +30,18 @@ class Accounts(Service):
 
     overdrawn(account) <= balance(account, amount) & (amount < 0)
 
-    accounts(account) < +open_account(account)
-    balance.add(account, 0) < +open_account(account)
+    accounts(account) <+ open_account(account)
+    balance.add(account, 0) <+ open_account(account)
 
     deposit.refuse("no such account") <= deposit(account, _) & notin(accounts(account))
     deposit.refuse("not positive") <= deposit(_, amount) & (amount <= 0)
-    balance.add(account, amount) < +deposit(account, amount)
+    balance.add(account, amount) <+ deposit(account, amount)
 
     transfer.refuse("no such account") <= transfer(source, _, _) & notin(accounts(source))
     transfer.refuse("no such account") <= transfer(_, target, _) & notin(accounts(target))
     transfer.refuse("not positive") <= transfer(_, _, amount) & (amount <= 0)
-    balance.add(source, -amount) < +transfer(source, _, amount)
-    balance.add(target, amount) < +transfer(_, target, amount)
+    balance.add(source, -amount) <+ transfer(source, _, amount)
+    balance.add(target, amount) <+ transfer(_, target, amount)
 
     statement.answer(amount) <= statement(account) & balance(account, amount)
     total.answer(sum_(amount)) <= total(names) & each(account, names) & balance(account, amount)

@@ -85,14 +85,14 @@ class RemoteNode(SharedState):
     """A running node, seen by a client."""
 
     def __init__(self, dial: Dial, patience: float) -> None:
-        self._session = Session(dial, patience, self._welcomed)
+        self._session, self._dial = Session(dial, patience, self._welcomed), dial
 
     @cached_property
     def calls(self) -> Caller:
         """The calls of this connection, if the node runs a service."""
         from bloomish.runtime.service.caller import Caller  # most clients never need it
 
-        return Caller(self._session, lambda: self.collections)
+        return Caller(self._session, lambda: self.collections, self._dial)
 
     async def open(self) -> None:
         """Connect, or raise NodeUnavailable."""
@@ -371,6 +371,8 @@ class RemoteNode(SharedState):
     async def close(self) -> None:
         """Close the connection."""
         await self._session.close()
+        if "calls" in vars(self):
+            await self.calls.close()
 
     async def gone(self) -> str:
         """Wait until the connection ends, and return why."""

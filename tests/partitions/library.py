@@ -44,6 +44,7 @@ def remind(key: str, shelf: str, to: str) -> str:
     return f"{shelf} reminds {to}"
 
 
+# fmt: off
 class Library(Service):
     partition(by="shelf", groups=2)
 

@@ -82,20 +82,20 @@ def test_a_snapshot_carries_locks_queues_and_debts_to_the_next_leader():
     assert run.ask("total", {C}, at="s0-1") == [(107,)]
 
 
-def test_a_pause_is_confirmed_only_without_locks_and_turns_calls_away():
+def test_a_pause_lets_commits_end_and_turns_new_calls_away():
     run = stalled(1.8)
     world, first = run.world, run.call("transfer", A, C, 7, at="s0-0")
     run.go(0.1)
     world.insert("s0-1", "serving.pause", [("stop", "backup", 60.0)])
     run.go(0.3)
     late = run.call("deposit", A2, 1, at="s0-0")
-    assert not world.outputs("s0-1", "serving.resting")
-    run.go(5, lambda: world.outputs("s0-1", "serving.resting"))
+    assert [type(one) for one in run.finish(first)] == [Ok]
+    run.go(0.2)
     assert dict(world.rows("s0-1", "balance")) == {A: 93, A2: 100}
     assert run.ask("statement", A2, at="s0-0") == [(100,)]
     assert late.attempts.problem == "a backup is being made"
     world.insert("s0-1", "serving.pause", [("go", "backup", 0.0)])
-    assert [type(one) for one in run.finish(first, late)] == [Ok] * 2
+    assert [type(one) for one in run.finish(late)] == [Ok]
 
 
 @pytest.mark.campaign

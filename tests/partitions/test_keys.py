@@ -4,7 +4,6 @@ import re
 
 import pytest
 
-
 from bloomish import ProgramError, compile, partition
 from bloomish.analysis.report.service import text
 from bloomish.analysis.services.partitioned import explained
@@ -16,6 +15,7 @@ from tests.partitions.library import Library
 HEAD = """
 from bloomish import *
 from bloomish import _
+from typing import Any
 a, b, n, m, x = variables("a b n m x")
 class S(Service):
     partition(by="user", groups=2)
@@ -69,7 +69,10 @@ def test_the_rule_that_prevents_partitioning_is_named(rules, why, tmp_path):
 @pytest.mark.parametrize(
     ("rules", "word"),
     [
-        ("bad(b) <= friends(a, b) & notin(cash(x, _)) & (x == a); cash.add(a, 1) <+ do(a, _, _)", "ordered"),
+        (
+            "bad(b) <= friends(a, b) & notin(cash(x, _)) & (x == a); cash.add(a, 1) <+ do(a, _, _)",
+            "ordered",
+        ),
         ("bad('limit') <= limit(n) & (n < 0); limit(n) <+ do(_, _, n)", "ordered"),
         ("cash.add(x, 1) <+ do.id(x)", "ordered"),
         ("cash.add(when(n > 0, a, 'bank'), n) <+ do(a, _, n)", "commit"),
@@ -90,8 +93,13 @@ def test_tpcc_is_split_by_warehouse_and_orders_need_no_common_key():
     class ByWarehouse(Wholesale):
         partition(by="warehouse", groups=4)
 
-    plan = {o.operation.name: o for o in explained(Written(compile(ByWarehouse).program)).operations}
-    assert [name for name, one in plan.items() if one.word == "commit"] == ["add_stock", "new_order"]
+    plan = {
+        o.operation.name: o for o in explained(Written(compile(ByWarehouse).program)).operations
+    }
+    assert [name for name, one in plan.items() if one.word == "commit"] == [
+        "add_stock",
+        "new_order",
+    ]
     assert [name for name, one in plan.items() if one.notes] == ["add_item", "add_stock"]
 
 

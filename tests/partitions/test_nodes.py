@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import AsyncExitStack
+from functools import wraps
 from pathlib import Path
 
 import pytest
@@ -25,12 +26,17 @@ def cluster_file(folder, ports, source=SOURCE):
     return folder / "cluster.toml"
 
 
+def in_a_loop(test):
+    return wraps(test)(lambda tmp_path: asyncio.run(test(tmp_path)))
+
+
 async def until(holds):
     async with asyncio.timeout(60):
         while not await holds():
             await asyncio.sleep(0.05)
 
 
+@in_a_loop
 async def test_clients_go_straight_to_a_group_and_timers_and_tasks_run_there(tmp_path):
     file = cluster_file(tmp_path, free_ports(2))
     async with AsyncExitStack() as stack:
@@ -70,6 +76,7 @@ async def test_clients_go_straight_to_a_group_and_timers_and_tasks_run_there(tmp
 
 
 @pytest.mark.campaign
+@in_a_loop
 async def test_a_group_is_upgraded_only_when_it_has_no_lock(tmp_path):
     ports, data = free_ports(2), tmp_path / "data"
     old = cluster_file(tmp_path / "old", ports)

@@ -23,7 +23,9 @@ def compared(service, calls, tables):
         call = run.call(name, *values)
         (got,) = run.finish(call)
         types = machine.schemas[name]
-        wanted = machine.run(state, Call(name, types.row(call.attempts.arguments), call.attempts.id))
+        wanted = machine.run(
+            state, Call(name, types.row(call.attempts.arguments), call.attempts.id)
+        )
         assert KINDS[type(got)] == wanted.kind, (name, values, got)
         if isinstance(got, Failed):
             assert "division by zero" in wanted.reason and "division by zero" in got.message
@@ -53,7 +55,8 @@ def library_calls(chance):
         yield "compare", shelf(), chance.choice((None, shelf(), shelf())), chance.randint(0, 3)
         yield "share", shelf(), shelf(), chance.choice("abcdefgh")
         yield chance.choice([("both", shelf(), shelf()), ("listed", shelf())])
-    yield "ban", 2
+    yield from (("ban", book) for book in range(4))
+    yield from (("send", one, [(book, B) for book in range(4)]) for one in (A, B2))
 
 
 @pytest.mark.parametrize(

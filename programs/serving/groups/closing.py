@@ -9,20 +9,8 @@ Either ends with its epoch. Queries of one key go on.
 """
 
 from bloomish import (
-    Any,
-    Key,
-    Max,
-    _,
-    as_record,
-    here,
-    input,
-    notin,
-    now,
-    output,
-    protocol,
-    scratch,
-    table,
-    variables,
+    Any, Key, Max, _, as_record, here, input, notin, now, protocol, scratch, table, variables,
+    when,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
@@ -31,8 +19,8 @@ from bloomish.programs.serving.groups.debts import Debts
 from bloomish.programs.serving.groups.records import CLOSE, Closing
 from bloomish.programs.serving.records import Command
 
-closing, command, configuration, epoch, me, name, offset, replica, request = variables(
-    "closing command configuration epoch me name offset replica request"
+closing, command, configuration, epoch, me, name, offset, replica = variables(
+    "closing command configuration epoch me name offset replica"
 )
 seconds, time, until = variables("seconds time until")
 
@@ -45,7 +33,7 @@ class Closings(Debts):
 
     locks = table(key=Key(Any), id=str, durable=True)
     closings = table(name=Key(str), epoch=int, until=float, durable=True)
-    emptied = table(epoch=Max(int), durable=True)  # it was closed for an upgrade, and had no lock
+    emptied = table(epoch=Max(int), durable=True)   # it was closed for an upgrade, and had no lock
 
     this_epoch = scratch(epoch=int)
     closing_now = scratch(closing=Closing)
@@ -54,20 +42,16 @@ class Closings(Debts):
 
     this_epoch(configuration.epoch) <= Base.current(configuration)
     closing_now(closing) <= (
-        Base.commands(command, _)
-        & (command.kind == CLOSE)
-        & (closing == as_record(command.body, Closing))
-        & this_epoch(closing.epoch)
+        Base.commands(command, _) & (command.kind == CLOSE)
+        & (closing == as_record(command.body, Closing)) & this_epoch(closing.epoch)
     )
-    closings(closing.name, closing.epoch, closing.until) < +-closing_now(closing)
-    emptied(closing.epoch) < +closing_now(closing) & (closing.name == UPGRADE) & notin(locks(_, _))
+    closings(closing.name, closing.epoch, closing.until) <+- closing_now(closing)
+    emptied(closing.epoch) <+ closing_now(closing) & (closing.name == UPGRADE) & notin(locks(_, _))
     shut(name) <= (
         Base.logged.now(time) & closings(name, epoch, until) & this_epoch(epoch) & (time < until)
     )
-    closings(name, epoch, until) < -(
-        closings(name, epoch, until)
-        & Base.order.turn(_, _, _, _, _)
-        & Base.after(_)
+    closings(name, epoch, until) <- (
+        closings(name, epoch, until) & Base.order.turn(_, _, _, _, _) & Base.after(_)
         & notin(shut(name))
     )
 
@@ -82,62 +66,24 @@ class Closings(Debts):
     unwilling = scratch(yes=bool)
 
     unwilling(True) <= (
-        Base.order.log.newest(_, name)
-        & Base.order.log.members(replica)
+        Base.order.log.newest(_, name) & Base.order.log.members(replica)
         & notin(Base.order.log.consents(replica, name))
     )
     wished(Closing(UPGRADE, epoch, NEVER)) <= (
-        Base.order.log.detector.beat(_)
-        & Base.order.log.detector.leader(here)
-        & Base.order.log.newest(_, name)
-        & notin(Base.order.log.in_use(name))
-        & notin(unwilling(_))
-        & this_epoch(epoch)
-        & notin(emptied(epoch))
-        & Clocks.hears_majority(_)
+        Base.order.log.detector.beat(_) & Base.order.log.detector.leader(here)
+        & Base.order.log.newest(_, name) & notin(Base.order.log.in_use(name)) & notin(unwilling(_))
+        & this_epoch(epoch) & notin(emptied(epoch)) & Clocks.hears_majority(_)
     )
     Base.order.log.lacking(here) <= this_epoch(epoch) & notin(emptied(epoch))
-    Draining.reopen(here, epoch) < ~(
-        Base.order.log.detector.beat(_)
-        & Base.order.log.detector.leader(here)
-        & unwilling(_)
-        & this_epoch(epoch)
-        & closings(UPGRADE, epoch, _)
+    Draining.reopen(here, epoch) <~ (
+        Base.order.log.detector.beat(_) & Base.order.log.detector.leader(here) & unwilling(_)
+        & this_epoch(epoch) & closings(UPGRADE, epoch, _)
     )
 
     # --- a pause. The same name with 0 seconds ends it
 
     pause = input(request=str, name=str, seconds=float)
-    resting = output(request=str)
 
-    pausing = table(request=str, name=str, until=float)
-    asked_to_pause = scratch(request=str, name=str, until=float)
-    at_rest = scratch(request=str)
-
-    asked_to_pause(request, name, now() + offset + seconds) <= (
-        pause(request, name, seconds)
-        & (seconds > 0.0)
-        & (name != UPGRADE)
-        & Clocks.correction(offset)
-    )
-    wished(Closing(name, epoch, until)) <= asked_to_pause(_, name, until) & this_epoch(epoch)
-    wished(Closing(name, epoch, 0.0)) <= (
-        pause(_, name, seconds) & (seconds <= 0.0) & (name != UPGRADE) & this_epoch(epoch)
-    )
-    pausing < +asked_to_pause
-    at_rest(request) <= (
-        Base.order.log.detector.beat(_)
-        & pausing(request, name, until)
-        & closings(name, _, until)
-        & notin(locks(_, _))
-        & notin(Base.order.busy(_))
-    )
-    resting(request) <= at_rest(request)
-    resting(request) <= pause(request, _, seconds) & (seconds <= 0.0)
-    pausing(request, name, until) < -at_rest(request) & pausing(request, name, until)
-    pausing(request, name, until) < -(
-        Base.order.log.detector.beat(_)
-        & pausing(request, name, until)
-        & Clocks.correction(offset)
-        & (until < now() + offset)
+    wished(Closing(name, epoch, when(seconds > 0.0, now() + offset + seconds, 0.0))) <= (
+        pause(_, name, seconds) & (name != UPGRADE) & Clocks.correction(offset) & this_epoch(epoch)
     )

@@ -15,21 +15,8 @@ from group to group is a debt. So no single node has a part that another one cou
 from typing import Any
 
 from bloomish import (
-    Address,
-    _,
-    as_record,
-    channel,
-    collect,
-    const,
-    each,
-    either,
-    field,
-    function,
-    min_,
-    notin,
-    scratch,
-    table,
-    variables,
+    Address, _, as_record, channel, collect, const, each, either, field, function, min_, notin,
+    scratch, table, variables,
 )
 from bloomish.programs.log.ordering import node_of
 from bloomish.programs.log.rounds import size_of
@@ -90,8 +77,7 @@ class Commits(Locks):
         proceeding(id_, commit, runs) & notin(onward(id_, _)) & runner(id_, me) & Contacts.group(me)
     )
     executing(commit.call.id, commit, runs) <= (
-        Base.commands(command, runs)
-        & (command.kind == RUN)
+        Base.commands(command, runs) & (command.kind == RUN)
         & (commit == as_record(command.body, Commit))
     )
     locking(id_, commit) <= proceeding(id_, commit, _) & notin(executing(id_, _, _))
@@ -117,7 +103,7 @@ class Commits(Locks):
     passing(id_, Commit(commit.call, commit.sender, commit.clock, locked, rows)) <= (
         locking(id_, commit) & locked_in(id_, locked) & laden(id_, rows) & notin(overloaded(id_))
     )
-    Closings.locks(key, id_) < +passing(id_, _) & Locks.own_keys(id_, key)
+    Closings.locks(key, id_) <+ passing(id_, _) & Locks.own_keys(id_, key)
     Debts.owing(other, VISIT, commit) <= passing(id_, commit) & onward(id_, other)
     Debts.owing(other, RUN, commit) <= (
         passing(id_, commit) & notin(onward(id_, _)) & runner(id_, other)
@@ -136,14 +122,11 @@ class Commits(Locks):
         executing(id_, commit, True)
     )
     aimed(id_, group_of_key(field(write, 2, Any), number), write) <= (
-        Base.logged.write(id_, write)
-        & Base.logged.succeeded(id_)
-        & split(field(write, 0, str))
+        Base.logged.write(id_, write) & Base.logged.succeeded(id_) & split(field(write, 0, str))
         & Contacts.group_count(number)
     )
     aimed(id_, 0, write) <= (
-        Base.logged.write(id_, write)
-        & Base.logged.succeeded(id_)
+        Base.logged.write(id_, write) & Base.logged.succeeded(id_)
         & notin(split(field(write, 0, str)))
     )
     shipped(id_, other, collect(write)) <= aimed(id_, other, write)
@@ -151,9 +134,7 @@ class Commits(Locks):
         shipped(id_, other, writes) & notin(Contacts.group(other)) & too_large_to_carry(writes)
     )
     oversized(id_) <= (
-        executing(id_, _, True)
-        & Base.logged.result(id_, result)
-        & (result.rows != ())
+        executing(id_, _, True) & Base.logged.result(id_, result) & (result.rows != ())
         & too_large_to_carry(result)
     )
 
@@ -184,25 +165,21 @@ class Commits(Locks):
     share(id_, other, ()) <= concerned(id_, other) & oversized(id_)
     share(id_, other, ()) <= concerned(id_, other) & notin(shipped(id_, other, _))
     endings(other, Ending(call, commit.sender, commit.clock, first, result, writes)) <= (
-        outcome(id_, commit, result)
-        & answerer(id_, first)
-        & share(id_, other, writes)
+        outcome(id_, commit, result) & answerer(id_, first) & share(id_, other, writes)
         & (call == Call(id_, commit.call.operation, (), commit.call.given, False))
     )
     Debts.owing(other, FINISH, ending) <= endings(other, ending) & notin(Contacts.group(other))
     finishing(ending.call.id, ending) <= endings(me, ending) & Contacts.group(me)
     finishing(ending.call.id, ending) <= (
-        Base.commands(command, _)
-        & (command.kind == FINISH)
+        Base.commands(command, _) & (command.kind == FINISH)
         & (ending == as_record(command.body, Ending))
     )
     Base.bundled(1, write) <= finishing(_, ending) & each(write, ending.writes)
-    Closings.locks(key, id_) < -finishing(id_, _) & Closings.locks(key, id_)
+    Closings.locks(key, id_) <- finishing(id_, _) & Closings.locks(key, id_)
 
     # The keys of these commands are locked, so no other command of their turn can have them.
     Base.order.touched(command, (call.id,)) <= (
-        Base.order.entering(_, command)
-        & (kind == as_record(command, Command).kind)
+        Base.order.entering(_, command) & (kind == as_record(command, Command).kind)
         & either(kind == RUN, kind == FINISH)
         & (call == field(as_record(command, Command).body, 0, Call))
     )
@@ -210,10 +187,8 @@ class Commits(Locks):
     # --- 4. remember. The group where the row of a task is due must know that it has run
 
     Base.recorded(id_, ending.result, ending.call.given, False) <= (
-        finishing(id_, ending)
-        & Base.operations(ending.call.operation, kind, _)
-        & Contacts.group(me)
-        & either(kind == "task", (kind == "operation") & (ending.first == me))
+        finishing(id_, ending) & Base.operations(ending.call.operation, kind, _)
+        & Contacts.group(me) & either(kind == "task", (kind == "operation") & (ending.first == me))
         & either(ending.result.outcome == OK, ending.result.outcome == REFUSED)
         & notin(Base.answers(id_, _, _, _, _))
     )
@@ -226,19 +201,16 @@ class Commits(Locks):
     staying(id_) <= Locks.blocked(id_)
     staying(id_) <= passing(id_, _)
     still_waiting(id_) <= (
-        staying(id_)
-        & Requests.returned(id_)
-        & Locks.callers(id_, _, call)
+        staying(id_) & Requests.returned(id_) & Locks.callers(id_, _, call)
         & notin(Base.operations(call.operation, "timer", _))
     )
-    Requests.submitted(id_, clock) < +still_waiting(id_) & Requests.submitted(id_, clock)
-    Requests.askers(request, id_, since) < +(
+    Requests.submitted(id_, clock) <+ still_waiting(id_) & Requests.submitted(id_, clock)
+    Requests.askers(request, id_, since) <+ (
         still_waiting(id_) & Requests.waiting(request, id_, since)
     )
     Requests.internal(request) <= still_waiting(id_) & Requests.waiting(request, id_, _)
     Requests.returned(id_) <= (
-        finishing(id_, ending)
-        & Base.order.sender(ending.sender)
+        finishing(id_, ending) & Base.order.sender(ending.sender)
         & Requests.submitted(id_, ending.clock)
     )
 
@@ -251,14 +223,12 @@ class Commits(Locks):
     messages = scratch(id=str, message=str)
 
     blamed(id_, commit.sender, message) <= (
-        Base.order.blame(rank, message)
-        & Base.order.candidate(rank, _, command)
-        & executing(id_, commit, False)
-        & (as_record(command, Command).body == commit)
+        Base.order.blame(rank, message) & Base.order.candidate(rank, _, command)
+        & executing(id_, commit, False) & (as_record(command, Command).body == commit)
     )
-    cause(node_of(sender), id_, message) < ~blamed(id_, sender, message)
+    cause(node_of(sender), id_, message) <~ blamed(id_, sender, message)
     causes(id_, message) <= cause(_, id_, message) & Requests.submitted(id_, _)
-    causes(id_, message) < -causes(id_, message) & notin(Requests.submitted(id_, _))
+    causes(id_, message) <- causes(id_, message) & notin(Requests.submitted(id_, _))
     messages(id_, message) <= blamed(id_, _, message)
     messages(id_, message) <= (
         finishing(id_, ending) & (ending.result.outcome == FAILED) & causes(id_, message)

@@ -4,22 +4,8 @@ All of this is only a hint. Any member of a group takes a message, and passes it
 """
 
 from bloomish import (
-    Address,
-    Key,
-    Max,
-    _,
-    argmin,
-    as_record,
-    channel,
-    const,
-    each,
-    here,
-    min_,
-    notin,
-    now,
-    scratch,
-    table,
-    variables,
+    Address, Key, Max, _, argmin, as_record, channel, const, each, here, min_, notin, now, scratch,
+    table, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.records import Configuration, Member
@@ -37,7 +23,7 @@ class Contacts(Serving):
     """Compiled rules derive `declared` from the rosters of the groups."""
 
     groups = const(number=Key(int), role=Address)
-    group = const(number=int)  # that of this replica
+    group = const(number=int)                       # that of this replica
     group_count = const(groups=int)
     declared = scratch(group=int, node=Address)
 
@@ -52,21 +38,17 @@ class Contacts(Serving):
         announced(other, configuration)
         & each(member, as_record(configuration, Configuration).members)
     )
-    announcement(node, me, configuration) < ~(
-        Base.order.log.detector.beat(number)
-        & (number % ANNOUNCE_BEATS == 0)
-        & Base.order.log.detector.leader(here)
-        & Base.current(configuration)
-        & (configuration.epoch > 1)
-        & group(me)
-        & nodes(_, node)
+    announcement(node, me, configuration) <~ (
+        Base.order.log.detector.beat(number) & (number % ANNOUNCE_BEATS == 0)
+        & Base.order.log.detector.leader(here) & Base.current(configuration)
+        & (configuration.epoch > 1) & group(me) & nodes(_, node)
     )
     announced(other, configuration) <= announcement(_, other, configuration)
 
     # --- one of them
 
-    answering = scratch(node=Address)  # a node of another group hears from this one
-    missed = scratch(node=Address)  # it has not answered in time
+    answering = scratch(node=Address)               # a node of another group hears from this one
+    missed = scratch(node=Address)                  # it has not answered in time
     led_by = channel(to=Address, group=int, leader=Address)
     contact = scratch(group=int, node=Address)
 
@@ -75,10 +57,10 @@ class Contacts(Serving):
     last_missed = scratch(group=int, node=Address, time=float)
     best_guess = scratch(group=int, node=Address)
 
-    led_by(node, me, leader) < ~answering(node) & group(me) & Base.order.log.detector.leader(leader)
-    leaders(other, min_(node)) < +-led_by(_, other, node) & nodes(other, node)
-    leaders(other, node) < -missed(node) & leaders(other, node)
-    misses(node, now()) < +missed(node)
+    led_by(node, me, leader) <~ answering(node) & group(me) & Base.order.log.detector.leader(leader)
+    leaders(other, min_(node)) <+- led_by(_, other, node) & nodes(other, node)
+    leaders(other, node) <- missed(node) & leaders(other, node)
+    misses(node, now()) <+ missed(node)
 
     last_missed(other, node, time) <= nodes(other, node) & misses(node, time)
     last_missed(other, node, 0.0) <= nodes(other, node) & notin(misses(node, _))

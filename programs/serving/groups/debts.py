@@ -8,23 +8,8 @@ Debts need no order: a commit makes its next one only when the last one is logge
 """
 
 from bloomish import (
-    Address,
-    Any,
-    Key,
-    Max,
-    _,
-    as_record,
-    channel,
-    collect,
-    each,
-    field,
-    here,
-    index,
-    min_,
-    notin,
-    scratch,
-    table,
-    variables,
+    Address, Any, Key, Max, _, as_record, channel, collect, each, field, here, index, min_, notin,
+    scratch, table, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.groups.contacts import Contacts
@@ -61,22 +46,15 @@ class Debts(Contacts):
     unpaid(other, number) <= debt_numbers(other, number)
     oldest_debt(other, min_(number)) <= unpaid(other, number)
     incurred(other, number + rank, low, Command(kind, name, session, time, body)) <= (
-        ranked_debts(rank, other, kind, body)
-        & debt_numbers(other, number)
-        & oldest_debt(other, low)
-        & Base.version(name)
-        & Contacts.group(me)
-        & Contacts.groups(me, session)
-        & Base.logged.now(time)
+        ranked_debts(rank, other, kind, body) & debt_numbers(other, number)
+        & oldest_debt(other, low) & Base.version(name) & Contacts.group(me)
+        & Contacts.groups(me, session) & Base.logged.now(time)
     )
-    debts < +incurred
-    debt_numbers(other, number + 1) < +incurred(other, number, _, _)
-    debts(other, number, low, body) < -(
-        Base.commands(command, _)
-        & (command.kind == PAID)
-        & each(entry, command.body)
-        & (other == field(entry, 0, int))
-        & (number == field(entry, 1, int))
+    debts <+ incurred
+    debt_numbers(other, number + 1) <+ incurred(other, number, _, _)
+    debts(other, number, low, body) <- (
+        Base.commands(command, _) & (command.kind == PAID) & each(entry, command.body)
+        & (other == field(entry, 0, int)) & (number == field(entry, 1, int))
         & debts(other, number, low, body)
     )
 
@@ -86,33 +64,26 @@ class Debts(Contacts):
     receipt = channel(to=Address, group=int, number=int)
 
     receipts = table(group=int, number=int)
-    marks = table(group=Key(int), number=int)  # `debt_numbers` at the last repetition
+    marks = table(group=Key(int), number=int)       # `debt_numbers` at the last repetition
     repeating = scratch(yes=bool)
     resending = scratch(group=int, number=int, low=int, command=Command)
 
-    debt(node, here, number, low, command) < ~(
-        incurred(other, number, low, command)
-        & Base.order.log.detector.leader(here)
+    debt(node, here, number, low, command) <~ (
+        incurred(other, number, low, command) & Base.order.log.detector.leader(here)
         & Contacts.contact(other, node)
     )
     repeating(True) <= (
-        Base.order.log.detector.beat(number)
-        & (number % LEADER_BEATS == 0)
+        Base.order.log.detector.beat(number) & (number % LEADER_BEATS == 0)
         & Base.order.log.detector.leader(here)
     )
     repeating(True) <= Base.order.log.detector.beat(number) & (number % FOLLOWER_BEATS == 0)
-    marks(other, number) < +-repeating(_) & debt_numbers(other, number)
+    marks(other, number) <+- repeating(_) & debt_numbers(other, number)
     resending(other, number, low, command) <= (
-        repeating(_)
-        & marks(other, mark)
-        & oldest_debt(other, first)
-        & (first < mark)
-        & debts(other, number, low, command)
-        & (number < mark)
-        & (number < first + WINDOW)
+        repeating(_) & marks(other, mark) & oldest_debt(other, first) & (first < mark)
+        & debts(other, number, low, command) & (number < mark) & (number < first + WINDOW)
         & notin(receipts(other, number))
     )
-    debt(node, here, number, low, command) < ~(
+    debt(node, here, number, low, command) <~ (
         resending(other, number, low, command) & Contacts.nodes(other, node)
     )
     Contacts.missed(node) <= resending(other, _, _, _) & Contacts.contact(other, node)
@@ -122,12 +93,12 @@ class Debts(Contacts):
     unreported = table(group=int, number=int)
     reporting = scratch(pairs=Any)
 
-    receipts(other, number) < +receipt(_, other, number) & debts(other, number, _, _)
-    receipts(other, number) < -receipts(other, number) & notin(debts(other, number, _, _))
-    unreported(other, number) < +(
+    receipts(other, number) <+ receipt(_, other, number) & debts(other, number, _, _)
+    receipts(other, number) <- receipts(other, number) & notin(debts(other, number, _, _))
+    unreported(other, number) <+ (
         receipt(_, other, number) & debts(other, number, _, _) & notin(receipts(other, number))
     )
-    unreported(other, number) < -Base.order.log.detector.beat(_) & unreported(other, number)
+    unreported(other, number) <- Base.order.log.detector.beat(_) & unreported(other, number)
     reporting(collect((other, number))) <= (
         Base.order.log.detector.beat(_) & unreported(other, number)
     )
@@ -150,7 +121,7 @@ class Debts(Contacts):
 
     presented(number, low, command) <= debt(_, _, number, low, command)
     presented(number, low, command) <= passed_debt(_, number, low, command)
-    claims(command.sender, number, node) < +debt(_, node, number, _, command)
+    claims(command.sender, number, node) <+ debt(_, node, number, _, command)
     checked(command.sender, number) <= presented(number, _, command)
     checked(session, number) <= Base.order.log.detector.beat(_) & claims(session, number, _)
     is_logged(session, number) <= checked(session, number) & Base.order.seen(session, number)
@@ -160,18 +131,15 @@ class Debts(Contacts):
 
     Base.order.own(session) <= Contacts.groups(_, session)
     Base.order.incoming(command.sender, number, low, command) <= (
-        presented(number, low, command)
-        & Base.order.log.detector.leader(here)
+        presented(number, low, command) & Base.order.log.detector.leader(here)
         & notin(is_logged(command.sender, number))
     )
-    passed_debt(leader, number, low, command) < ~(
-        debt(_, _, number, low, command)
-        & Base.order.log.detector.leader(leader)
-        & (leader != here)
-        & notin(is_logged(command.sender, number))
+    passed_debt(leader, number, low, command) <~ (
+        debt(_, _, number, low, command) & Base.order.log.detector.leader(leader)
+        & (leader != here) & notin(is_logged(command.sender, number))
     )
 
     honoured(session, number, node) <= is_logged(session, number) & claims(session, number, node)
-    receipt(node, me, number) < ~honoured(_, number, node) & Contacts.group(me)
-    claims < -honoured
+    receipt(node, me, number) <~ honoured(_, number, node) & Contacts.group(me)
+    claims <- honoured
     Contacts.answering(node) <= honoured(_, _, node)

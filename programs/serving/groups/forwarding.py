@@ -6,20 +6,7 @@ and every query passes a log.
 """
 
 from bloomish import (
-    Address,
-    Any,
-    Key,
-    _,
-    channel,
-    const,
-    formatted,
-    here,
-    min_,
-    notin,
-    now,
-    scratch,
-    table,
-    use,
+    Address, Any, Key, _, channel, const, formatted, here, min_, notin, now, scratch, table, use,
     variables,
 )
 from bloomish.programs.serving.base import Base
@@ -43,7 +30,7 @@ class Forwarding(Contacts):
     """Compiled rules derive `requested` from the inputs."""
 
     requested = scratch(request=str, call=Call)
-    routes = const(operation=str, steps=Any)  # for clients: `runtime/service/routes.py`
+    routes = const(operation=str, steps=Any)        # for clients: `runtime/service/routes.py`
     route = use(Keys)
 
     forward = channel(to=Address, node=Address, request=str, version=str, call=Call)
@@ -85,32 +72,29 @@ class Forwarding(Contacts):
     forwarding(request, min_(node)) <= (
         abroad(request, other) & Contacts.contact(other, node) & notin(forwarded(request, _, _))
     )
-    forward(node, here, request, name, call) < ~(
+    forward(node, here, request, name, call) <~ (
         forwarding(request, node) & requested(request, call) & Base.version(name)
     )
-    forwarded(request, node, now()) < +forwarding(request, node)
+    forwarded(request, node, now()) <+ forwarding(request, node)
     Requests.reply(request, min_(result), NO_TOKEN) <= (
         relayed(_, request, result) & forwarded(request, _, _)
     )
-    forwarded(request, node, time) < -relayed(_, request, _) & forwarded(request, node, time)
+    forwarded(request, node, time) <- relayed(_, request, _) & forwarded(request, node, time)
 
-    probe(node, here, request) < ~(
+    probe(node, here, request) <~ (
         Base.order.log.detector.beat(_) & forwarded(request, node, time) & (now() - time > QUIET)
     )
-    forwarded(request, node, now()) < +-(
+    forwarded(request, node, now()) <+- (
         working(_, request) & forwarded(request, node, _) & notin(relayed(_, request, _))
     )
     given_up(request, node) <= (
-        Base.order.log.detector.beat(_)
-        & forwarded(request, node, time)
-        & (abs(now() - time) > SILENT)
-        & notin(working(_, request))
-        & notin(relayed(_, request, _))
+        Base.order.log.detector.beat(_) & forwarded(request, node, time)
+        & (abs(now() - time) > SILENT) & notin(working(_, request)) & notin(relayed(_, request, _))
     )
-    Requests.reply(
-        request, Result(UNKNOWN, formatted("{} does not answer", node), ()), NO_TOKEN
-    ) <= (given_up(request, node))
-    forwarded(request, node, time) < -given_up(request, _) & forwarded(request, node, time)
+    Requests.reply(request, Result(UNKNOWN, formatted("{} is silent", node), ()), NO_TOKEN) <= (
+        given_up(request, node)
+    )
+    forwarded(request, node, time) <- given_up(request, _) & forwarded(request, node, time)
     Contacts.missed(node) <= given_up(_, node)
 
     # --- in the first group. A message that the network repeats must not be a second attempt
@@ -120,27 +104,24 @@ class Forwarding(Contacts):
     welcomed = scratch(guest=str, node=Address, request=str, call=Call)
 
     welcomed(formatted("{} {}", node, request), node, request, call) <= (
-        forward(_, node, request, name, call)
-        & Base.version(name)
+        forward(_, node, request, name, call) & Base.version(name)
         & notin(greeted(node, request, _))
     )
-    relayed(node, request, Result(RETRY, "the nodes run different versions", ())) < ~(
+    relayed(node, request, Result(RETRY, "the nodes run different versions", ())) <~ (
         forward(_, node, request, name, _) & notin(Base.version(name))
     )
     routed(guest, call) <= welcomed(guest, _, _, call)
     guests(guest, node, request) <= welcomed(guest, node, request, _)
-    greeted(node, request, now()) < +welcomed(_, node, request, _)
-    greeted(node, request, time) < -(
-        Base.order.log.detector.beat(number)
-        & (number % 100 == 0)
-        & greeted(node, request, time)
+    greeted(node, request, now()) <+ welcomed(_, node, request, _)
+    greeted(node, request, time) <- (
+        Base.order.log.detector.beat(number) & (number % 100 == 0) & greeted(node, request, time)
         & (now() - time > PATIENCE)
     )
-    relayed(node, request, result) < ~Requests.reply(guest, result, _) & guests(
-        guest, node, request
+    relayed(node, request, result) <~ (
+        Requests.reply(guest, result, _) & guests(guest, node, request)
     )
-    guests(guest, node, request) < -Requests.reply(guest, _, _) & guests(guest, node, request)
-    working(node, request) < ~(
+    guests(guest, node, request) <- Requests.reply(guest, _, _) & guests(guest, node, request)
+    working(node, request) <~ (
         probe(_, node, request) & guests(_, node, request) & Clocks.hears_majority(_)
     )
     Contacts.answering(node) <= welcomed(_, node, _, _)

@@ -8,19 +8,7 @@ circle. Locks never time out.
 """
 
 from bloomish import (
-    Any,
-    Key,
-    _,
-    as_record,
-    const,
-    count,
-    max_,
-    min_,
-    notin,
-    scratch,
-    table,
-    use,
-    variables,
+    Any, Key, _, as_record, const, count, max_, min_, notin, scratch, table, use, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.groups.closing import UPGRADE, Closings
@@ -43,7 +31,7 @@ LONGEST_QUEUE = 1000
 class Locks(Closings):
     """The calls in `going` have their keys. Those that are `commits` do not run in `Base`."""
 
-    spread = const(operation=str)  # its keys may be in other groups
+    spread = const(operation=str)                   # its keys may be in other groups
     claimed = use(Keys)
 
     queue = table(key=Any, position=int, id=str, durable=True)
@@ -58,22 +46,16 @@ class Locks(Closings):
     own_keys = scratch(id=str, key=Any)
     stops = scratch(id=str, first=int, last=int)
     commits = scratch(id=str)
-    astray = scratch(id=str, first=int)  # a timer is called where its row is due
+    astray = scratch(id=str, first=int)             # a timer is called where its row is due
 
     callers(call.id, command, call) <= (
-        Base.commands(command, True)
-        & (command.kind == CALL)
-        & Base.version(command.version)
-        & (body == as_record(command.body, Ordered))
-        & (call == body.call)
-        & (call.operation != BARRIER)
-        & Base.horizon(least)
-        & (body.looked >= least)
+        Base.commands(command, True) & (command.kind == CALL) & Base.version(command.version)
+        & (body == as_record(command.body, Ordered)) & (call == body.call)
+        & (call.operation != BARRIER) & Base.horizon(least) & (body.looked >= least)
         & notin(Base.answers(call.id, _, _, _, _))
     )
     visitors(commit.call.id, command, commit, runs) <= (
-        Base.commands(command, runs)
-        & (command.kind == VISIT)
+        Base.commands(command, runs) & (command.kind == VISIT)
         & (commit == as_record(command.body, Commit))
     )
     claiming <= callers
@@ -82,9 +64,7 @@ class Locks(Closings):
     )
     claimed.call(id_, id_, call.operation, call.arguments) <= claiming(id_, _, call)
     placed(id_, key, group_of_key(key, number)) <= (
-        claimed.call(id_, _, name, _)
-        & spread(name)
-        & claimed.key(id_, key)
+        claimed.call(id_, _, name, _) & spread(name) & claimed.key(id_, key)
         & Contacts.group_count(number)
     )
     own_keys(id_, key) <= claimed.key(id_, key) & notin(placed(id_, key, _))
@@ -113,8 +93,8 @@ class Locks(Closings):
         next_up(_, _, command) & Base.order.log.applied(slot) & notin(Base.order.installed(_, _))
     )
     resumed(position, id_) <= Base.after(_) & next_up(position, id_, _)
-    queue(key, position, id_) < -resumed(position, id_) & queue(key, position, id_)
-    parked(position, id_, number, command) < -(
+    queue(key, position, id_) <- resumed(position, id_) & queue(key, position, id_)
+    parked(position, id_, number, command) <- (
         resumed(position, id_) & parked(position, id_, number, command)
     )
 
@@ -137,25 +117,19 @@ class Locks(Closings):
         visitors(id_, _, _, _) & notin(claiming(id_, _, _))
     )
     turned(id_, f"{LONGEST_QUEUE:,} calls wait for one of its keys") <= (
-        own_keys(id_, key)
-        & lengths(key, number)
-        & (number >= LONGEST_QUEUE)
-        & callers(id_, _, _)
-        & notin(resumed(_, id_))
+        own_keys(id_, key) & lengths(key, number) & (number >= LONGEST_QUEUE)
+        & callers(id_, _, _) & notin(resumed(_, id_))
     )
     blocked(id_) <= (
         own_keys(id_, key) & Closings.locks(key, _) & notin(astray(id_, _)) & notin(turned(id_, _))
     )
     blocked(id_) <= (
-        own_keys(id_, key)
-        & front(key, _)
-        & notin(astray(id_, _))
-        & notin(turned(id_, _))
+        own_keys(id_, key) & front(key, _) & notin(astray(id_, _)) & notin(turned(id_, _))
         & notin(resumed(_, id_))
     )
     queuing(id_, count()) <= blocked(id_) & own_keys(id_, _)
-    queue(key, position, id_) < +blocked(id_) & own_keys(id_, key) & Base.after(position)
-    parked(position, id_, number, command) < +(
+    queue(key, position, id_) <+ blocked(id_) & own_keys(id_, key) & Base.after(position)
+    parked(position, id_, number, command) <+ (
         queuing(id_, number) & claiming(id_, command, _) & Base.after(position)
     )
     going(id_) <= commits(id_) & notin(turned(id_, _)) & notin(blocked(id_))
@@ -166,8 +140,7 @@ class Locks(Closings):
     Base.decided(id_, Result(RETRY, reason, ())) <= turned(id_, reason)
 
     Base.entering(command, call.id, call.operation, call.arguments) <= (
-        Base.order.entering(_, command)
-        & (as_record(command, Command).kind == VISIT)
+        Base.order.entering(_, command) & (as_record(command, Command).kind == VISIT)
         & Base.version(as_record(command, Command).version)
         & (call == as_record(as_record(command, Command).body, Commit).call)
     )
@@ -178,6 +151,6 @@ class Locks(Closings):
     obstacles = table(request=str, key=Any, id=str)
 
     read.call(request, request, call.operation, call.arguments) <= LatestReads.passed(request, call)
-    obstacles(request, key, id_) < +read.key(request, key) & Closings.locks(key, id_)
-    obstacles(request, key, id_) < -obstacles(request, key, id_) & notin(Closings.locks(key, id_))
+    obstacles(request, key, id_) <+ read.key(request, key) & Closings.locks(key, id_)
+    obstacles(request, key, id_) <- obstacles(request, key, id_) & notin(Closings.locks(key, id_))
     Requests.behind(request) <= obstacles(request, key, id_) & Closings.locks(key, id_)
