@@ -51,7 +51,7 @@ class Closings(Debts):
         Base.logged.now(time) & closings(name, epoch, until) & this_epoch(epoch) & (time < until)
     )
     closings(name, epoch, until) <- (
-        closings(name, epoch, until) & Base.order.turn(_, _, _, _, _) & Base.after(_)
+        closings(name, epoch, until) & Base.order.applying(_, _, _, _, _) & Base.after(_)
         & notin(shut(name))
     )
 
