@@ -32,6 +32,7 @@ __all__ = [
     "morphism",
     "Address",
     "BloomishError",
+    "ChangesMissed",
     "Cluster",
     "Default",
     "Failed",
@@ -50,6 +51,7 @@ __all__ = [
     "Service",
     "SessionLost",
     "StartFailed",
+    "TimedOut",
     "Token",
     "Watch",
     "__version__",
@@ -212,6 +214,7 @@ if TYPE_CHECKING:
         Watch,
         connect,
     )
+    from bloomish.runtime.client.errors import ChangesMissed, TimedOut
     from bloomish.runtime.cluster.cluster import launch
     from bloomish.runtime.cluster.launcher import StartFailed
     from bloomish.runtime.node.join import join
@@ -222,6 +225,7 @@ if TYPE_CHECKING:
 
 _TOOLS = {
     "asgi": "bloomish.runtime.api.entry",
+    **dict.fromkeys(["ChangesMissed", "TimedOut"], "bloomish.runtime.client.errors"),
     "check": "bloomish.runtime.simulation.explore.checking",
     "connect": "bloomish.runtime.client.client",
     "coordinate": "bloomish.analysis.coordinate",

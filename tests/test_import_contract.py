@@ -48,6 +48,7 @@ EXCEPTIONS = {
     ("bloomish/__init__.py", "bloomish.analysis.coordinate"),
     ("bloomish/__init__.py", "bloomish.runtime.api.entry"),
     ("bloomish/__init__.py", "bloomish.runtime.client.client"),
+    ("bloomish/__init__.py", "bloomish.runtime.client.errors"),
     ("bloomish/__init__.py", "bloomish.runtime.cluster.cluster"),
     ("bloomish/__init__.py", "bloomish.runtime.cluster.launcher"),
     ("bloomish/__init__.py", "bloomish.runtime.node.join"),

@@ -1,14 +1,15 @@
 """State that the instances of a service share: maps, locks, queues, counters and others.
 
-Each structure is a short program of its own. `Map`, `Lock` and `Queue` need one order for what
-happens, so `--coordinate` puts one log before them. The others never wait, and work on each side of
-a cut network.
+Each structure is a short program of its own. `Map`, `Lock`, `Queue` and `Limiter` need one order
+for what happens, so `--coordinate` puts one log before them. The others never wait, and work on
+each side of a cut network.
 """
 
 from bloomish import Cluster, Program, use
 from bloomish.programs.state.counter import Counter
 from bloomish.programs.state.latest import Latest
 from bloomish.programs.state.leaderboard import Leaderboard
+from bloomish.programs.state.limiter import Limiter
 from bloomish.programs.state.lock import Lock
 from bloomish.programs.state.map import Map
 from bloomish.programs.state.queue import Queue
@@ -19,6 +20,7 @@ class State(Program):
     map = use(Map)
     lock = use(Lock)
     queue = use(Queue)
+    limiter = use(Limiter)
     counter = use(Counter)
     set = use(Set)
     latest = use(Latest)

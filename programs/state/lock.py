@@ -6,7 +6,8 @@ that remembers the greatest token can refuse a holder that does not know yet tha
 lock.
 
 A client asks for its place again and again, while it waits and while it holds the lock. This renews
-its lease. Each time, the answer comes as soon as the client is first.
+its lease. Each time, the answer comes as soon as the client is first. An `attempt` gets a place
+only if that is the first one.
 
 Replicas that hear of two clients in different orders would give the lock to both. So `bloomish
 check` flags the holder, and `--coordinate` gives all replicas one order.
@@ -30,18 +31,25 @@ class Lock(Program):
     replicas = roster("replica")
     leases = use(Leases)
     hold = input(request=str, lock=str, claim=str, owner=str, ttl=float)    # also renews
+    attempt = input(request=str, lock=str, claim=str, owner=str, ttl=float)
     leave = input(request=str, lock=str, claim=str)
     held = output(request=str, token=int)
+    busy = output(request=str)
     left = output(request=str)
     holder = output(lock=str, token=int, owner=str)
 
     enter = channel(to=Address, request=str, lock=str, claim=str, owner=str, ttl=float)
+    knock = channel(
+        to=Address, node=Address, request=str, lock=str, claim=str, owner=str, ttl=float
+    )
     exit = channel(to=Address, node=Address, request=str, lock=str, claim=str)
     expire = channel(to=Address, renewal=str)
     line = table(
         lock=Key(str), claim=Key(str), token=int, owner=str, ttl=float, renewal=str
     )
     last = table(token=Max(int))
+    taken = scratch(request=str)
+    entering = scratch(request=str, lock=str, claim=str, owner=str, ttl=float)
     place = scratch(lock=str, claim=str, token=int)
     first = scratch(lock=Key(str), token=int)
 
@@ -49,12 +57,24 @@ class Lock(Program):
     enter(node, request, lock, claim, owner, ttl) <~ (
         hold(request, lock, claim, owner, ttl) & replicas(node)
     )
-    place(lock, claim, token) <= enter(_, _, lock, claim, _, _) & line(lock, claim, token, _, _, _)
+    knock(node, here, request, lock, claim, owner, ttl) <~ (
+        attempt(request, lock, claim, owner, ttl) & replicas(node)
+    )
+    taken(request) <= (
+        knock(_, _, request, lock, claim, _, _) & first(lock, token)
+        & notin(line(lock, claim, token, _, _, _))
+    )
+    busy(request) <= knock(_, here, request, _, _, _, _) & taken(request)
+    entering(request, lock, claim, owner, ttl) <= enter(_, request, lock, claim, owner, ttl)
+    entering(request, lock, claim, owner, ttl) <= (
+        knock(_, _, request, lock, claim, owner, ttl) & notin(taken(request))
+    )
+    place(lock, claim, token) <= entering(_, lock, claim, _, _) & line(lock, claim, token, _, _, _)
     place(lock, claim, token + 1) <= (
-        enter(_, _, lock, claim, _, _) & notin(line(lock, claim, _, _, _, _)) & last(token)
+        entering(_, lock, claim, _, _) & notin(line(lock, claim, _, _, _, _)) & last(token)
     )
     line(lock, claim, token, owner, ttl, request) <+- (
-        enter(_, request, lock, claim, owner, ttl) & place(lock, claim, token)
+        entering(request, lock, claim, owner, ttl) & place(lock, claim, token)
     )
     last(token) <+ place(_, _, token)
 

@@ -1,25 +1,29 @@
 """Sets from which a replica removes only what it has seen.
 
-Each replica numbers how often it has added an item. A replica that removes the item notes the
-numbers that it has seen. If somebody adds the item at the same time, their number is greater, and
-the item stays.
+Each replica gives its additions of an item growing numbers: the time in microseconds, if it can. A
+replica that removes the item notes the numbers that it has seen. If somebody adds the item at the
+same time, their number is greater, and the item stays. A removed item is forgotten when all members
+know of that: see `forgetting.py`.
 
 Source: Bieniusa et al., "An Optimized Conflict-free Replicated Set" (2012), which keeps one number
 for each item and replica, instead of one tag for each addition.
 """
 
 from bloomish import (
-    Address, Any, Cluster, Max, Program, SetUnion, _, input, notin, output, scratch, table, use,
-    variables,
+    Address, Any, Cluster, Max, Program, SetUnion, _, field, greatest, input, now, output, roster,
+    scratch, table, use, variables,
 )
-from bloomish.programs.state.shared import Owned
+from bloomish.programs.state.forgetting import Shared
+from bloomish.programs.state.shared import Disk
 
 added, item, name, owner, removed, request = variables("added item name owner removed request")
+grave, node, number, stamp = variables("grave node number stamp")
 
 
 class Set(Program):
+    replicas = roster("replica")
     shared = use(
-        Owned, key={"name": str, "item": Any, "by": (Address, float)},
+        Shared, Disk, key={"name": str, "item": Any, "by": (Address, float)},
         value={"added": Max(int), "removed": Max(int)},
     )
     add = input(request=str, name=str, item=Any)
@@ -29,17 +33,21 @@ class Set(Program):
     items = output(request=str, items=SetUnion(Any))
     member = output(name=str, item=Any)
 
+    shared.numbers = scratch(name=str, item=Any, number=Max(int))
     done = scratch(request=str)
     asked = table(request=str, name=str)
 
-    shared.rows(name, item, owner, 1, 0) <+ (
-        add(_, name, item) & shared.me(owner) & notin(shared.rows(name, item, owner, _, _))
+    shared.numbers(name, item, round(greatest(now() * 1e6, stamp)) + 1) <= (
+        add(_, name, item) & shared.horizon(stamp)
     )
-    shared.rows(name, item, owner, added + 1, 0) <+ (
+    shared.numbers(name, item, added + 1) <= (
         add(_, name, item) & shared.me(owner) & shared.rows(name, item, owner, added, _)
     )
+    shared.rows(name, item, owner, number, 0) <+ (
+        shared.numbers(name, item, number) & shared.me(owner)
+    )
     shared.rows(name, item, owner, 0, added) <+ (
-        remove(_, name, item) & shared.rows(name, item, owner, added, _)
+        remove(_, name, item) & shared.rows(name, item, owner, added, removed) & (added > removed)
     )
     done(request) <+ add(request, _, _)
     done(request) <+ remove(request, _, _)
@@ -50,6 +58,17 @@ class Set(Program):
     asked(request, name) <- asked(request, name)            # answered in this tick
     items(request, set()) <= asked(request, _)
     items(request, {item}) <= asked(request, name) & member(name, item)
+
+    shared.replicas(node) <= replicas(node)
+    shared.dead(name, item, owner, removed * 1.0, (removed,)) <= (
+        shared.rows(name, item, owner, added, removed) & (added <= removed)
+    )
+    shared.told(name, item, owner, added * 1.0, field(owner, 0, Address), (added,)) <= (
+        shared.tell(_, name, item, owner, added, _)
+    )
+    shared.rows(name, item, owner, field(grave, 0, int), field(grave, 0, int)) <+ (
+        shared.bury(name, item, owner, grave)
+    )
 
 
 cluster = Cluster(replica=Set * 3)

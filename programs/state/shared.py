@@ -34,8 +34,8 @@ class Shared(Program):
     tell(node, key, value) <~ hello(_, node) & rows(key, value)
 
 
-class Owned(Shared):
-    """Has rows that only this replica changes. With a new disk, it begins new ones."""
+class Disk(Program):
+    """Names this replica with its disk."""
 
     disk = table(since=float, durable=True)
     me = scratch(owner=Owner)
@@ -43,3 +43,7 @@ class Owned(Shared):
     me((here, since)) <= disk(since)
     me((here, now())) <= notin(disk(_))
     disk(since) <+ me((node, since))
+
+
+class Owned(Shared, Disk):
+    """Has rows that only this replica changes. With a new disk, it begins new ones."""

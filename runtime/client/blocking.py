@@ -18,6 +18,7 @@ import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Coroutine, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager
+from functools import lru_cache
 from types import TracebackType
 from typing import Any, TypeVar
 
@@ -63,6 +64,14 @@ class Blocking:
         finally:
             running.cancel()  # if Ctrl-C has interrupted the caller
         return Blocking(result, self._background) if _needs_loop(result) else result
+
+    def __len__(self) -> int:
+        if not hasattr(self._thing, "len"):
+            raise TypeError(f"{type(self._thing).__name__} has no len()")
+        return int(self.len())
+
+    def __bool__(self) -> bool:
+        return True  # without asking for the length
 
     # -- `for`
 
@@ -168,7 +177,11 @@ def _set(future: asyncio.Future[Any], value: Any) -> None:
 
 def _needs_loop(thing: Any) -> bool:
     """Return whether an object has something to wait for, unlike plain data."""
-    kind = type(thing)
+    return _has_coroutines(type(thing))  # type: ignore[arg-type]
+
+
+@lru_cache(256)
+def _has_coroutines(kind: type) -> bool:
     return hasattr(kind, "__aiter__") or any(
         inspect.iscoroutinefunction(getattr(kind, name, None)) for name in dir(kind)
     )

@@ -30,6 +30,14 @@ class LeaseLost(RequestFailed):
     """A lock, a job or a leadership ended before its block did: it was not renewed in time."""
 
 
+class TimedOut(RequestFailed, TimeoutError):
+    """A lock, a job or a permit was not to be had within the `timeout`."""
+
+
+class ChangesMissed(RequestFailed):
+    """A watch cannot go on without a gap: its node no longer knows what has changed."""
+
+
 class RowsRejected(RequestFailed):
     """Some of the inserted rows made the tick fail, so the node took the tick without them.
 

@@ -38,6 +38,7 @@ from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.founding import Founding, why_unreachable
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.questions import REQUEST, Questions
+from bloomish.runtime.node.ranges import Clients, Ranges
 from bloomish.runtime.node.reading import NARROW, Reading, RequestError, read_selections
 from bloomish.runtime.node.rejected_rows import RejectedRow
 from bloomish.runtime.selection import TooBig
@@ -140,6 +141,9 @@ class ClientRequests:
             "reach": self._reach,
         }
         self._reading = Reading(program)
+        offered = Clients(self._find, self._send_contents, self._reply_later, self._watch_changed)
+        self._ranges = Ranges(program, node, self._reading, offered)
+        self._verbs |= {"range": self._ranges.read, "range_changes": self._ranges.changes}
         self._answering: set[asyncio.Task[None]] = set()
         self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
         """Requests that wait until the commands below these numbers are in a log."""
@@ -359,8 +363,13 @@ class ClientRequests:
         for name, watchers in tuple(self._watchers.items()):
             watchers.pop((client, watch), None)
             if not watchers:
-                del self._watchers[name]
-                self.hide_unread_outputs()
+                self._watch_changed(name)
+
+    def _watch_changed(self, name: str) -> None:
+        """Keep an output in `_watchers` for as long as it is watched, or has followed ranges."""
+        if not self._watchers.setdefault(name, {}) and name not in self._ranges.followed:
+            del self._watchers[name]
+        self.hide_unread_outputs()
 
     def _contents(self, client: ClientConnection, request: int, collection: str) -> None:
         self._find(collection)
@@ -549,7 +558,9 @@ class ClientRequests:
             removed = tick.removed.get(name, ())
             if not added and not removed:
                 continue
-            for rest in _packed_rows(added, removed, False):
+            if name in self._ranges.followed:
+                self._ranges.changed(name, added, removed)
+            for rest in _packed_rows(added, removed, False) if watchers else ():
                 for client, watch in tuple(watchers):
                     client.send(_update(watch, tick.number, rest))
 

@@ -28,6 +28,8 @@ ANSWER_MAXIMUM = 256 * MIB
 """The most bytes in one answer."""
 BRIEF = 0.001
 """Timers cannot measure a shorter pause."""
+UNREAD = 0.01
+"""Seconds between two looks at a client that has much to read."""
 NARROW = "help: compare a column with a value, best those of the key; or ask for fewer rows"
 
 
@@ -85,19 +87,32 @@ class Reading:
         """Take the steps of an answer, each of which says how many bytes it has sent."""
         sent = 0
         async with self._places:
-            while client.open:
-                async with self._turn:
-                    began = time.monotonic()
-                    size = next(steps, None)
-                    took = time.monotonic() - began
-                    await asyncio.sleep(took if took > BRIEF else 0)
-                if size is None:
-                    return
+            while client.open and (size := await self._step(steps)) is not None:
                 if (sent := sent + size) > ANSWER_MAXIMUM:
                     raise RequestError(
                         f"the query is too big: its rows have more than {ANSWER_MAXIMUM // MIB} "
                         f"MiB\n  {NARROW}"
                     )
+
+    async def stream(self, client: ClientConnection, steps: Iterator[int]) -> None:
+        """Take the steps of an answer of any size, no faster than the client reads it."""
+        async with self._places:
+            while client.open and await self._step(steps) is not None:
+                while client.open and client.initial_bytes:
+                    await asyncio.sleep(UNREAD)
+
+    async def work(self, steps: Iterator[int]) -> None:
+        """Take steps that send nothing."""
+        while await self._step(steps) is not None:
+            pass
+
+    async def _step(self, steps: Iterator[int]) -> int | None:
+        async with self._turn:
+            began = time.monotonic()
+            size = next(steps, None)
+            took = time.monotonic() - began
+            await asyncio.sleep(took if took > BRIEF else 0)
+        return size
 
     async def program(self) -> list[Row]:
         """Return the program as JSON, in rows with one piece each.  A service is as written."""

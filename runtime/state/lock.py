@@ -10,16 +10,18 @@ from types import TracebackType
 from typing import Any, NamedTuple
 
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.state.asking import Asking
-from bloomish.runtime.state.lease import GOODBYE, leased
-from bloomish.runtime.state.watching import watched
+from bloomish.runtime.state.asking import Asking, offered
+from bloomish.runtime.state.lease import GOODBYE, Leased, leased
+from bloomish.runtime.state.view import View
 
 
-class Held(NamedTuple):
-    """What the holder of a lock gets."""
-
+class _Token(NamedTuple):
     token: int
     """The fencing token.  Each holder has a greater one than all before it."""
+
+
+class Held(_Token, Leased):
+    """What the holder of a lock gets: the `token`, and whether the lock is `lost`."""
 
 
 class Lock:
@@ -28,14 +30,25 @@ class Lock:
     The first to ask gets it first.  If its holder dies, the lock is free again after `ttl`
     seconds.  If the lock is lost, for example because the network is cut, the block is cancelled,
     and `LeaseLost` is raised.
+
+    After `timeout` seconds of waiting, `TimedOut` is raised.  With 0, there is only one attempt.
     """
 
     _prefix = "lock "
 
-    def __init__(self, node: Asking, name: str, *, ttl: float = 30.0, owner: str = "") -> None:
+    def __init__(
+        self,
+        node: Asking,
+        name: str,
+        *,
+        ttl: float = 30.0,
+        owner: str = "",
+        timeout: float | None = None,
+    ) -> None:
         self._node = node
         self.name = name
         self.ttl = ttl
+        self.timeout = timeout
         self.owner = owner or node.address
         """Who holds the lock, as others see it."""
         self._blocks: dict[asyncio.Task[Any] | None, AbstractAsyncContextManager[Held]] = {}
@@ -59,32 +72,46 @@ class Lock:
     async def _hold(self) -> AsyncIterator[Held]:
         lock, claim = self._prefix + self.name, token_hex(8)
 
-        async def ask(timeout: float) -> Held:
+        is_in_line = False
+
+        async def ask(timeout: float, question: str = "lock.hold") -> Held | None:
+            nonlocal is_in_line
+            is_in_line = True
             answer = await self._node.ask(
-                "lock.hold", lock, claim, self.owner, self.ttl, timeout=timeout, repeatable=True
+                question, lock, claim, self.owner, self.ttl, timeout=timeout, repeatable=True
             )
-            return Held(answer.token)
+            is_in_line = not answer.collection.endswith("busy")
+            return Held(answer.token) if is_in_line else None
+
+        async def ask_once(timeout: float) -> Held | None:
+            return await ask(timeout, offered(self._node, "lock.attempt", "a timeout"))
 
         try:
-            async with leased(ask, self.ttl, f"the lock {self.name}") as held:
+            what = f"the lock {self.name}"
+            async with leased(ask, self.ttl, what, self.timeout, ask_once) as held:
                 yield held
         finally:
-            with suppress(NodeUnavailable):  # then the lease ends by itself
-                await self._node.ask("lock.leave", lock, claim, timeout=GOODBYE, repeatable=True)
+            if is_in_line:
+                with suppress(NodeUnavailable):  # then the lease ends by itself
+                    await self._node.ask(
+                        "lock.leave", lock, claim, timeout=GOODBYE, repeatable=True
+                    )
 
     async def holder(self) -> str | None:
         """Return the owner's name, as far as this node knows; None if nobody holds the lock."""
-        for lock, _, owner in await self._node.contents("lock.holder"):
-            if lock == self._prefix + self.name:
-                return str(owner)
-        return None
+        owners = [str(owner) async for rows in self._view().rows() for _, owner in rows]
+        return owners[0] if owners else None
 
     async def holders(self) -> AsyncIterator[str | None]:
         """Yield who holds it now, if anybody does, and then each new holder; None for nobody."""
-        async with aclosing(watched(self._node, "lock.holder", self._prefix + self.name)) as found:
-            async for changes in found:
-                last = changes[-1]  # within a tick, what is added comes after what is removed
-                yield str(last.row[2]) if last.added else None
+        async with aclosing(self._view().changes()) as found:
+            async for rows in found:
+                if rows:
+                    last = rows[-1]  # within a tick, what is added comes after what is removed
+                    yield str(last[1]) if len(last) > 1 else None
+
+    def _view(self) -> View:
+        return View(self._node, "lock.holder", self._prefix + self.name)
 
 
 class Leader(Lock):

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Mapping
 from typing import Any
 
+from bloomish.runtime.state.asking import checked_seconds, offered
 from bloomish.runtime.state.entries import Entries
 from bloomish.runtime.state.shareable import checked_key, checked_value
 
@@ -16,24 +17,34 @@ class Map(Entries):
     """
 
     program = "map"
+    _is_ordered = True
 
-    async def put(self, key: Any, value: Any) -> None:
-        """Give a key a value.  None deletes the key."""
-        await self.change({key: value})
+    async def put(self, key: Any, value: Any, *, ttl: float | None = None) -> None:
+        """Give a key a value.  None deletes the key.
+
+        With `ttl`, the key is deleted after so many seconds, unless it is changed before.
+        """
+        await self._change((), ((checked_key(key), checked_value(value)),), ttl)
 
     async def delete(self, key: Any) -> None:
         """Delete a key, if it is there."""
-        await self.change({key: None})
+        await self.put(key, None)
 
-    async def compare_and_set(self, key: Any, expected: Any, value: Any) -> bool:
+    async def compare_and_set(
+        self, key: Any, expected: Any, value: Any, *, ttl: float | None = None
+    ) -> bool:
         """Change the value of a key if it is the expected one.  Return whether it was.
 
         None stands for a key that is not there.
         """
-        return await self.change({key: value}, expected={key: expected})
+        return await self.change({key: value}, expected={key: expected}, ttl=ttl)
 
     async def change(
-        self, changes: Mapping[Any, Any], *, expected: Mapping[Any, Any] | None = None
+        self,
+        changes: Mapping[Any, Any],
+        *,
+        expected: Mapping[Any, Any] | None = None,
+        ttl: float | None = None,
     ) -> bool:
         """Change several keys together, if all expected values are there.  Return whether they are.
 
@@ -43,5 +54,11 @@ class Map(Entries):
             tuple((checked_key(key), checked_value(value)) for key, value in pairs.items())
             for pairs in (expected or {}, changes)
         )
-        answer = await self._node.ask("map.change", self.name, before, after)
-        return bool(answer.collection == "map.changed")
+        return bool((await self._change(before, after, ttl)).collection == "map.changed")
+
+    def _change(self, before: object, after: object, ttl: float | None) -> Awaitable[Any]:
+        if ttl is None:
+            return self._node.ask("map.change", self.name, before, after)
+        question = offered(self._node, "map.change_for", "a key that expires")
+        ttl = checked_seconds("ttl", ttl, zero=False)
+        return self._node.ask(question, self.name, ttl, before, after)

@@ -1,10 +1,14 @@
-"""Refuses what would come back from the replicas as something else."""
+"""Refuses what would come back from the replicas as something else.  Packs dicts and lists."""
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from bloomish.runtime.client.errors import RequestFailed
+
+JSON = "\0json"
+"""A dict or a list is stored as a pair of this and its text."""
 
 
 def checked_key(key: Any) -> Any:
@@ -23,13 +27,41 @@ def checked_key(key: Any) -> Any:
 
 
 def checked_value(value: Any) -> Any:
-    """Return a value, or raise RequestFailed.  Lists and sets would come back as tuples."""
-    if isinstance(value, tuple):
+    """Return a value as it is stored, or raise RequestFailed.  A set would come back as a tuple."""
+    if value is None or isinstance(value, (str, bytes, int, float)):
+        return value
+    if isinstance(value, tuple) and value[:1] != (JSON,):
         return tuple(map(checked_value, value))
-    if value is not None and not isinstance(value, (str, bytes, int, float)):
-        raise RequestFailed(
-            f"{value!r} ({type(value).__name__}) cannot be shared\n"
-            "  help: use text, bytes, numbers, bools, or tuples of these; "
-            "store anything else as JSON text"
+    if isinstance(value, (dict, list)):
+        return JSON, _json_text(value)
+    raise RequestFailed(
+        f"{value!r} ({type(value).__name__}) cannot be shared\n"
+        "  help: use text, bytes, numbers, bools, tuples, or dicts and lists; "
+        "store anything else as JSON text"
+    )
+
+
+def _json_text(value: Any) -> str:
+    """Return the same text for dicts with the same items, so that replicas can compare them."""
+    try:
+        text = json.dumps(
+            value, sort_keys=True, allow_nan=False, ensure_ascii=False, separators=(",", ":")
         )
-    return value
+        if json.loads(text) == value:
+            return text
+        why = "it would come back as something else"
+    except (TypeError, ValueError, RecursionError) as fault:
+        why = str(fault)
+    raise RequestFailed(
+        f"this {type(value).__name__} cannot be shared as JSON: {why}\n"
+        "  help: inside, use text, numbers, bools, None, lists, and dicts whose keys are text"
+    )
+
+
+def received_value(value: Any) -> Any:
+    """Return a stored value as it was given."""
+    if not isinstance(value, tuple):
+        return value
+    if len(value) == 2 and value[0] == JSON:
+        return json.loads(value[1])
+    return tuple(map(received_value, value))

@@ -16,7 +16,7 @@ from typing import Any
 from bloomish.analysis.load import load_coordinated
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
-from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.evaluator import Row, Tick
 from bloomish.runtime.simulation.linearizability.history import HistoryEvent
 from bloomish.runtime.simulation.linearizability.linearizable import HistoryVerdict, linearizable
@@ -66,6 +66,7 @@ class SimulatedClient:
         self.address = node
         self._asked: dict[str, asyncio.Future[tuple[str, Row]]] = {}
         self._last = 0
+        self.collections = {one.name: one for one in world.nodes[node].member.program.collections}
         world.listeners.append(self._answered)
 
     def _answered(self, node: str, output: str, row: Row, added: bool) -> None:
@@ -84,7 +85,7 @@ class SimulatedClient:
     ) -> Any:
         """Insert a question, and return its answer."""
         node = self._world.nodes[self.address]
-        declared = {one.name: one for one in node.member.program.collections}
+        declared = self.collections
         if question not in declared:  # this is not `State`, but one of its structures
             question = question.partition(".")[2]
         self._last += 1
@@ -110,6 +111,9 @@ class SimulatedClient:
         columns = declared[output].columns
         named = {column.name: value for column, value in zip(columns, row, strict=True)}
         return SimpleNamespace(collection=output, **named)
+
+    async def _rows(self, verb: str, *arguments: object) -> list[Row]:
+        raise RequestFailed(f"unknown request {verb!r}")  # like a node of an earlier release
 
     async def contents(self, collection: str) -> list[Row]:
         """Return all rows of a collection."""

@@ -31,12 +31,14 @@ def cluster() -> SimulatedCluster:
 
 @pytest.mark.slow
 def test_verdicts() -> None:
-    """One log serves all three.  The other structures do without."""
+    """One log serves all four.  The other structures do without."""
     made = coordinate("bloomish.programs.state")
     (log,) = made.plan.insertions
-    assert {entry.partition(".")[0] for entry in log.entries} == {"map", "lock", "queue"}
+    ordered = {"map", "lock", "queue", "limiter"}
+    assert {"map.Map.apply", "limiter.Limiter.want"} <= {*log.together}
+    assert {entry.partition(".")[0] for entry in log.entries} == ordered
     flagged = [one for one in made.before.verdicts if one.word == "needs coordination"]
-    assert {one.collection.partition(".")[0] for one in flagged} == {"map", "lock", "queue"}
+    assert {one.collection.partition(".")[0] for one in flagged} == ordered
     assert {made.after.verdict(one.collection).word for one in flagged} <= {"ordered", "protocol"}
 
 

@@ -63,7 +63,8 @@ def agreeing(structure: str, cluster: SimulatedCluster, seed: int) -> bool:
     world.heal()
     run_until_quiet(world, TICKS)
     compared = compare_replicas(world, TICKS)
-    assert world.rows("replica-0", "shared.rows") or not world.nodes["replica-0"].up
+    if world.nodes["replica-0"].up and not world.rows("replica-0", "shared.rows"):
+        assert world.rows("replica-0", "shared.horizon") > [(0.0,)]  # all rows are forgotten
     return not world.violations and not compared.violations
 
 
@@ -164,7 +165,8 @@ def test_nobody_waits_for_a_majority() -> None:
 @pytest.mark.parametrize("structure", ACTS)
 def test_verdicts(structure: str) -> None:
     words = {one.word for one in check(f"bloomish.programs.state.{structure}").verdicts}
-    assert "convergent" in words and words <= {"convergent", "monotone", "local"}
+    shared = "protocol" if structure in ("set", "latest") else "convergent"  # these two forget
+    assert shared in words and words <= {shared, "monotone", "local"}
 
 
 @pytest.mark.parametrize("amount", [1 << 62, -(1 << 62) - 1])

@@ -125,7 +125,7 @@ async def test_what_cannot_be_shared_is_refused_and_does_no_harm() -> None:
         flags = one.map("flags")
         for value, why in (
             (datetime.now(), "JSON text"),
-            ({"dark-mode": "on"}, "JSON text"),
+            ({1: "on"}, "cannot be shared as JSON"),
             (("on", {1, 2}), r"\{1, 2\} \(set\) cannot be shared"),
             (1 << 64, "64 bits"),
             (float("nan"), "NaN is not a value"),
@@ -161,7 +161,8 @@ async def test_a_map_that_is_too_big_for_one_answer_can_still_be_used() -> None:
         for key in range(17):
             await flags.put(key, "x" * 1_000_000)
         with pytest.raises(RequestFailed, match="ask for less at once"):
-            await flags.items()
+            await one.ask("map.read", "flags", ())
+        assert await flags.items() == dict.fromkeys(range(17), "x" * 1_000_000)
         assert len(await flags.get(16)) == 1_000_000
 
 

@@ -1,0 +1,54 @@
+"""Deadlines: what is due by the clock of some replica happens at one place in the log.
+
+A command carries its deadline, which the replica that took the request has computed. Each replica
+compares the deadlines with its own clock, and says in the log what is due. So all replicas stay
+equal, whatever their clocks say. A wrong clock only makes things happen early or late.
+"""
+
+from typing import Any as Expression
+
+from bloomish import (
+    Any, Program, _, min_, notin, now, periodic, protocol, scratch, table, variables,
+)
+
+name, present, time = variables("name present time")
+
+PERIOD = 0.2
+GRAIN = 0.125
+"""Deadlines are multiples of this, so that many of them are the same."""
+
+
+def rounded_up(time: Expression) -> Expression:
+    """Return the deadline for a time."""
+    return (time // GRAIN + 1) * GRAIN
+
+
+class Clock(Program):
+    """Derive `deadlines`. Send `due` through the log, and there end all that is due by then.
+
+    A program that embeds this one reads the time only for collections under this one's name.
+    """
+
+    protocol(by="the place in the log at which a deadline has passed")
+
+    deadlines = scratch(time=float)
+    due = scratch(time=float)
+
+    beat = periodic(PERIOD)
+    next = scratch(time=float)
+
+    next(min_(time)) <= deadlines(time)
+    due(now()) <= beat(_) & next(time) & (time <= now())
+
+
+class Alarms(Clock):
+    """For what happens one by one. Derive `set`, and send each row of `rung` through the log."""
+
+    set = scratch(time=float, name=Any)
+    rung = table(time=float, name=Any)
+
+    Clock.deadlines(time) <= set(time, _)
+    rung(time, name) <= (
+        Clock.due(present) & Clock.deadlines(time) & (time <= present) & set(time, name)
+    )
+    rung(time, name) <- rung(time, name) & notin(set(time, name))
