@@ -79,6 +79,12 @@ def without(head, unwanted):
     return changed(head, lambda r: replace(r, body=tuple(x for x in r.body if not unwanted(x))))
 
 
+def with_rule(head, op, *body):
+    """Add a rule whose head has the arguments of its first literal."""
+    rule = ir.Rule("mistake", f"serving.{head}", body[0].args, op, body)
+    return lambda cluster: with_programs(cluster, lambda p: replace(p, rules=(*p.rules, rule)))
+
+
 def in_memory(table):
     def apply(program):
         collections = (

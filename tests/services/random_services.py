@@ -2,10 +2,12 @@
 
 python -m tests.services.random_services 17            prints the service of a seed
 python -m tests.services.random_services 17 escrow     the same with a counter that has escrow
+python -m tests.services.random_services 17 groups     a partitioned service
 """
 
 import itertools
 import random
+import re
 import sys
 
 from bloomish import compile
@@ -113,6 +115,18 @@ TABLES = {
         "least(j, n); least(j, min_(n)) <= q(j, n)",
     ),
 }
+
+
+def _keyed(parts):
+    return [one for one in parts if not re.search(r"\b(rows_)?[abmchsdq]\([_jx]", one)]
+
+
+KEYED = {
+    name: (declaration, _keyed(tests), _keyed(writes), rows)
+    for name, (declaration, tests, writes, rows) in TABLES.items()
+    if name != "r"
+}
+"""What a partitioned service may use: the key of each row follows from the arguments."""
 ROWS = {
     "a": [[None, (k,)] for k in KEYS],
     "b": [[None, (k,)] for k in KEYS],
@@ -140,30 +154,49 @@ LOWERING = [
 
 
 def source(seed, kind=""):
-    """Return the text of a random service.  `kind` may be "escrow"."""
-    chance = random.Random(f"service/{seed}")
-    names = sorted(chance.sample(sorted(TABLES), chance.choice((1, 2, 2, 3))))
+    """Return the text of a random service.  `kind` may be "escrow" or "groups"."""
+    chance, tables = random.Random(f"service/{seed}"), KEYED if kind == "groups" else TABLES
+    names = sorted(chance.sample(sorted(tables), chance.choice((1, 2, 2, 3))))
     lines = ["remember(hours=1 / 3600)"] * (seed % 2)
+    if kind == "groups":
+        names = sorted({*names, chance.choice("acm")})  # one table at least must be split
+        lines.append(f'partition(by="k", groups={chance.choice((2, 2, 3))})')
     lines += [f"{name} = {TABLES[name][0]}" for name in names]
     lines += [f"rows_{name} = scratch(j=int, n=int)" for name in names]
     lines += ["least = scratch(j=Key(int), n=int)"] * ("q" in names)
     for name in names:
         lines += f"rows_{name}(j, n) <= {TABLES[name][3]}".split("; ")
-    lines += _invariant(chance, names) if chance.random() < 0.4 else []
+    lines += _invariant(chance, names, kind) if chance.random() < 0.4 else []
     for name in ("f", "g", "e")[: chance.choice((2, 3))]:
-        lines += ["", *_operation(chance, name, names)]
+        lines += ["", *_operation(chance, name, names, tables)]
     lines += ["", *_timer(chance, names)] if chance.random() < 0.2 else []
-    lines += ["", "everything = query().returns(table=str, j=int, n=int)"]
-    lines += [f'everything.answer("{name}", j, n) <= rows_{name}(j, n)' for name in names]
-    lines += ['top = query(k=int).returns(j=int, n=int).first(1, by="-n")']
-    lines += [f"top.answer(j, n) <= top(k) & rows_{names[0]}(j, n) & (j >= k)"]
+    lines += ["", *(_keyed_queries(names) if kind == "groups" else _queries(names))]
     lines += ["", *_escrow(chance, names)] if kind == "escrow" else []
     lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
     lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
     return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)
 
 
-def _invariant(chance, names):
+def _queries(names):
+    lines = ["everything = query().returns(table=str, j=int, n=int)"]
+    lines += [f'everything.answer("{name}", j, n) <= rows_{name}(j, n)' for name in names]
+    lines += ['top = query(k=int).returns(j=int, n=int).first(1, by="-n")']
+    lines += [f"top.answer(j, n) <= top(k) & rows_{names[0]}(j, n) & (j >= k)"]
+    return lines
+
+
+def _keyed_queries(names):
+    lines = [
+        "one = query(k=int).returns(n=int)",
+        f"one.answer(n) <= one(k) & rows_{names[0]}(k, n)",
+    ]
+    lines += ["two = query(k=int, v=int).returns(table=str, j=int, n=int)"]
+    for name, key in itertools.product(names, "kv"):
+        lines += [f'two.answer("{name}", {key}, n) <= two(k, v) & rows_{name}({key}, n)']
+    return lines
+
+
+def _invariant(chance, names, kind):
     one, other = chance.choice(names), chance.choice(names)
     aggregate = chance.choice(("sum_(n)", "count()", "max_(n)"))
     choices = [
@@ -177,13 +210,13 @@ def _invariant(chance, names):
             f"bad(n) <= total(n) & (n {chance.choice(('> 1', '< 0'))})",
         ],
     ]
-    return ["bad = invariant(j=int)", *chance.choice(choices)]
+    return ["bad = invariant(j=int)", *chance.choice(choices[:2] if kind == "groups" else choices)]
 
 
-def _operation(chance, name, names):
+def _operation(chance, name, names, tables):
     def body(chance_of_test):
         tested = chance.random() < chance_of_test
-        return call + (f" & {chance.choice(TABLES[chance.choice(names)][1])}" * tested)
+        return call + (f" & {chance.choice(tables[chance.choice(names)][1])}" * tested)
 
     late = ", late=True" * (chance.random() < 0.3)
     answers = chance.random() < 0.3
@@ -192,16 +225,16 @@ def _operation(chance, name, names):
     if chance.random() < 0.2:  # the rules read the call through a scratch, in one or two rows
         call = f"{name}_rows(k, v)"
         lines += [f"{name}_rows = scratch(k=int, v=int)", f"{call} <= {name}(k, v)"]
-        lines.append(f"{call} <= {name}(v, k) & {chance.choice(TABLES[names[0]][1])}")
+        lines.append(f"{call} <= {name}(v, k) & {chance.choice(tables[names[0]][1])}")
     for reason in ("no", "never")[: chance.choice((0, 0, 1, 1, 2))]:
         lines.append(f'{name}.refuse("{reason}") <= {body(1)}')
     for _ in range(chance.choice((1, 1, 2))):
-        write = chance.choice(TABLES[chance.choice(names)][2])
+        write = chance.choice(tables[chance.choice(names)][2])
         lines.append(write.replace("@", body(0.2)).replace("$", name))
     if answers:
         read = f"rows_{chance.choice(names)}"
         answer = ["(2 // v) <= @", "(k) <= @", f"(n) <= @ & {read}(k, n)"]
-        answer.append(f"(count()) <= @ & {read}(_, _)")
+        answer.append(f"(count()) <= @ & {read}({'_' if tables is TABLES else 'v'}, _)")
         lines.append(f"{name}.answer" + chance.choice(answer).replace("@", body(0.2)))
     return lines
 

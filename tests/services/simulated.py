@@ -1,11 +1,17 @@
 """Runs services in the simulator, with any plan."""
 
-from bloomish import compile
+from bloomish import Cluster, compile
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import plan_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings
-from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_cluster import (
+    ClusterMember,
+    SimulatedCluster,
+    cluster_of_target,
+)
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
 
 NODES = ("a", "b", "c")
 
@@ -19,6 +25,12 @@ def cluster_of(service, free=None, escrow=frozenset()):
     compiled = compile_service(source, free, "replica", escrow)
     members = tuple(ClusterMember(node, compiled.program, compiled.externals) for node in NODES)
     return SimulatedCluster(service.__name__, members, {"replica": NODES})
+
+
+def groups_of(service):
+    """Return three replicas for each group of a partitioned service."""
+    target = Target(TargetSpec("groups"), (compile(service),), Cluster(g=service * 3).compile())
+    return cluster_of_target(target)
 
 
 def under_all_faults(cluster):

@@ -1,6 +1,6 @@
 """Random small services keep their promises under all faults, and their plans are never refuted.
 
-pytest -m campaign tests/services/test_random_services.py     25,000 runs
+pytest -m campaign tests/services/test_random_services.py     30,000 runs
 """
 
 import pytest
@@ -11,11 +11,13 @@ from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
 from tests.services.programs.traps import Traps
 from tests.services.random_services import machine_of, refutations, service, source
-from tests.services.simulated import cluster_of, under_all_faults
+from tests.services.simulated import cluster_of, groups_of, under_all_faults
 
 
 def judged_runs(number, runs, kind=""):
-    settings = under_all_faults(cluster_of(service(number, kind)))
+    settings = under_all_faults(
+        (groups_of if kind == "groups" else cluster_of)(service(number, kind))
+    )
     for seed in range(100 * number, 100 * number + runs):
         result = run_seed(settings, seed)
         assert not result.violations, (
@@ -44,6 +46,11 @@ def test_runs_with_escrow(number):
     assert len(list(judged_runs(number, 3, "escrow"))) == 3
 
 
+@pytest.mark.parametrize("number", [0, 1])
+def test_runs_with_groups(number):
+    assert len(list(judged_runs(number, 2, "groups"))) == 2
+
+
 def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
     settings = under_all_faults(cluster_of(Traps))
     results = [run_seed(settings, seed) for seed in range(4)]
@@ -56,6 +63,12 @@ def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
 @pytest.mark.parametrize("first", [0, 10, 20])
 def test_brute_force_never_refutes_free(first):
     assert sum(frees_by_brute_force(number, 12) for number in range(first, first + 10)) > 0
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("number", range(500))
+def test_campaign_with_groups(number):
+    assert len(list(judged_runs(number, 10, "groups"))) == 10
 
 
 @pytest.mark.campaign

@@ -20,9 +20,8 @@ from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, Requ
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 from bloomish.runtime.service.wire import Attempts, Signature, callable_inputs
-from bloomish.runtime.simulation.services.history import Answer, Exchange
+from bloomish.runtime.simulation.services.history import Answer, Exchange, Finding
 from bloomish.runtime.simulation.services.invent import Inventor
-from bloomish.runtime.simulation.services.judge import Finding
 from bloomish.runtime.simulation.services.machine import Call, Machine
 from bloomish.runtime.simulation.services.replicas import Replicas
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -225,6 +224,8 @@ class Clients:
         replies = self._new_rows(node, REPLY)
         early = self.replicas.answered_early(node) if replies else set()
         for reply in replies:
+            if self._machine.partition and reply[0].partition(" ")[0] in self._world.nodes:
+                continue  # it is for the node that has forwarded the request
             if self._owed.pop(reply[0], None) is None:
                 self.replicas.findings.append(Finding("a second reply", f"{node} gave {reply}"))
             if (call := self._waiting.pop(reply[0], None)) is not None:
@@ -324,23 +325,14 @@ class Clients:
 
         def ended() -> None:
             self._think(session, node, left - 1, pause)
-            if self._rushes and call.operation in self._escrow and self._is_small(call, node):
+            may_rush = self._rushes and call.operation in self._escrow
+            if may_rush and self._inventor.is_small(replicas.view(node), call, len(replicas.nodes)):
                 self._rushes -= 1
                 for place in (node, node, chance.choice(replicas.nodes)):
                     self.under_way += 1
                     self._rush(call, place, RUSH)
 
         self.call(session, node, call.operation, call.args, named, ended)
-
-    def _is_small(self, call: Call, node: str) -> bool:
-        """Return whether a call lowers a counter by no more than the share of one replica."""
-        first = state = self.replicas.view(node)
-        for number in range(2 * len(self.replicas.nodes) + 1):
-            outcome = self._machine.run(state, replace(call, id=f"copy {number}"))
-            if outcome.kind != "ok":
-                return False
-            state = outcome.state
-        return self._machine.lowers(first, state)
 
     def _rush(self, call: Call, node: str, left: int) -> None:
         """Repeat a call while it succeeds, so that rights are granted, used up and recalled."""

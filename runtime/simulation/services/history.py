@@ -4,10 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, NamedTuple
 
+from bloomish.ir.order import order_key
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.machine import Call, Outcome
+
+Tables = Mapping[str, list[Row]]
+
+
+class Finding(NamedTuple):
+    """A broken promise, and the evidence."""
+
+    promise: str
+    text: str
+
+
+def same_rows(one: tuple[Row, ...], other: tuple[Row, ...]) -> bool:
+    """Return whether two answers are equal, and not only to Python, as 1 and True are."""
+    return bool(order_key(one) == order_key(other))
 
 
 @dataclass(frozen=True)
@@ -32,6 +47,14 @@ class Answer:
     def __str__(self) -> str:
         return f"ok {list(self.rows)}" if self.kind == "ok" else f"{self.kind} ({self.reason})"
 
+    def is_explained_by(self, outcome: Outcome) -> bool:
+        """Return whether a call with this outcome on one machine may get this answer."""
+        if self.kind == "failed":
+            return outcome.kind == "failed" or outcome.may_fail
+        if self.kind == "refused":
+            return outcome.kind == "refused" and self.reason == outcome.reason
+        return outcome.kind == "ok" and same_rows(self.rows, outcome.rows)
+
 
 @dataclass
 class Exchange:
@@ -54,6 +77,10 @@ class Exchange:
     """The agreed time when the client stopped trying."""
     abandoned: bool = False
     """Whether an attempt had no reply by then."""
+
+    @property
+    def has_failed(self) -> bool:
+        return self.answer is not None and self.answer.kind == "failed"
 
     def __str__(self) -> str:
         call = f"{self.call}{' latest' * self.latest}"
@@ -80,9 +107,22 @@ class ServiceHistory:
     """The calls at each position."""
     reached: dict[int, int] = field(default_factory=dict)
     """The event at which the first replica ran each position."""
-    bases: list[tuple[str, int, Mapping[str, list[Row]]]] = field(default_factory=list)
+    bases: list[tuple[str, int, Tables]] = field(default_factory=list)
     """The tables that replicas had after some positions."""
     lost: dict[str, Call] = field(default_factory=dict)
     """By id, the calls that were pending on a disk that is gone."""
     free: frozenset[str] = frozenset()
     """The operations that replicas may answer early."""
+
+    is_partitioned: bool = False
+    """If so, `log` has the calls of all groups, and `bases` has only the tables in the end."""
+    has_whole_log: bool = False
+    rested: int = 0
+    """An event before the tables in the end were read."""
+    begun: dict[int, int] = field(default_factory=dict)
+    """For each position, an event before which no replica has run it."""
+    times: dict[str, set[float]] = field(default_factory=dict)
+    """The times at which replicas have run a query, by its text."""
+
+    def note_time(self, query: Call) -> None:
+        self.times.setdefault(str(query), set()).add(query.time)

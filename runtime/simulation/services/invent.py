@@ -10,6 +10,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import cache, partial
 
 from bloomish import ir
@@ -71,16 +72,30 @@ class Inventor:
                     return call
         return call
 
+    def is_small(self, state: State, call: Call, replicas: int) -> bool:
+        """Return whether a call lowers a counter, by no more than the share of one replica."""
+        after = state
+        for number in range(2 * replicas + 1):
+            outcome = self._machine.run(after, replace(call, id=f"copy {number}"))
+            if outcome.kind != "ok":
+                return False
+            after = outcome.state
+        return self._machine.lowers(state, after)
+
     def value(self, type_: ir.Type, known: Iterable[object] = ()) -> object:
         """Return a value of any type, from `known` values or small ones.  Raise Misfit."""
         fitting = cache(lambda name: sorted(constants_of_type(name, known), key=order_key))
         small = drawn_values(("somebody",), (), self._chance, 3)
+        partition = self._machine.partition
 
         def plain(name: ir.PlainName) -> object:
             if name == "int" and self._machine.escrow and self._chance.random() < SHARE_OF_PLENTY:
                 return self._chance.choice(PLENTY)
             if fitting(name) and self._chance.random() < 0.6:
                 return self._chance.choice(fitting(name))
+            if partition and name in ("int", "str") and self._chance.random() < 0.5:
+                key = self._chance.randrange(2 * partition.groups)  # so that all groups get calls
+                return key if name == "int" else f"k{key}"
             return small(name)
 
         values = self._machine.values

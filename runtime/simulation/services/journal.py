@@ -39,13 +39,21 @@ def journaled(target: str) -> Cluster:
     return Cluster(**{role.name: _class_of(role) * len(role.nodes) for role in declared.roles})
 
 
+def is_needed(machine: Machine) -> bool:
+    """Return whether a service does something that its clients cannot tell from their answers."""
+    return machine.partition is None or any(
+        one.kind in ("timer", "task") or machine.reads_clock(name)
+        for name, one in machine.operations.items()
+    )
+
+
 def _class_of(role: Role) -> Any:
     compiled = Compiled(role.program, role.externals)
     if role.program.service is not None:
-        functions = {**role.externals.functions, **_tasks(Machine(role.program, role.externals))}
-        compiled = Compiled(
-            _with_journal(role.program), replace(role.externals, functions=functions)
-        )
+        machine = Machine(role.program, role.externals)
+        functions = {**role.externals.functions, **_tasks(machine)}
+        program = _with_journal(role.program, machine) if is_needed(machine) else role.program
+        compiled = Compiled(program, replace(role.externals, functions=functions))
     cls = types.new_class(role.program.name, (Program,))
     type.__setattr__(cls, "_bloomish_compiled", compiled)
     return cls
@@ -60,7 +68,7 @@ def _tasks(machine: Machine) -> dict[str, Callable[..., object]]:
     return {part(name, RUN): returning(name) for name in tasks}
 
 
-def _with_journal(program: ir.Program) -> ir.Program:
+def _with_journal(program: ir.Program, machine: Machine) -> ir.Program:
     def read(name: str, *args: ir.Expr) -> ir.Atom:
         return ir.Atom(f"{SERVING}.{name}", args)
 
@@ -80,6 +88,13 @@ def _with_journal(program: ir.Program) -> ir.Program:
         VIEWED: (_ID, view),
         PENDING: (ir.TupleExpr((_ID, _ROW)), (*view, read("live", *[_ANY] * 4, _ROW))),
     }
+    if machine.partition:
+        call = ir.TupleExpr((_ID, _KIND, _ROW))
+        noted = {
+            TURN: noted[TURN],
+            RAN: (call, (*turn, read("logged.call", *call.items))),
+            VIEWED: (call, (read("local.call", *call.items), *view[1:])),
+        }
     rules = [
         ir.Rule(f"{_KEPT}_{kind}", _KEPT, (_POSITION, _TIME, ir.Const(kind), row), "<+", body)
         for kind, (row, body) in noted.items()

@@ -4,18 +4,19 @@
 - A query equals the replay up to its replica's position, followed by the pending calls there.
 - A session sees all that it has done or seen.  A `latest` query sees all that was answered.
 - The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
+
+The log of a partitioned service has the calls of all groups.  For the last three points, it must be
+strictly serializable: see `serializable.py`.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import NamedTuple
 
-from bloomish.ir.order import order_key
-from bloomish.runtime.evaluator import Row
 from bloomish.runtime.reference.relation import Conflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
@@ -24,10 +25,13 @@ from bloomish.runtime.simulation.services.history import (
     Answer,
     Entry,
     Exchange,
+    Finding,
     ServiceHistory,
     Sight,
+    same_rows,
 )
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
+from bloomish.runtime.simulation.services.serializable import serializable
 
 MADE_UP_SECONDS = 120.0
 """How long a service remembers the id of a call without a given key."""
@@ -36,13 +40,6 @@ ATTEMPT_SECONDS = 60.0
 NEVER = 1 << 60
 STATES = 20_000
 """The limit of the search for a linearization."""
-
-
-class Finding(NamedTuple):
-    """A broken promise, and the evidence."""
-
-    promise: str
-    text: str
 
 
 @dataclass(frozen=True)
@@ -70,25 +67,35 @@ class _Run(NamedTuple):
 def judge(machine: Machine, history: ServiceHistory) -> Verdict:
     """Judge a history that has come to rest: only lost calls are still missing from the log."""
     replay = _Replay(machine, history)
-    findings = [*replay.findings, *replay.bases(), *replay.answers(), *replay.sessions()]
+    findings = [*replay.findings, *replay.bases(), *replay.answers()]
+    findings += () if history.is_partitioned else replay.sessions()
     decided = True
-    if not findings:
+    if history.is_partitioned:
+        unexplained, decided = serializable(machine, history)
+        findings += unexplained
+    elif not findings:
         search = OrderSearch(list(replay.successes()), service_model(machine))
         verdict = search.run(machine.first, SearchBudget(STATES, float("inf")))
         decided = verdict != "unknown"
         if verdict == "no":
             call, _ = search.contradiction().operation.value
             findings.append(Finding("not linearizable", f"no order explains the success of {call}"))
+    done = (runs[0].entry.call.operation for runs in replay.done.values())
+    return verdict_of(machine, history, findings, decided, done)
+
+
+def verdict_of(
+    machine: Machine,
+    history: ServiceHistory,
+    findings: Iterable[Finding],
+    decided: bool,
+    done: Iterable[str],
+) -> Verdict:
+    """Return a verdict.  `done` has operations that have succeeded, even if no client knows."""
     answered = (one for one in history.exchanges if one.answer and one.answer.kind == "ok")
-    succeeded = {one.call.operation for one in answered}
-    succeeded |= {runs[0].entry.call.operation for runs in replay.done.values()}
-    return Verdict(
-        tuple(findings),
-        tuple(machine.operations),
-        frozenset(succeeded),
-        decided,
-        tuple(map(str, history.exchanges)),
-    )
+    succeeded = frozenset((*done, *(one.call.operation for one in answered)))
+    calls = tuple(map(str, history.exchanges))
+    return Verdict(tuple(findings), tuple(machine.operations), succeeded, decided, calls)
 
 
 def service_model(machine: Machine) -> ObjectModel:
@@ -102,25 +109,13 @@ def service_model(machine: Machine) -> ObjectModel:
             if (state, call) not in outcomes:
                 outcomes[state, call] = machine.run(state, call)
             outcome = outcomes[state, call]
-            fits = outcome.kind == "ok" and (rows is None or _same(rows, outcome.rows))
+            fits = outcome.kind == "ok" and (rows is None or same_rows(rows, outcome.rows))
             return outcome.state if fits else None
 
         return Effect(after)
 
     operations = dict.fromkeys(machine.operations, effect)
     return ObjectModel("service", lambda _: machine.first, operations, str)
-
-
-def _same(one: tuple[Row, ...], other: tuple[Row, ...]) -> bool:
-    return bool(order_key(one) == order_key(other))
-
-
-def _explains(outcome: Outcome, answer: Answer) -> bool:
-    if answer.kind == "failed":
-        return outcome.kind == "failed" or outcome.may_fail
-    if answer.kind == "refused":
-        return outcome.kind == "refused" and answer.reason == outcome.reason
-    return outcome.kind == "ok" and _same(answer.rows, outcome.rows)
 
 
 class _Replay:
@@ -139,13 +134,11 @@ class _Replay:
             self.by_id.setdefault(exchange.call.id, []).append(exchange)
         self._positions = sorted(history.log)
         self._states = [machine.first]
-        agreed = 0.0
+        self._agreed: dict[object, float] = {}
+        """The time of the log.  With partitions, each key has a time of its own."""
         for position in self._positions:
             self._states.append(self._states[-1])
             for entry in history.log[position]:
-                if entry.agreed < agreed:
-                    self._found("time went back", f"for {entry.call} at position {position}")
-                agreed = entry.agreed
                 self._run(position, entry)
         self.lost = {id: call for id, call in history.lost.items() if id not in self.done}
 
@@ -157,6 +150,10 @@ class _Replay:
         outcome = self.machine.run(before, call)
         if entry.failed and outcome.may_fail:
             outcome = Outcome("failed", before)
+        keys = outcome.writes if self.history.is_partitioned else ["all"]
+        if any(entry.agreed < self._agreed.get(key, 0.0) for key in keys):
+            self._found("time went back", f"for {call} at position {position}")
+        self._agreed |= dict.fromkeys(keys, entry.agreed)
         run = _Run(position, entry, outcome)
         self.runs.setdefault(call.id, []).append(run)
         self._states[-1] = outcome.state
@@ -204,16 +201,19 @@ class _Replay:
             answer, id = exchange.answer, exchange.call.id
             if answer is None:
                 continue
+            is_query = self.machine.operations[exchange.call.operation].kind == "query"
+            if self.history.is_partitioned and (is_query or exchange.has_failed):
+                continue  # it has no place in the log, so `serializable` looks for one
             runs = self.runs.get(id, [])
             if exchange.sight is not None:
                 outcomes = [self._in_view(exchange.call, exchange.sight)]
             else:
                 outcomes = [run.outcome for run in runs]
             is_lost = id in self.lost and exchange.sight is None
-            if not (any(_explains(outcome, answer) for outcome in outcomes) or is_lost):
+            if not (any(answer.is_explained_by(outcome) for outcome in outcomes) or is_lost):
                 said = "; ".join(map(str, outcomes)) or "nothing, because the log never ran it"
                 yield Finding("a wrong answer", f"{exchange}, but one machine says {said}")
-            elif self.machine.operations[exchange.call.operation].kind != "query":
+            elif not is_query:
                 yield from self._final(exchange, answer)
 
     def _final(self, exchange: Exchange, answer: Answer) -> Iterator[Finding]:
@@ -228,7 +228,7 @@ class _Replay:
                 and not self._may_be_forgotten(self.runs[id][0].entry)
             ):
                 yield Finding("a refusal was not final", f"{exchange}, but it took effect")
-        elif id not in self.lost and not any(_explains(r.outcome, answer) for r in done):
+        elif id not in self.lost and not any(answer.is_explained_by(r.outcome) for r in done):
             said = f"the log says {done[0].outcome}" if done else "it is not in the log"
             yield Finding("a success was not final", f"{exchange}, but {said}")
 

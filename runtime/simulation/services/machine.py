@@ -21,7 +21,7 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row, TickFailed
 from bloomish.runtime.reference.expressions import Expressions, Failure, Moment
@@ -126,6 +126,7 @@ class Machine:
             last = len(schema.types) - 1
             schema.key_places, schema.plain_places = tuple(range(last)), (last,)
         self.escrow = {one.name for one in program.service.counters if one.escrow}
+        self.partition = program.service.partition
         self.moment = Moment("", 0, {})
         expressions = Expressions(program, externals, self.values, self.moment)
         types = RuleChecker(program, self.values)
@@ -155,6 +156,8 @@ class Machine:
             self.facts[facts.collection] += facts.rows
         self.first = self.state({name: self.facts[name] for name in self.of_kind("table")})
         self._minted = list(self._minted_columns())
+        self._below = {name: self._rules_below(name) for name in self.operations}
+        self._timed = {n for n, rs in self._below.items() if any(mentions(r, ir.Now) for r in rs)}
 
     def unbounded(self) -> Machine:
         """Return a machine on which counters with escrow may go below zero."""
@@ -198,13 +201,22 @@ class Machine:
 
     def tables_read(self, operation: str) -> set[str]:
         """Return the tables on which the rules of an operation depend."""
+        atoms = (x for rule in self._below[operation] for x in rule.body if isinstance(x, ir.Atom))
+        return {one.collection for one in atoms}.intersection(self.first.tables)
+
+    def reads_clock(self, operation: str) -> bool:
+        """Return whether the rules of an operation depend on `now()`."""
+        return operation in self._timed
+
+    def _rules_below(self, operation: str) -> list[ir.Rule]:
+        """Return the rules of an operation, and those of the views that they read."""
         rules = [self.rules[name].rule for name in self.operations[operation].rules]
         read: set[str] = set()
-        while rules:
-            new = {one.collection for one in rules.pop().body if isinstance(one, ir.Atom)} - read
+        for rule in rules:
+            new = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - read
             read |= new
             rules += (r for r in self.program.rules if r.head in new and r.op == "<=")
-        return read.intersection(self.first.tables)
+        return rules
 
     def violated(self, state: State) -> list[str]:
         """Return the invariants that have rows."""

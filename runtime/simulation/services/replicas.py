@@ -12,8 +12,7 @@ from typing import Any
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.programs.serving import records
-from bloomish.runtime.simulation.services.history import Entry, ServiceHistory, Sight
-from bloomish.runtime.simulation.services.judge import Finding
+from bloomish.runtime.simulation.services.history import Entry, Finding, ServiceHistory, Sight
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 from bloomish.runtime.simulation.world.world import World
 
@@ -26,11 +25,6 @@ def pending_call(asked: Mapping[str, Call], row: Sequence[Any]) -> Call:
     return replace(asked[pending.id], time=pending.time)
 
 
-def postponed_ids(results: Sequence[Any]) -> set[str]:
-    """Return the calls that the log has not decided: their clients must try again."""
-    return {id for id, result in results if records.Result(*result).outcome == records.RETRY}
-
-
 def entries_of(
     machine: Machine,
     asked: Mapping[str, Call],
@@ -41,7 +35,7 @@ def entries_of(
     results: Sequence[Any] = (),
 ) -> tuple[Entry, ...]:
     """Return the entries of a turn, from the records of its calls and their ids with results."""
-    postponed = postponed_ids(results)
+    postponed = {id for id, result in results if result[0] == records.RETRY}  # they lack rights
     entries = [Entry(pending_call(asked, row), agreed, bundled=True) for row in bundled]
     for row in (*ran, *skipped):
         id, name, arguments, *_ = records.Call(*row)
@@ -52,11 +46,12 @@ def entries_of(
 
 
 class Replicas:
-    """The nodes of one service."""
+    """The nodes of one service.  Without partitions, they are one group."""
 
-    def __init__(self, world: World, nodes: Sequence[str], machine: Machine) -> None:
-        self.world, self.nodes, self.machine = world, nodes, machine
-        service = world.cluster.member(nodes[0]).program.service
+    def __init__(self, world: World, groups: Sequence[Sequence[str]], machine: Machine) -> None:
+        self.world, self.groups, self.machine = world, groups, machine
+        self.nodes = [node for group in groups for node in group]
+        service = world.cluster.member(self.nodes[0]).program.service
         free = service.free if service else ()
         self.history = ServiceHistory(free=frozenset(free))
         self.findings: list[Finding] = []
@@ -86,21 +81,23 @@ class Replicas:
     def _tables(self, node: str) -> dict[str, list[Any]]:
         return {name: self.world.rows(node, name) for name in self.machine.first.tables}
 
-    def _running(self) -> list[str]:
-        return [node for node in self.nodes if self.world.nodes[node].up]
+    def _running(self, nodes: Sequence[str]) -> list[str]:
+        return [node for node in nodes if self.world.nodes[node].up]
 
-    def _members(self) -> list[str]:
-        return [node for node in self._running() if self.rows(node, f"{LOG}.voting")]
+    def _members(self, nodes: Sequence[str]) -> list[str]:
+        return [node for node in self._running(nodes) if self.rows(node, f"{LOG}.voting")]
 
-    def sight(self, node: str) -> Sight:
+    def _pending(self, node: str) -> tuple[Call, ...]:
+        return tuple(pending_call(self.asked, row[-1]) for row in self.rows(node, "live"))
+
+    def sight(self, node: str) -> Sight | None:
         """Return what the last tick of a node has read outside the log."""
-        pending = tuple(pending_call(self.asked, row[-1]) for row in self.rows(node, "live"))
-        return Sight(self._position(node), pending, self._value(node, "local.now", 0.0))
+        return Sight(self._position(node), self._pending(node), self._value(node, "local.now", 0.0))
 
     def view(self, node: str) -> State:
         """Return the state in which a node would run a query."""
         state = self.machine.state(self._tables(node))
-        for call in self.sight(node).pending:
+        for call in self._pending(node):
             state = self.machine.run(state, call).state
         return state
 
@@ -151,8 +148,12 @@ class Replicas:
 
     def operate(self) -> None:
         """Ask a member to add each replica with a new disk, and to remove the dead ones."""
-        members = self._members()
-        for node in self.nodes if members else ():
+        for group in self.groups:
+            self._repair(group)
+
+    def _repair(self, group: Sequence[str]) -> None:
+        members = self._members(group)
+        for node in group if members else ():
             state = self.world.nodes[node]
             if state.never_returns and (node,) in self.rows(members[0], f"{LOG}.members"):
                 self.world.insert(members[0], f"{SERVING}.{LOG}.{REMOVE}", [(node,)])
@@ -163,7 +164,7 @@ class Replicas:
 
     def unsettled(self, position: int) -> str:
         """Return what a running replica lacks to be at rest, with the log up to this position."""
-        for node in self._running():
+        for node in self._running(self.nodes):
             if not self.rows(node, f"{LOG}.voting"):
                 return f"{node} is no member"
             if self.rows(node, "ahead"):
@@ -172,13 +173,12 @@ class Replicas:
                 return f"{node} has not reached position {position}"
         return ""
 
-    def finish(self, at_rest: bool) -> ServiceHistory:
-        """Return the history.  Unless the run came to rest, any pending call may be missing."""
-        disks = {(node, self._value(node, f"{LOG}.disk", "")) for node in self._running()}
+    def finish(self, at_rest: bool) -> None:
+        """Complete the history.  Unless the run came to rest, any pending call may be missing."""
+        disks = {(node, self._value(node, f"{LOG}.disk", "")) for node in self._running(self.nodes)}
         for disk, calls in self._early.items():
             if disk not in disks or not at_rest:
                 self.history.lost |= calls
-        for node in self._members():
+        for node in self._members(self.nodes):
             if not self.rows(node, "order.installed"):
                 self.history.bases.append((node, self._position(node), self._tables(node)))
-        return self.history

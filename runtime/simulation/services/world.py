@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.services.judge import Finding, Verdict, judge
+from bloomish.runtime.simulation.services.history import Finding
+from bloomish.runtime.simulation.services.judge import Verdict, judge
 from bloomish.runtime.simulation.services.machine import Machine
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -25,13 +26,16 @@ RECOVERY = 40 * SECOND
 """How long a service may take to come to rest after the last fault."""
 
 
-def services_of(cluster: SimulatedCluster) -> list[tuple[str, ...]]:
-    """Return the nodes of each service in a cluster."""
-    found: dict[int, list[str]] = {}
+def services_of(cluster: SimulatedCluster) -> list[list[list[str]]]:
+    """Return each service in a cluster as its groups, and each group as its nodes."""
+    found: dict[object, dict[int, list[str]]] = {}
     for member in cluster.members:
-        if member.program.service is not None:
-            found.setdefault(id(member.program), []).append(member.node)
-    return [tuple(nodes) for nodes in found.values()]
+        if (service := member.program.service) is not None:
+            groups = found.setdefault(
+                service.partition.roles if service.partition else id(member.program), {}
+            )
+            groups.setdefault(id(member.program), []).append(member.node)
+    return [list(groups.values()) for groups in found.values()]
 
 
 @dataclass
@@ -43,15 +47,18 @@ class ServiceWorld(World):
         self.services: list[Clients] = []
         self._healed_at = 0
         self._clients: dict[str, Clients] = {}
-        for nodes in services_of(self.cluster):
+        for groups in services_of(self.cluster):
             # These load the protocol of services, which other simulations need not wait for.
             from bloomish.runtime.simulation.services.clients import Clients
+            from bloomish.runtime.simulation.services.groups import Groups
             from bloomish.runtime.simulation.services.replicas import Replicas
 
-            member = self.cluster.member(nodes[0])
-            clients = Clients(Replicas(self, nodes, Machine(member.program, member.externals)))
+            member = self.cluster.member(groups[0][0])
+            machine = Machine(member.program, member.externals)
+            watcher = Groups if machine.partition else Replicas
+            clients = Clients(watcher(self, groups, machine))
             self.services.append(clients)
-            self._clients |= dict.fromkeys(nodes, clients)
+            self._clients |= dict.fromkeys(clients.replicas.nodes, clients)
             self.at(STEP, self._operate, clients.replicas)
 
     def invent(self, each: int, seconds: float) -> None:
@@ -77,10 +84,10 @@ class ServiceWorld(World):
         self.at(self.now + STEP, self._operate, replicas)
 
     def _must_recover(self, replicas: Replicas) -> bool:
-        """Return whether a majority of the replicas has kept its disks."""
+        """Return whether a majority of each group has kept its disks."""
         faults = (one for one in self.planned if isinstance(one, NodeFault))
         gone = {one.node for one in faults if one.kind in ("crash", "losedisk")}
-        return 2 * len(gone.intersection(replicas.nodes)) < len(replicas.nodes)
+        return all(2 * len(gone.intersection(group)) < len(group) for group in replicas.groups)
 
     def heal(self) -> None:
         if not self.network.healed:
@@ -113,8 +120,8 @@ class ServiceWorld(World):
             clients.try_again()
             left = self.settle(clients)
             replicas.findings += [Finding("a call hangs", str(one)) for one in clients.timed_out]
-        history = replicas.finish(at_rest=not left)
-        verdict = judge(replicas.machine, history)
+        replicas.finish(at_rest=not left)
+        verdict = judge(replicas.machine, replicas.history)
         findings = [*replicas.findings, *verdict.findings]
         if self._must_recover(replicas) and not self.violations:
             findings += [Finding("never came to rest", left)] if left else []

@@ -1,0 +1,120 @@
+"""Watches the groups of a partitioned service in a simulation, and merges their logs into one.
+
+A call is decided in one log, while it holds the locks of all its keys.  So the calls of all logs,
+in the order in which they were first run anywhere, must be a run of one machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from bloomish.programs.serving.groups.commits import TOO_LARGE
+from bloomish.programs.serving.groups.records import COMMIT
+from bloomish.runtime.simulation.services.history import Entry, Finding, Tables
+from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.services.replicas import LOG, Replicas
+from bloomish.runtime.simulation.world.world import World
+
+UNFINISHED = ("locks", "queue", "debts")
+"""The tables of the protocol that are empty at rest."""
+
+
+def call_of(machine: Machine, row: Sequence[Any], time: float) -> Call | None:
+    """Return the call in a row of an evaluation; None for one of the protocol."""
+    id, name, arguments = row
+    name = name.removesuffix(COMMIT)
+    if name not in machine.operations:
+        return None
+    return Call(name, machine.schemas[name].row(arguments), id, time)
+
+
+def united(parts: Iterable[Tables]) -> Tables:
+    """Return the tables that have the rows of all parts."""
+    whole: dict[str, list[Any]] = {}
+    for tables in parts:
+        for name, rows in tables.items():
+            whole.setdefault(name, []).extend(rows)
+    return whole
+
+
+def whole_bases(groups: Sequence[Mapping[str, Tables]]) -> Iterator[tuple[str, Tables]]:
+    """Yield each replica with its tables, completed by one replica of each other group."""
+    first = [next(iter(group.values())) for group in groups]
+    for number, group in enumerate(groups):
+        for node, tables in group.items():
+            yield node, united([*first[:number], tables, *first[number + 1 :]])
+
+
+class Groups(Replicas):
+    """The nodes of one partitioned service."""
+
+    def __init__(self, world: World, groups: Sequence[Sequence[str]], machine: Machine) -> None:
+        super().__init__(world, groups, machine)
+        self.history.is_partitioned = self.history.has_whole_log = True
+        self._group_of = {node: number for number, nodes in enumerate(groups) for node in nodes}
+        self._merged: dict[tuple[int, int, str], int] = {}
+        """For a group, a position of its log and an id: the position in the merged log."""
+        self._furthest = [0] * len(groups)
+        self._reads_clock = any(map(machine.reads_clock, machine.operations))
+
+    def sight(self, node: str) -> None:
+        return None
+
+    def view(self, node: str) -> State:
+        running = (self._running(group)[:1] for group in self.groups)
+        return self.machine.state(united(self._tables(one) for some in running for one in some))
+
+    def ticked(self, node: str) -> None:
+        history, group = self.history, self._group_of[node]
+        for row in self.rows(node, "local.call") if self._reads_clock else ():
+            if call := call_of(self.machine, row, self._value(node, "local.now", 0.0)):
+                history.note_time(call)
+        for (position,) in self.rows(node, "after"):
+            agreed = self._value(node, "logged.now", 0.0)
+            self.agreed = max(self.agreed, agreed)
+            oversized = self.rows(node, "oversized")
+            for row in self.rows(node, "logged.call"):
+                call = call_of(self.machine, row, agreed)
+                if call is not None and (call.id,) not in oversized:
+                    self._ran(node, (group, position, call.id), call)
+            self._furthest[group] = max(self._furthest[group], position)
+
+    def _ran(self, node: str, place: tuple[int, int, str], call: Call) -> None:
+        history, (group, position, _) = self.history, place
+        if self.machine.operations[call.operation].kind == "query":
+            return history.note_time(call)
+        entries = (Entry(call, call.time),)
+        if place not in self._merged and position >= self._furthest[group]:
+            merged = self._merged[place] = len(history.log) + 1
+            history.log[merged] = entries
+            history.begun[merged], history.reached[merged] = self.event(), self.event()
+        elif history.log.get(self._merged.get(place, 0)) != entries:
+            text = f"only {node} has run {call} at position {position}, at the time {call.time}"
+            self.findings.append(Finding("logs differ", text))
+        return None
+
+    def unsettled(self, position: int) -> str:
+        for group in self.groups:
+            running = self._running(group)
+            if not running:
+                return f"{group[0]} and its group are down"
+            furthest = max(map(self._position, running))
+            for node in running:
+                if not self.rows(node, f"{LOG}.voting") or self.rows(node, "order.installed"):
+                    return f"{node} is no member"
+                if self._position(node) < furthest or self.rows(node, "after"):
+                    return f"{node} has not reached position {furthest}"
+                for name in UNFINISHED:
+                    if rows := self.rows(node, name):
+                        return f"{node} has {name}{rows[0]}"
+        return ""
+
+    def finish(self, at_rest: bool) -> None:
+        for exchange in self.history.exchanges:
+            if exchange.answer and exchange.answer.reason == TOO_LARGE:
+                exchange.answer = None  # one machine has no such limit
+        if at_rest:
+            groups = [{node: self._tables(node) for node in self._running(g)} for g in self.groups]
+            end, self.history.rested = len(self.history.log), self.event()
+            self.history.bases += ((node, end, tables) for node, tables in whole_bases(groups))

@@ -1,0 +1,116 @@
+"""The clients of a partitioned service on real processes.
+
+Nobody knows here in which order the logs of two groups have run their calls.  So the search for an
+order judges alone.  Clients repeat a call until it has an answer, which keeps that search short.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Any
+
+from bloomish.ir.service import SERVING
+from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.service.answers import Ok
+from bloomish.runtime.service.caller import LONGEST
+from bloomish.runtime.simulation.services import journal
+from bloomish.runtime.simulation.services.groups import UNFINISHED, call_of, whole_bases
+from bloomish.runtime.simulation.services.history import Entry, Exchange, ServiceHistory, Tables
+from bloomish.runtime.simulation.services.judge import Verdict, verdict_of
+from bloomish.runtime.simulation.services.real_service import (
+    APPLIED,
+    FIRST,
+    PAUSE,
+    RealAttempts,
+    RealService,
+)
+from bloomish.runtime.simulation.services.serializable import serializable
+from bloomish.targets.roles import Role
+
+MICROSECONDS = 1_000_000
+
+
+def _moments() -> Iterator[int]:
+    """Yield rising numbers for events: the time of day, which the nodes share, in microseconds."""
+    last, offset = 0, time.time() - time.monotonic()
+    while True:
+        yield (last := max(last + 1, round((time.monotonic() + offset) * MICROSECONDS)))
+
+
+class RealGroups(RealService):
+    """A service with a log in each group."""
+
+    def __init__(self, groups: Sequence[Role], cluster: RunningCluster, seed: int) -> None:
+        super().__init__(groups, cluster, seed)
+        self._history.is_partitioned = True
+        self._events = _moments()
+        self._groups = [one.nodes for one in groups]
+        self._group_of = {node: one.name for one in groups for node in one.nodes}
+        self._positions: dict[str, set[int]] = {}
+        self._ran: set[tuple[str, int, str]] = set()
+
+    def _note(self, node: str, position: int, now: float, kind: str, row: Any) -> None:
+        history, group = self._history, self._group_of[node]
+        if kind == journal.TURN:
+            self._positions.setdefault(group, set()).add(position)
+        elif (call := call_of(self.machine, row, now)) is None:
+            return
+        elif self.machine.operations[call.operation].kind == "query":
+            history.note_time(call)
+        elif (group, position, call.id) not in self._ran:
+            self._ran.add((group, position, call.id))
+            number = len(history.log) + 1
+            history.log[number] = (Entry(call, now),)
+            history.begun[number] = int(now * MICROSECONDS)
+            history.reached[number] = next(self._events)
+            if call.id not in self._asked:  # a timer or a task
+                self._belief = self.machine.run(self._belief, call).state
+
+    async def _retry(self, exchange: Exchange, attempts: RealAttempts, patience: float) -> Ok[Any]:
+        end = time.monotonic() + LONGEST
+        while True:
+            try:
+                return await super()._retry(exchange, attempts, patience)
+            except NodeUnavailable:
+                if attempts.is_over or time.monotonic() + patience > end:
+                    raise
+            exchange.node = self._chance.choice(self._running() or self._names)
+
+    async def _resting(self) -> list[dict[str, Tables]] | None:
+        """Return the tables of each group's replicas; None if one lags, or a commit is open."""
+        running, found = self._running(), []
+        for group in self._groups:
+            nodes = {name: self._nodes[name] for name in group if name in running}
+            furthest = max([await node.contents(APPLIED) for node in nodes.values()], default=[])
+            tables: dict[str, Tables] = {}
+            for name, node in nodes.items():
+                unfinished = [await node.contents(f"{SERVING}.{one}") for one in UNFINISHED]
+                if any(unfinished) or await node.contents(APPLIED) < furthest:
+                    return None
+                tables[name] = {table: await node.contents(table) for table in self._belief.tables}
+            found.append(tables)
+        return found if all(found) else None
+
+    async def history(self) -> ServiceHistory | None:
+        history = self._history
+        while not history.bases:
+            with suppress(NodeUnavailable):
+                history.rested, tables = next(self._events), await self._resting()
+                if journal.is_needed(self.machine):
+                    await self._read_rest()
+                if tables is not None and tables == await self._resting():
+                    history.bases += ((node, 0, rows) for node, rows in whole_bases(tables))
+            await asyncio.sleep(0 if history.bases else PAUSE)
+        history.has_whole_log = journal.is_needed(self.machine)
+        has_gap = any(len(seen) != max(seen) - FIRST + 1 for seen in self._positions.values())
+        return None if has_gap else history
+
+    def verdict(self, history: ServiceHistory) -> Verdict:
+        findings, decided = serializable(self.machine, history)
+        logged = (entry.call for entries in history.log.values() for entry in entries)
+        done = (call.operation for call in logged if call.id not in self._asked)
+        return verdict_of(self.machine, history, findings, decided, done)

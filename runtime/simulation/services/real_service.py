@@ -1,0 +1,207 @@
+"""The clients of a service on real processes, and the journals of its replicas."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
+from itertools import count
+from typing import Any
+
+from bloomish.ir.service import SERVING
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
+from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.service.tokens import NEW, Token
+from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.simulation.services import journal
+from bloomish.runtime.simulation.services.clients import RUSH, answer_of
+from bloomish.runtime.simulation.services.history import Exchange, ServiceHistory, Sight
+from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.judge import Verdict, judge
+from bloomish.runtime.simulation.services.machine import Call, Machine
+from bloomish.runtime.simulation.services.replicas import entries_of, pending_call
+from bloomish.runtime.simulation.torture.run import TortureSettings
+from bloomish.targets.roles import Role
+
+FIRST = 2
+"""The position after the first turn."""
+PAUSE = 0.1
+"""The average time between two calls of a client.  The judge is too slow for a full load."""
+APPLIED = f"{SERVING}.order.log.applied"
+
+
+class RealAttempts(Attempts):
+    """Attempts that remember the name of the last request, which is a query's in the journal."""
+
+    request = ""
+    is_over = False
+    """Whether a reply has ended the call, if only with an error."""
+
+    def answer(self, reply: Sequence[Any]) -> Ok[Any] | None:
+        self.request, self.is_over = reply[0], True
+        answer = super().answer(reply)
+        self.is_over = answer is not None
+        return answer
+
+
+class RealService:
+    """A service with one log."""
+
+    def __init__(self, groups: Sequence[Role], cluster: RunningCluster, seed: int) -> None:
+        role = groups[0]
+        assert role.program.service is not None
+        self.machine = Machine(role.program, role.externals)
+        self._names, self._cluster = [node for one in groups for node in one.nodes], cluster
+        self._escrow = role.program.service.escrow
+        self._history = ServiceHistory(free=frozenset(role.program.service.free))
+        self._chance = random.Random(f"load/{seed}")
+        self._inventor = Inventor(self.machine, self._chance)
+        self._nodes: dict[str, RemoteNode] = {}
+        self._events: Iterator[int] = count(1)
+        self._asked: dict[str, Call] = {}
+        self._queries: dict[str, Exchange] = {}
+        self._turns: dict[int, tuple[float, dict[str, set[Any]]]] = {}
+        self._viewed: dict[str, tuple[int, float]] = {}
+        self._pending: dict[str, set[Any]] = {}
+        self._belief = self.machine.first
+
+    def _running(self) -> list[str]:
+        return [name for name in self._names if self._cluster.members[name].state == "running"]
+
+    async def connect(self, stack: AsyncExitStack) -> None:
+        """Connect to each replica, and read its journal from now on."""
+        for name in self._names:
+            node = self._nodes[name] = await stack.enter_async_context(self._cluster.connect(name))
+            if journal.is_needed(self.machine):
+                reading = asyncio.create_task(self._read(name, await node.watch(journal.JOURNAL)))
+                stack.callback(reading.cancel)
+
+    async def _read(self, name: str, watch: Any) -> None:
+        while True:
+            with suppress(RequestFailed):
+                async for row in watch:
+                    self._note(name, *row)
+            await asyncio.sleep(PAUSE)
+            watch = self._nodes[name].watch(journal.JOURNAL)
+
+    async def _read_rest(self) -> None:
+        for name in self._running():  # a watch may lag behind
+            rows: list[Any] = await self._nodes[name].contents(journal.JOURNAL)
+            for row in rows:
+                self._note(name, *row)
+
+    def _note(self, node: str, position: int, now: float, kind: str, row: Any) -> None:
+        if kind == journal.VIEWED:
+            self._viewed[row] = position, now
+        elif kind == journal.PENDING:
+            self._pending.setdefault(row[0], set()).add(row[1])
+        else:
+            self._history.reached.setdefault(position, next(self._events))
+            rows = self._turns.setdefault(position, (now, {}))[1].setdefault(kind, set())
+            if kind == journal.RAN and row not in rows and row[0] not in self._asked:
+                for entry in entries_of(self.machine, {}, now, (), [row], ()):  # a timer or a task
+                    self._belief = self.machine.run(self._belief, entry.call).state
+            rows.add(row)
+
+    async def client(self, session: int, settings: TortureSettings, stopped: asyncio.Event) -> None:
+        """Make one call after the other, often at another replica."""
+        chance, token, lost = self._chance, NEW, False
+        rush: list[tuple[Call, str]] = []  # the same call at one replica uses its rights up
+        while not stopped.is_set():
+            await asyncio.sleep(chance.uniform(0, 2 * PAUSE))
+            call, running = self._inventor.call(self._belief, time.time()), self._running()
+            if call is None or not running:
+                continue
+            node = chance.choice(running)
+            if rush:
+                call, node = rush.pop()
+            elif call.operation in self._escrow:
+                is_small = self._inventor.is_small(self._belief, call, len(self._names))
+                rush = [(call, node)] * RUSH * is_small
+            latest = (
+                self.machine.operations[call.operation].kind == "query" and chance.random() < 0.2
+            )
+            exchange = Exchange(f"client {session}", call, next(self._events), node, latest)
+            outcome = await self._ask(exchange, token, settings.patience)
+            exchange.lost_session, lost = lost, isinstance(outcome, SessionLost)
+            if isinstance(outcome, (Ok, Refused, Failed, SessionLost)):
+                token = outcome.token
+
+    async def _ask(self, exchange: Exchange, token: Token, patience: float) -> object:
+        node, call = self._nodes[exchange.node], exchange.call
+        signature, key = Signature(call.operation, node.collections), f"call {exchange.begin}"
+        arguments = signature.arguments(call.args, {})
+        id = "" if signature.is_query else signature.id_of(key, arguments)
+        call = exchange.call = self._asked[id or key] = replace(call, id=id or key)
+        self._history.exchanges.append(exchange)
+        attempts = RealAttempts(signature, arguments, token, id, False, exchange.latest)
+        try:
+            outcome: object = await self._retry(exchange, attempts, patience)
+        except RequestFailed as error:
+            outcome = error
+        exchange.end, exchange.logged = next(self._events), time.time()
+        exchange.abandoned = attempts.unanswered
+        exchange.answer = answer_of(self.machine, call, outcome)
+        if signature.is_query and exchange.answer is not None:
+            self._queries[attempts.request] = exchange
+        elif isinstance(outcome, Ok):
+            self._belief = self.machine.run(self._belief, call).state
+        return outcome
+
+    async def _retry(self, exchange: Exchange, attempts: RealAttempts, patience: float) -> Ok[Any]:
+        return await self._nodes[exchange.node].calls.retry(attempts, patience)
+
+    async def recovered(self, clients: int) -> None:
+        """Wait until each client has an answer to a call that begins from now on."""
+        exchanges = self._history.exchanges
+        first = len(exchanges)
+        while len({one.session for one in exchanges[first:] if one.answer}) < clients:
+            await asyncio.sleep(PAUSE)
+
+    async def _base(self, name: str) -> tuple[str, int, dict[str, list[Any]]]:
+        """Wait until a replica has no pending call, and return its position and its tables."""
+        node = self._nodes[name]
+        while True:
+            with suppress(NodeUnavailable):
+                before: Any = await node.contents(APPLIED)
+                tables = {table: await node.contents(table) for table in self._belief.tables}
+                pending = await node.contents(f"{SERVING}.live")
+                if not pending and before == await node.contents(APPLIED):
+                    return name, before[0][0], tables
+            await asyncio.sleep(PAUSE)
+
+    def verdict(self, history: ServiceHistory) -> Verdict:
+        """Judge what `history` has returned."""
+        return judge(self.machine, history)
+
+    async def history(self) -> ServiceHistory | None:
+        """Wait for rest, and return the history; None if the journals lack a part of the log."""
+        history, running = self._history, self._running()
+        history.bases = [await self._base(name) for name in running]
+        await self._read_rest()
+        positions = sorted(self._turns)
+        if positions and len(positions) != positions[-1] - FIRST + 1:
+            return None
+        for position, (agreed, rows) in self._turns.items():
+            kinds = (journal.BUNDLED, journal.RAN, journal.SKIPPED, journal.RESULT)
+            found = (sorted(rows.get(kind, ()), key=lambda row: row[0]) for kind in kinds)
+            history.log[position] = entries_of(self.machine, self._asked, agreed, *found)
+        for request, exchange in self._queries.items():
+            if request in self._viewed:
+                pending = sorted(self._pending.get(request, ()), key=lambda row: row[0])
+                calls = tuple(pending_call(self._asked, row) for row in pending)
+                position, now = self._viewed[request]
+                exchange.sight = Sight(position, calls, now)
+            else:  # it has failed, or its replica was killed at that moment
+                history.exchanges.remove(exchange)
+        if len(running) < len(self._names):
+            gone = (one for one in history.exchanges if one.node not in running)
+            history.lost = {
+                one.call.id: one.call for one in gone if one.call.operation in history.free
+            }
+        return history

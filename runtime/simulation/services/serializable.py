@@ -1,0 +1,133 @@
+"""Is the history of a partitioned service strictly serializable?
+
+No group answers early.  So one order of all calls must explain every answer, also those of queries
+and refusals, and the tables in the end.  It must never place a call after one that began later than
+its answer.  That is linearizability, with the whole service as one object.
+
+The search knows nothing of groups, locks or commits.  If the logs are known, they add only what no
+client can see: the calls of timers and tasks, the times, and how often a call has run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import cache, partial
+from operator import eq
+
+from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
+from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
+from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel
+from bloomish.runtime.simulation.services.history import Exchange, Finding, ServiceHistory
+from bloomish.runtime.simulation.services.machine import Call, Machine, State
+
+STATES, STATES_PER_CALL = 20_000, 20
+"""The limit of the search."""
+
+
+def serializable(machine: Machine, history: ServiceHistory) -> tuple[list[Finding], bool]:
+    """Return what no order explains, and whether the search has ended within its limit."""
+    steps = list(_Steps(machine, history).all())
+    model = ObjectModel("service", lambda _: machine.first, {"": lambda one: one.value}, str)
+    search = OrderSearch(steps, model)
+    budget = SearchBudget(STATES + STATES_PER_CALL * len(steps), float("inf"))
+    verdict = search.run(machine.first, budget)
+    if verdict != "no":
+        return [], verdict == "yes"
+    found = search.contradiction()
+    states = "; or ".join(one.state for one in found.dead_ends)
+    text = f"no order explains {found.operation.answer}; one machine has {states}"
+    return [Finding("not strictly serializable", text)], True
+
+
+def _step(effect: Effect, text: object, begin: int, end: int | None) -> ClientOperation:
+    outcome: OperationOutcome = "open" if end is None else "ok"
+    return ClientOperation(0, "", None, effect, text, outcome, begin, end)
+
+
+def _reading(fits: Callable[[State], bool]) -> Effect:
+    return Effect(lambda state: state if fits(state) else None, only_reads=True)
+
+
+class _Steps:
+    """What must find a place in the order."""
+
+    def __init__(self, machine: Machine, history: ServiceHistory) -> None:
+        self._machine, self._history = machine, history
+        self._run = cache(machine.run)
+
+    def all(self) -> Iterator[ClientOperation]:
+        history = self._history
+        asked: dict[str, list[Exchange]] = {}
+        for exchange in history.exchanges:
+            asked.setdefault(exchange.call.id, []).append(exchange)
+        runs: dict[str, list[tuple[Call, int]]] = {}
+        for position, entries in history.log.items():
+            for entry in entries:
+                runs.setdefault(entry.call.id, []).append((entry.call, position))
+                if entry.call.id not in asked:
+                    yield self._unseen(entry.call, history.begun[position], position)
+        for id, exchanges in asked.items():
+            yield from self._asked(exchanges, runs.get(id, []))
+        ends = (*history.reached.values(), *(one.end or one.begin for one in history.exchanges))
+        yield from self._tables(max((*ends, history.rested)) + 1)
+
+    def _asked(
+        self, exchanges: list[Exchange], runs: list[tuple[Call, int]]
+    ) -> Iterator[ClientOperation]:
+        """Yield the steps of the calls with one id."""
+        call, begin = exchanges[0].call, min(one.begin for one in exchanges)
+        is_query = self._machine.operations[call.operation].kind == "query"
+        told = sorted((one for one in exchanges if one.answer), key=lambda one: one.end or 0)
+        for one in told:
+            if is_query or one.has_failed:
+                yield from self._without_effect(one, begin)
+        final = next((one for one in told if not one.has_failed), None)
+        if is_query:
+            return
+        if final is not None and len(runs) <= 1:
+            yield self._answered(runs[0][0] if runs else call, final, begin)
+        elif runs:
+            yield from (self._unseen(ran, begin, position) for ran, position in runs)
+        elif len(told) < len(exchanges) and not self._history.has_whole_log:
+            yield _step(Effect(lambda state: self._run(state, call).state), call, begin, None)
+
+    def _answered(self, call: Call, exchange: Exchange, begin: int) -> ClientOperation:
+        answer = exchange.answer
+        assert answer is not None
+
+        def after(state: State) -> State | None:
+            outcome = self._run(state, call)
+            return outcome.state if answer.is_explained_by(outcome) else None
+
+        return _step(Effect(after, answer.kind != "ok"), exchange, begin, exchange.end)
+
+    def _without_effect(self, exchange: Exchange, begin: int) -> Iterator[ClientOperation]:
+        """Yield the step of a query or a failure, unless its answer depends on an unknown time."""
+        call, answer = exchange.call, exchange.answer
+        assert answer is not None
+        calls = [call]
+        if self._machine.reads_clock(call.operation):
+            times = () if exchange.has_failed else self._history.times.get(str(call), ())
+            calls = [replace(call, time=time) for time in times]
+
+        def fits(state: State) -> bool:
+            return any(answer.is_explained_by(self._run(state, one)) for one in calls)
+
+        if calls:
+            yield _step(_reading(fits), exchange, begin, exchange.end)
+
+    def _unseen(self, call: Call, begin: int, position: int) -> ClientOperation:
+        """Return the step of a call that a log has run, and whose answer is unknown."""
+        effect = Effect(lambda state: self._run(state, call).state)
+        return _step(effect, call, begin, self._history.reached[position])
+
+    def _tables(self, end: int) -> Iterator[ClientOperation]:
+        for node, _, rows in self._history.bases:
+            try:
+                found: object = self._machine.state(rows)
+            except Conflict as conflict:
+                found = f"both {conflict.there} and {conflict.new}"
+            text = f"that {node} and the other groups end with {found}"
+            yield _step(_reading(partial(eq, found)), text, self._history.rested, end)

@@ -1,0 +1,163 @@
+"""Each known mistake of partitions is put back in, and one machine catches it.
+
+The accounts 4 to 7 are in group 0, and 0 to 3 in group 1.  So a transfer locks the former, and is
+decided where the latter are.
+"""
+
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from bloomish import ir
+from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
+from tests.services.mistakes import (
+    broken_promises,
+    changed,
+    in_memory,
+    with_rule,
+    without_rule,
+)
+from tests.services.simulated import under_all_faults
+
+FIRST, LAST = (",".join(f"bank{group}-{n}" for n in range(3)) for group in range(2))
+NO_VISIT, NO_FINISH = f"oneway {FIRST}>{LAST}", f"oneway {LAST}>{FIRST} 1.0-4.0"
+POWER_CUT = "; ".join(f"restart bank0-{n} 1.5-1.6" for n in range(3))
+UNORDERED, STUCK = "not strictly serializable", "never came to rest"
+
+
+@cache
+def sound():
+    return load_cluster("tests.services.programs.ledger:two")
+
+
+# ------------------------------------------------------------------ changes of the compiled rules
+
+KEY, ID, BEAT = map(ir.Var, ("key", "id", "beat"))
+locks_time_out = with_rule(
+    "locks",
+    "<-",
+    ir.Atom("serving.locks", (KEY, ID)),
+    ir.Atom("serving.order.log.detector.beat", (BEAT,)),
+    ir.Condition(ir.Binary("==", ir.Binary("%", BEAT, ir.Const(15)), ir.Const(0))),
+)
+
+
+def with_argument(place, made):
+    def change(rule):
+        return replace(rule, args=(*rule.args[:place], made(rule.args), *rule.args[place + 1 :]))
+
+    return change
+
+
+with_a_new_number = with_argument(2, lambda args: ir.Binary("+", args[2], ir.Const(1000)))
+settling_earlier_debts = with_argument(2, lambda args: args[1])
+without_a_barrier = with_argument(3, lambda args: ir.Const(False))
+
+
+# ------------------------------------------------------------------ what clients do
+
+
+def transfer(run, source=4, target=0, amount=100):
+    run.call("bank0-0", "transfer", source, target, amount)
+    run.go(0.05)
+
+
+def read_the_target_then_the_source(run):
+    transfer(run)
+    run.ask("bank1-0", "statement", 0)
+    run.ask("bank0-0", "statement", 4)
+
+
+def spend_twice(run):
+    transfer(run)
+    run.go(1.0)
+    transfer(run, target=5)
+
+
+def transfer_a_little(run):
+    transfer(run, amount=1)
+
+
+def transfer_twice(run):
+    transfer(run)
+    run.go(0.02)
+    transfer(run, 5, 1)
+
+
+def repeat_a_key(run):
+    for node in ("bank0-0", "bank1-1"):
+        run.ask(node, "transfer", 4, 0, 1, idempotency_key="key")
+
+
+def read_where_it_is_unknown(run):
+    run.ask("bank0-0", "transfer", 4, 5, 1)
+    run.ask("bank0-2", "statement", 4, session="two")
+
+
+TRAPS = {
+    "reads ignore locks": (
+        without_rule("behind", "locks"),
+        NO_FINISH,
+        read_the_target_then_the_source,
+        UNORDERED,
+    ),
+    "reads pass no barrier": (
+        changed("queried", without_a_barrier),
+        "partition bank0-2|bank0-0,bank0-1 1.0-4.0",
+        read_where_it_is_unknown,
+        UNORDERED,
+    ),
+    "calls ignore locks": (without_rule("blocked"), NO_FINISH, spend_twice, UNORDERED),
+    "locks time out": (locks_time_out, NO_FINISH, spend_twice, UNORDERED),
+    "a restart forgets locks": (
+        in_memory("locks"),
+        f"{NO_FINISH}; {POWER_CUT}",
+        spend_twice,
+        UNORDERED,
+    ),
+    "a debt is logged twice": (
+        changed("debt", with_a_new_number, "resending"),
+        NO_FINISH,
+        transfer_a_little,
+        "a call took effect twice",
+    ),
+    "a debt overtakes another one": (
+        changed("incurred", settling_earlier_debts),
+        f"{NO_VISIT} 1.0-1.06",
+        transfer_twice,
+        STUCK,
+    ),
+    "a debt is not repeated": (without_rule("resending"), NO_FINISH, transfer, STUCK),
+    "a restart forgets debts": (
+        in_memory("debts"),
+        f"{NO_VISIT} 1.0-2.0; {POWER_CUT}",
+        transfer,
+        STUCK,
+    ),
+    "a commit is not remembered": (
+        without_rule("recorded", "finishing"),
+        "",
+        repeat_a_key,
+        "a call took effect twice",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", TRAPS)
+def test_a_trap_is_caught(name, monkeypatch):
+    monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)
+    mistake, faults, story, promise = TRAPS[name]
+    assert broken_promises(sound(), faults, story) == set()
+    assert promise in broken_promises(mistake(sound()), faults, story)
+
+
+def test_invented_calls_meet_locks_and_keep_the_promises():
+    results = [run_seed(under_all_faults(sound()), seed) for seed in range(4)]
+    assert not [one for result in results for one in result.violations]
+    assert all(result.services[0].decided for result in results)
+    fired = {rule for result in results for _, rule in result.fired}
+    for what in ("blocked_1", "resumed_1", "resending_1", "forwarding_1"):
+        assert f"serving.{what}" in fired
