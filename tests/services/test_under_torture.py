@@ -34,9 +34,10 @@ def cut_off(victims, groups, start, end):
     return [f"partition {','.join(victims)}|{others} {start}-{end}"]
 
 
-def test_transfers_are_strictly_serializable_while_leaders_die():
-    faults = cut_off(["bank1-0"], 2, 1, 2.5) + kills(["bank0-0"], 1.5, 2.5)
-    assert "transfer" not in tortured(f"{LEDGER}:two", 4, faults)["untested"]
+def test_transfers_are_strictly_serializable_while_a_leader_dies_amid_commits():
+    faults = ["partition bank1-0|bank0-0,bank0-1,bank0-2 1-2", "crash bank0-0 1.5"]
+    found = tortured(f"{LEDGER}:two", 4, faults, "--size", "bank1=1")
+    assert "transfer" not in found["untested"]
 
 
 @pytest.mark.campaign
