@@ -29,7 +29,7 @@ from bloomish.deprecated.running import DirectoryFile, former_launch
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
-from bloomish.programs.log.interface import ADD
+from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.cluster.launcher import (
     Launcher,
@@ -275,7 +275,7 @@ class RunningCluster:
                         return
                     others = (self.members[one].client for one in role.nodes if one != member.name)
                     for other, log in product(filter(None, others), log_prefixes(role.program)):
-                        ((disk,),) = await client.contents(f"{log}disk")
+                        ((disk,),) = await client.contents(log + DISK)
                         await other.insert(log + ADD, [(member.name, disk)])
             await asyncio.sleep(ASK_AGAIN)
 

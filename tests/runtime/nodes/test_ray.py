@@ -26,6 +26,7 @@ pytestmark = [pytest.mark.campaign, pytest.mark.timeout(600)]
 BANK = Path(__file__).parents[2] / "services" / "programs" / "two_groups.py"
 ON_LOOPBACK = {
     "RAY_USAGE_STATS_ENABLED": "0",
+    "RAY_USAGE_STATS_REPORT_URL": "",  # or Ray tells its makers that the statistics are off
     # Or Ray finds its own address by connecting a socket to a public name server.
     "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",
     "RAY_health_check_initial_delay_ms": "0",
@@ -33,30 +34,37 @@ ON_LOOPBACK = {
 }
 
 
-@pytest.fixture
-def machines(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
-    """Start a Ray cluster of four machines.  One has the data of server-0."""
-    with TemporaryDirectory(prefix="ray") as home:  # short, because it holds Unix sockets
+@pytest.fixture(scope="module")
+def head() -> Iterator[Any]:
+    """Start a Ray cluster without machines for nodes, which talks to nothing but itself."""
+    # The name of the folder is short, because it holds Unix sockets.
+    with TemporaryDirectory(prefix="ray") as home, pytest.MonkeyPatch.context() as patch:
         # Without this file, Ray asks the metadata services of three clouds where it runs.  It
         # does so even if it reports no statistics.
         Path(home, "ray_bootstrap_config.yaml").write_text("provider: {type: local}")
         for name, value in (ON_LOOPBACK | {"HOME": home, "RAY_TMPDIR": home}).items():
-            monkeypatch.setenv(name, value)
+            patch.setenv(name, value)
         ray = pytest.importorskip("ray", reason="Ray is not installed: pip install '.[ray]'")
         from ray.cluster_utils import Cluster
 
-        head = {"num_cpus": 0, "include_dashboard": False, "no_monitor": True}
-        cluster = Cluster(True, head_node_args=head)
-        try:
-            cluster.add_node(False, node_ip_address="127.0.0.2", resources={"server-0": 1})
-            for number in (3, 4, 5):
-                cluster.add_node(False, node_ip_address=f"127.0.0.{number}")
-            cluster.wait_for_nodes()
-            monkeypatch.setenv("RAY_ADDRESS", cluster.address)
-            yield cluster
-        finally:
-            ray.shutdown()
-            cluster.shutdown()
+        alone = {"num_cpus": 0, "include_dashboard": False, "no_monitor": True}
+        cluster = Cluster(True, head_node_args=alone)
+        patch.setenv("RAY_ADDRESS", cluster.address)
+        yield cluster
+        ray.shutdown()
+        cluster.shutdown()
+
+
+@pytest.fixture
+def machines(head: Any) -> Any:
+    """Return the Ray cluster with four machines.  One has the data of server-0."""
+    there = {machine.node_ip_address for machine in head.worker_nodes}
+    for host in ("127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5"):
+        if host not in there:
+            head.add_node(
+                node_ip_address=host, resources={"server-0": 1} if host == "127.0.0.2" else {}
+            )
+    return head
 
 
 def fail(machines: Any, cluster: RunningCluster, name: str) -> str:
