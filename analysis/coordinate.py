@@ -7,10 +7,8 @@
     coordinated.deployed            # an ordinary deployment
     coordinated.after.status        # 0: no rule is flagged any more
 
-The analyser flags rules whose result depends on the order of arrival.  For these, a mechanism is
-inserted: a table, a seal, a log or atomic commit.  The cheapest one that works is taken, and the
-result is analysed again.  This search asks no solver, so a node can do it when it starts.  Only if
-it finds nothing to insert do proofs decide whether a log is needed after all.
+`check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
+a durable channel, a seal, a log or atomic commit.  The cheapest one that leads to a proof is taken.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
@@ -22,41 +20,39 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.coordination.choose import FORCED
-from bloomish.analysis.coordination.plan import LogKind, Plan, Refusal, Unproved
+from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
 from bloomish.analysis.coordination.search import (
     Analysed,
     Attempt,
     Request,
-    Strategy,
     analysed,
-    attempt,
     best_attempt,
 )
+from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report
 from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.proved import judged
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.targets.spec import TargetSpec
 
-NO_LOG = "this is not proved to be harmless, and a log does not help: see `bloomish check`"
-ON_REQUEST = "this is not proved to be harmless; for a new cluster, `--with paxos` tries a log"
-
 
 @dataclass(frozen=True, slots=True)
 class Coordinated:
-    """A target with its coordination, and the reports on it before and after.
-
-    If something is inserted, the reports may be those of the search, which does not prove them.
-    `with_gaps` does, and so does `check` on `deployed.deployment`.
-    """
+    """A target with its coordination, and the reports of `check` on it before and after."""
 
     plan: Plan
     deployed: CompiledCluster
     before: Report
     after: Report
+
+    @property
+    def runs(self) -> bool:
+        """Whether `--coordinate` runs it: nothing is flagged, or only for a missing proof."""
+        return sum(v.word == FLAGGED for v in self.after.verdicts) == len(self.plan.not_proved)
 
 
 def coordinate(
@@ -75,73 +71,61 @@ def coordinate(
 
     A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
-    found = planned(target, mechanism, log, nodes, shards)
-    return with_proofs(found, mechanism, log, shards)
+    return planned(deployed_of(target, nodes), mechanism, log, shards)
 
 
 def planned(
-    target: Checkable, mechanism: str, log: LogKind, nodes: int, shards: int
+    deployed: CompiledCluster, mechanism: str, log: LogKind, shards: int, proved: bool = True
 ) -> Coordinated:
-    """Insert the coordination that the inference asks for.  This needs no solver."""
+    """Insert coordination into a deployment.  Unless it is `proved`, the inference alone judges."""
     if mechanism and mechanism not in FORCED:
         known = ", ".join(FORCED)
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
-    deployed = deployed_of(target, nodes)
     if any(is_source(role.program) for role in deployed.deployment.roles):
         return _compiled(deployed)
-    start = analysed(deployed)
-    return _made(start, best_attempt(start, Request(FORCED.get(mechanism), log, shards)))
-
-
-def with_proofs(found: Coordinated, mechanism: str, log: LogKind, shards: int) -> Coordinated:
-    """Let proofs judge a target into which nothing is inserted.  Put a log where one is missing.
-
-    A log only excludes some orders, so it harms no program that is right without it.  It is
-    inserted only if all verdicts are then proved.
-    """
-    if found.plan.insertions or not found.before.verdicts:
-        return found
-    start = analysed(found.deployed, proved=True)
-    report, plan = start.report, found.plan
-    if not report.status:
-        return Coordinated(Plan(plan.name), found.deployed, report, report)
-    if found.after.status:
-        return found
-    why = ON_REQUEST
-    if may_get_a_log(found.deployed, mechanism):
-        logs = attempt(start, Request("consensus", log, shards, proved=True), Strategy())
-        if not logs.unguarded:
-            return _made(start, logs)
-        why = NO_LOG
-    points = {(point.role, point.rule): point for point in reversed(report.unguarded)}
-    refusals = (Refusal(p.id, p.rule, p.span, f"{p.why}; {why}") for p in reversed(points.values()))
-    return Coordinated(Plan(plan.name, (), tuple(refusals)), found.deployed, report, report)
-
-
-def with_gaps(found: Coordinated, target: Checkable, nodes: int) -> Coordinated:
-    """Let proofs judge the insertions, and say in the plan what they leave open."""
-    if not found.plan.insertions or found.after.status:
-        return found
-    after = analysed(found.deployed, proved=True).report
-    gaps = (Unproved(v.collection, v.proof) for v in after.verdicts if v.word == FLAGGED)
-    needless = not analysed(deployed_of(target, nodes), proved=True).report.status
-    return replace(found, plan=replace(found.plan, not_proved=tuple(gaps), needless=needless))
-
-
-def may_get_a_log(deployed: CompiledCluster, mechanism: str) -> bool:
-    """Return whether a missing proof may be the reason for a log.
-
-    Nodes that have stored rows without a log may hold different ones, so the user must ask for it.
-    """
-    stores = any(c.durable for role in deployed.deployment.roles for c in role.program.collections)
-    return mechanism == "paxos" or not (mechanism or stores)
-
-
-def _made(start: Analysed, best: Attempt) -> Coordinated:
+    start = analysed(deployed, proved)
+    # Without a solver, most proofs are missing for a reason that no insertion removes.
+    request = Request(FORCED.get(mechanism), log, shards, proved and bool(solver_version()))
+    best = best_attempt(start, request) if request.proved == proved else None
+    if best is None or (proved and best.unguarded):
+        best = _inferred(start, request, best)
     plan = Plan(
-        start.report.name, tuple(best.insertions), best.all_refusals(), tuple(best.proposals)
+        start.report.name,
+        tuple(best.insertions),
+        best.all_refusals(),
+        tuple(best.proposals),
+        _not_proved(best.result),
     )
     return Coordinated(plan, best.result.deployed, start.report, best.result.report)
+
+
+def _inferred(start: Analysed, request: Request, unproved: Attempt | None) -> Attempt:
+    """Return the plan that the inference asks for, if no plan has a proof and this one is complete.
+
+    A seal or a log that removes every race that can be named is better than none.
+    """
+    report = judged(start.inference, False)
+    if unproved is not None and not (report.status and _is_racy(unproved.result)):
+        return unproved
+    found = best_attempt(replace(start, report=report), replace(request, proved=False))
+    if unproved is not None and found.unguarded:
+        return unproved
+    found.result = replace(found.result, report=judged(found.result.inference, True))
+    return found
+
+
+def _is_racy(result: Analysed) -> bool:
+    """Return whether more is wrong with a deployment than that a proof is missing."""
+    return bool(judged(result.inference, False).status)
+
+
+def _not_proved(result: Analysed) -> tuple[Unproved, ...]:
+    """Return the flagged collections against which the inference has nothing."""
+    if not result.report.status:
+        return ()
+    racy = {v.collection for v in judged(result.inference, False).verdicts if v.word == FLAGGED}
+    flagged = (v for v in result.report.verdicts if v.word == FLAGGED)
+    return tuple(Unproved(v.collection, v.proof) for v in flagged if v.collection not in racy)
 
 
 def _compiled(services: CompiledCluster) -> Coordinated:

@@ -10,7 +10,6 @@ from bloomish.analysis.remembered import file_for, remembered
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.notation.layout import INSERTED
 from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
 
@@ -33,8 +32,10 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
         return replicated(replace(plain, spec=spec))
     if not spec.coordinate:
         return plain
-    file = file_for(plain, spec, log)
-    return target_of(spec, remembered(file, lambda: _coordinated(plain, spec, log)))
+    cluster, warnings = remembered(
+        file_for(plain, spec, log), lambda: _coordinated(plain, spec, log)
+    )
+    return replace(target_of(spec, cluster), warnings=warnings)
 
 
 def load_coordinated(
@@ -44,25 +45,32 @@ def load_coordinated(
 
     `nodes` is the number of nodes of a program that belongs to no cluster.
     """
-    return target_of(spec, _coordinated(program, spec, log, nodes))
+    cluster, warnings = _coordinated(program, spec, log, nodes)
+    return replace(target_of(spec, cluster), warnings=warnings)
 
 
 def _coordinated(
     program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
-) -> CompiledCluster:
+) -> tuple[CompiledCluster, tuple[str, ...]]:
+    """Return a program with its coordination, and what `coordinate` would warn of."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
-    from bloomish.analysis.coordinate import may_get_a_log, planned, with_proofs
+    from bloomish.analysis.coordinate import deployed_of, planned
 
-    found = planned(program, spec.mechanism, log, nodes, spec.shards)
-    refused = found.after.status
-    if refused or (
-        may_get_a_log(found.deployed, spec.mechanism)
-        and not _is_ours(target_of(spec, found.deployed))
-    ):
-        found = with_proofs(found, spec.mechanism, log, spec.shards)
-    if refused and found.after.status:
-        raise BloomishError(f"{spec.text} cannot be coordinated: {_reasons(found.plan)}")
-    return found.deployed
+    # The library's tests show that proofs give each of its clusters the plan of the inference.
+    known = isinstance(program, Target) and program.cluster is not None and _is_ours(program)
+    found = planned(deployed_of(program, nodes), spec.mechanism, log, spec.shards, proved=not known)
+    plan = found.plan
+    if not found.runs:
+        raise BloomishError(f"{spec.text} cannot be coordinated: {_reasons(plan)}")
+    warnings = [
+        f"WARNING: {one.role} has one log, not {spec.shards}: {one.why_whole}"
+        for one in plan.insertions
+        if one.whole
+    ]
+    if plan.not_proved:
+        names = ", ".join(gap.collection for gap in plan.not_proved)
+        warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")
+    return found.deployed, tuple(warnings)
 
 
 def _is_ours(target: Target) -> bool:
@@ -74,31 +82,23 @@ def missing_coordination(target: Target) -> str:
     """Return a warning if a target runs without the coordination that it needs, else "".
 
     A cluster waits for this at its start.  So the solver is asked only about what the inference
-    flags, or if coordination was asked for and none is inserted.
+    flags.  A coordinated target has been judged already, when its plan was made.
     """
     if all(one.program.service for one in target.programs):
         return ""
-    if target.spec.coordinate and (_is_ours(target) or _has_insertions(target)):
-        return ""
+    if target.spec.coordinate:
+        help_ = f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
+        return "\n".join((*target.warnings, help_)) if target.warnings else ""
     from bloomish.analysis.checking import analyse
     from bloomish.analysis.verdicts.proved import without_proof
     from bloomish.analysis.verdicts.verdict import conclude
 
     inference, report = analyse(target, judge=conclude)
-    names = [
-        one.collection
-        for one in report.verdicts
-        if one.word == "needs coordination" or target.spec.coordinate
-    ]
+    names = [one.collection for one in report.verdicts if one.word == "needs coordination"]
     if names and not _is_ours(target):
         names = without_proof(inference, names)
     if not names:
         return ""
-    if target.spec.coordinate:
-        return (
-            f"WARNING: nothing is inserted, and these are not proved: {', '.join(names)}\n"
-            f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
-        )
     # `check` judges SQL as SQL, which knows no nodes and no races.
     verb = "coordinate --plan" if target.spec.text.endswith(".sql") else "check"
     return (
@@ -106,11 +106,6 @@ def missing_coordination(target: Target) -> str:
         "  help: add `--coordinate`, or `coordinate=True` in Python; "
         f"`bloomish {verb} {target.spec.text}` says why"
     )
-
-
-def _has_insertions(target: Target) -> bool:
-    rules = (rule for one in target.programs for rule in one.program.rules)
-    return any(rule.origin.startswith(INSERTED) for rule in rules)
 
 
 def _reasons(plan: Plan) -> str:

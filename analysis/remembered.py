@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from bloomish.analysis.coordination.plan import LogKind
 
 T = TypeVar("T")
+Planned = tuple[CompiledCluster, tuple[str, ...]]
+"""A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
 KEPT = 200
@@ -55,9 +57,9 @@ def _our_version() -> str:
     return "\n".join(f"{path} {path.stat().st_mtime_ns}" for path in files)
 
 
-def remembered(file: Path, find_out: Callable[[], CompiledCluster]) -> CompiledCluster:
+def remembered(file: Path, find_out: Callable[[], Planned]) -> Planned:
     """Return the deployment in a file.  If there is none, find it out, and write it there."""
-    return _once(file, find_out, _cluster, lambda cluster: to_json(cluster.deployment))
+    return _once(file, find_out, _planned, _planned_text)
 
 
 def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
@@ -94,8 +96,13 @@ def _data(text: str) -> Any:
         return json.loads(text)
 
 
-def _cluster(text: str) -> CompiledCluster | None:
+def _planned_text(planned: Planned) -> str:
+    return f"{json.dumps(planned[1])}\n{to_json(planned[0].deployment)}"
+
+
+def _planned(text: str) -> Planned | None:
     """Return the deployment in a text, or None if its functions are missing."""
+    warnings, _, text = text.partition("\n")
     deployment = from_json(text)
     assert isinstance(deployment, ir.Deployment)
     externals: dict[str, Externals] = {}
@@ -104,7 +111,7 @@ def _cluster(text: str) -> CompiledCluster | None:
         if found is None:
             return None
         externals[role.name] = found
-    return CompiledCluster(deployment, externals)
+    return CompiledCluster(deployment, externals), tuple(json.loads(warnings))
 
 
 def _write(file: Path, text: str) -> None:

@@ -25,7 +25,7 @@ from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.properties.contracts import within
-from bloomish.analysis.verdicts.proved import judged
+from bloomish.analysis.result import Point
 
 SOURCE, SINK = "source", "sink"
 UNSETTLED = 1_000.0
@@ -62,13 +62,12 @@ def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
 
 
 def still_open(
-    inference: Inference, roles: Iterable[str], proved: bool = False
+    inference: Inference, roles: Iterable[str], unguarded: Sequence[Point]
 ) -> dict[tuple[str, str], str]:
     """Return what has to be cut as well, after a first insertion: (role, collection) -> why.
 
     A rule may read ordered and unordered rows together.  Then the unordered ones need the log too.
     """
-    unguarded = judged(inference, proved).unguarded
     more: dict[tuple[str, str], str] = {}
     for role in roles:
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
@@ -171,12 +170,8 @@ def _price(inference: Inference, role: str, node: str, rates: Rates) -> float:
 def is_private(system: System, role: str, node: str) -> bool:
     """Return whether a collection belongs to an embedded protocol, which orders its rows itself."""
     program = system.program(role)
-    return any(
-        within(collection.name, guard.scope)
-        for guard in program.guards
-        for collection in program.collections
-        if system.id(role, collection.name) == node
-    )
+    names = [c.name for c in program.collections if system.id(role, c.name) == node]
+    return any(within(name, guard.scope) for guard in program.guards for name in names)
 
 
 def by_a_timer(timer: str, wanted: str) -> str:

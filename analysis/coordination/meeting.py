@@ -11,10 +11,14 @@ from collections.abc import Iterable, Sequence
 
 import networkx as nx
 
+from bloomish import ir
 from bloomish.analysis.coordination.one_message import needs_two
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.properties.pace import SOURCES
+
+Prompts = frozenset[tuple[str, int]]
+"""Messages and timers, each with the number of ticks after which its row shows."""
 
 
 def kept_apart(inference: Inference, unit: Unit) -> tuple[str, ...]:
@@ -35,33 +39,50 @@ def only_by_chance(names: Sequence[str]) -> str:
 def never_together(system: System, unit: Unit) -> tuple[str, ...]:
     """Return the messages and timers that a rule joins, if they only meet by chance."""
     passing = [use.node for use in unit.positives if _prompts(system, use.node, ()) is not None]
-    common = _common(system, passing, ())
-    if common is None:
+    prompts = _common(system, passing, ())
+    if prompts is None:
         return ()
-    if common and not (passing[1:] and needs_two(system, unit, common)):
+    common = frozenset(source for source, _ in prompts)
+    if common and not (_may_need_two(system, unit) and needs_two(system, unit, common)):
         # A view may have stored rows, and also messages that nobody stores.
         lost = [
             use.node
             for use in unit.positives
             if use.node not in passing
-            and (brought := _messages(system, use.node)).isdisjoint(common)
+            and (brought := _messages(system, use.node, True)).isdisjoint(common)
             and not all(_is_stored(system, source, use.node) for source in brought)
         ]
         passing = [*passing, *lost] if lost else []
     return tuple(dict.fromkeys(system.nodes[node].collection.name for node in passing))
 
 
-def sources(system: System, unit: Unit) -> frozenset[str]:
-    """Return the messages and timers whose rows a rule joins in their own tick."""
-    return frozenset[str]().union(*(_messages(system, use.node) for use in unit.positives))
+def _may_need_two(system: System, unit: Unit) -> bool:
+    """Return whether a rule tests rows that a join or a count of passing rows has made."""
+    queue = [unit]
+    for rule in queue:
+        passing = [use.node for use in rule.positives if _prompts(system, use.node, ())]
+        if passing[1:] or (passing and any(one.name == "count" for _, one in rule.aggregates)):
+            constants = (isinstance(x, ir.Const) for use in unit.positives for x in use.atom.args)
+            return (rule is unit and bool(passing[1:])) or bool(unit.conditions) or any(constants)
+        views = (node for node in passing if system.nodes[node].kind not in SOURCES)
+        queue += [maker for n in views for maker in system.producers[n] if maker not in queue]
+    return False
 
 
-def _messages(system: System, node: str) -> frozenset[str]:
-    """Return the messages and timers whose rows are in a collection for their own tick only."""
+def sources(system: System, unit: Unit, staged: bool = False) -> frozenset[str]:
+    """Return the messages and timers whose rows a rule joins in their own tick.
+
+    With `staged`, also those whose rows pass it in a later tick.
+    """
+    return frozenset[str]().union(*(_messages(system, use.node, staged) for use in unit.positives))
+
+
+def _messages(system: System, node: str, staged: bool = False) -> frozenset[str]:
+    """Return the messages and timers whose rows are in a collection for one tick only."""
     queue = [node]
     for id in queue:
         if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
-            makers = (unit for unit in system.producers[id] if unit.op == "<=")
+            makers = (unit for unit in system.producers[id] if staged or unit.op == "<=")
             read = dict.fromkeys(use.node for unit in makers for use in unit.positives)
             queue += [one for one in read if one not in queue]
     return frozenset(id for id in queue if system.nodes[id].kind in SOURCES)
@@ -73,9 +94,9 @@ def _is_stored(system: System, source: str, view: str) -> bool:
     return any(system.nodes[id].persisted for id in between)
 
 
-def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> frozenset[str] | None:
+def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Prompts | None:
     """Return the sources whose single row fills all these; None if no row is needed."""
-    common: frozenset[str] | None = None
+    common: Prompts | None = None
     for node in nodes:
         prompts = _prompts(system, node, above)
         if prompts is not None:
@@ -83,23 +104,23 @@ def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> fro
     return common
 
 
-def _prompts(system: System, node: str, above: tuple[str, ...]) -> frozenset[str] | None:
+def _prompts(system: System, node: str, above: tuple[str, ...]) -> Prompts | None:
     """Return the sources whose single row fills a collection; None if it may be full already.
 
     `above` are the collections on the way here, because views may depend on themselves.
     """
     kind = system.nodes[node].kind
     if kind in SOURCES:
-        return frozenset([node])
+        return frozenset([(node, 0)])
     if system.nodes[node].persisted or kind in ("const", "roster") or node in system.facts:
         return None
-    found: frozenset[str] = frozenset()
+    found: Prompts = frozenset()
     for unit in system.producers[node]:
-        if unit.op != "<=":
-            return None  # its rows come a tick later than what prompts them
+        if unit.temporal and node in above:
+            return None  # its rows may go round for any number of ticks
         if node not in above:
             prompts = _common(system, (use.node for use in unit.positives), (*above, node))
             if prompts is None:
                 return None
-            found |= prompts
+            found |= {(source, ticks + unit.temporal) for source, ticks in prompts}
     return found

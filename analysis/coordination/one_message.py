@@ -6,9 +6,11 @@ but no single message satisfies them.  So a log would silence this rule.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, Relation
+from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Encoder, Moment, Relation
 from bloomish.analysis.logic.formulas import TRUE
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
@@ -60,9 +62,34 @@ class _Tick:
         is_view = (
             node.kind in ("scratch", "output") and not node.persisted and id not in system.facts
         )
-        if is_view and all(
-            unit.op == "<=" and not any(system.recursive(unit, use) for use in unit.uses)
-            for unit in makers
-        ):
-            return encoder.union(collection, [encoder.clause(u.rule, self.moment) for u in makers])
+        if is_view and not any(self._is_cyclic(u) or self._breaks_ties(u) for u in makers):
+            clauses = [encoder.clause(self._alone(unit), self.moment) for unit in makers]
+            return encoder.union(collection, clauses)
         return Relation(encoder.theory.function(encoder.sorts(collection), "Bool"))
+
+    def _is_cyclic(self, unit: Unit) -> bool:
+        """Return whether a view depends on itself by way of other views."""
+        system, queue = self.system, [use.node for use in unit.uses]
+        for id in queue:
+            if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
+                read = dict.fromkeys(use.node for u in system.producers[id] for use in u.uses)
+                queue += [one for one in read if one not in queue]
+        return unit.head in queue
+
+    def _breaks_ties(self, unit: Unit) -> bool:
+        """Return whether a rule picks one of the messages that compete for the state that it reads.
+
+        A rule for the losers of such a tie may well be idle behind a log: there are no ties.
+        """
+        picks = any(one.name in PICKING for _, one in unit.aggregates)
+        return picks and any(self.system.recursive(unit, use) for use in unit.uses)
+
+    def _alone(self, unit: Unit) -> ir.Rule:
+        """Return a rule with 1 for each count of the one message."""
+        if self.source is None or {use.node for use in unit.positives} != {self.source}:
+            return unit.rule
+        if any(isinstance(part, ir.Each) for part in unit.body):
+            return unit.rule
+        counts = {place for place, one in unit.aggregates if one.name == "count"}
+        args = (ir.Const(1) if place in counts else arg for place, arg in enumerate(unit.rule.args))
+        return replace(unit.rule, args=tuple(args))

@@ -59,6 +59,12 @@ class Insertion:
     """Shards were asked for, and the rules do not allow any."""
     reasons: tuple[str, ...] = ()
     """For each entry of a log: why its rows go through the log."""
+    why_whole: str = ""
+    """The rule that prevents shards, with the reason."""
+    agreed: tuple[str, ...] = ()
+    """The rules in which `now()` and `random()` get agreed values."""
+    waits: bool = False
+    """Whether a log delivers a command only after a tick in which nothing changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,9 +103,9 @@ class Plan:
     refusals: tuple[Refusal, ...] = ()
     proposals: tuple[Proposal, ...] = ()
     not_proved: tuple[Unproved, ...] = ()
-    """What `check` flags in the result, although no rule is left for which to insert anything."""
+    """What `check` flags in the result, only because a proof is missing."""
     needless: bool = False
-    """Whether `check` proves the target without the insertions."""
+    """Always False: nothing is inserted into a target that `check` proves."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan import Insertion, Price
+from bloomish.analysis.fixes.candidates import candidates
 from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.fixes.tried import with_tried_fixes
 from bloomish.analysis.graph import System
@@ -21,10 +22,13 @@ FREE = Price(0, "none of its own", 0, "nothing")
 
 
 def rewritten(
-    before: CompiledCluster, system: System, report: Report
+    before: CompiledCluster, system: System, report: Report, proved: bool
 ) -> tuple[CompiledCluster, Insertion] | None:
     """Return the deployment after one rewrite that settles a point of order, if there is one."""
-    for point in with_tried_fixes(report, before.deployment, proved=False).unguarded:
+    proposed = (fix for point in report.unguarded for fix in candidates(system, point))
+    if not any(_keeps_meaning(system, fix) for fix in proposed):
+        return None  # trying the other fixes would take most of the time of a plan
+    for point in with_tried_fixes(report, before.deployment, proved).unguarded:
         for fix in point.fixes:
             if not _keeps_meaning(system, fix):
                 continue
@@ -39,7 +43,7 @@ def rewritten(
 
 
 def _keeps_meaning(system: System, fix: Fix) -> bool:
-    """Return whether a fix has been tried, and changes nothing that the program shows.
+    """Return whether a fix has edits, and changes nothing that the program shows.
 
     The columns of tables and outputs stay as they are, and those of channels that clients read.
     """

@@ -19,10 +19,11 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
 
+from bloomish import ir
 from bloomish.analysis.coordination.choose import choose, logs_would_do
 from bloomish.analysis.coordination.commit.commit import insert_transactions
 from bloomish.analysis.coordination.delivery import insert_deliveries
-from bloomish.analysis.coordination.log.order import insert_logs
+from bloomish.analysis.coordination.log.order import LogOptions, insert_logs
 from bloomish.analysis.coordination.plan import (
     Inserted,
     Insertion,
@@ -40,6 +41,7 @@ from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.proved import judged
+from bloomish.ir.walk import mentions
 from bloomish.notation.cluster import CompiledCluster
 
 Pass = Callable[[CompiledCluster, Inference, Report, Sequence[Point]], Inserted]
@@ -54,8 +56,10 @@ class Request:
     """The only mechanism to insert; None: the cheapest that works."""
     log: LogKind = "paxos"
     shards: int = 1
-    proved: bool = False
-    """Whether proofs decide what is settled.  Otherwise the inference does, without a solver."""
+    proved: bool = True
+    """Whether proofs decide what is settled.  Otherwise the inference does."""
+    agreed: bool = False
+    """Whether `now()` and `random()` behind a log get agreed values."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,16 +150,26 @@ def best_attempt(start: Analysed, request: Request) -> Attempt:
     """Try the strategies that can help and return the attempt with the best score."""
     rewrites: list[Insertion] = []
     while request.mechanism is None and (
-        found := rewritten(start.deployed, start.inference.system, start.report)
+        found := rewritten(start.deployed, start.inference.system, start.report, request.proved)
     ):
-        start = analysed(found[0])
+        start = analysed(found[0], request.proved)
         rewrites.append(found[1])
+    best = _with_logs_at_last(start, request)
+    clocks = (mentions(unit.rule, ir.Now, ir.Random) for unit in start.inference.system.units)
+    if best.unguarded and request.mechanism in (None, "consensus") and any(clocks):
+        # Stamps change the commands that a log stores, so only a plan that needs them has them.
+        stamped = _with_logs_at_last(start, replace(request, agreed=True))
+        best = min(stamped, best, key=attrgetter("score"))
+    best.insertions[:0] = rewrites
+    return best
+
+
+def _with_logs_at_last(start: Analysed, request: Request) -> Attempt:
     best = _best_of_all(start, request)
     points = start.report.unguarded
     if request.mechanism is None and best.unguarded and logs_would_do(start.inference, points):
         logs = attempt(start, replace(request, mechanism="consensus"), Strategy())
         best = best if logs.unguarded else logs
-    best.insertions[:0] = rewrites
     return best
 
 
@@ -276,11 +290,10 @@ def _passes(request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
 
     A local order has no pass of its own: it is the log of a role with a single node.
     """
+    logs = LogOptions(request.log, request.shards, request.proved, request.agreed)
     return {
         "delivery": insert_deliveries,
         "seal": partial(insert_seals, coarse=strategy.never_seal_by),
-        "consensus": partial(
-            insert_logs, log=request.log, shards=request.shards, proved=request.proved
-        ),
-        "atomic commit": partial(insert_transactions, log=request.log),
+        "consensus": partial(insert_logs, options=logs),
+        "atomic commit": partial(insert_transactions, log=request.log, proved=request.proved),
     }

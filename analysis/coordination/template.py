@@ -21,15 +21,16 @@ of the user's program or of an embedded module.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from itertools import count
+from itertools import chain, count, islice
 
 from bloomish import ir
 from bloomish.analysis.coordination.splice import add, role_of
 from bloomish.ir import transform
 from bloomish.ir.embedding import Columns, free_names, specialised
 from bloomish.ir.rename import rule as renamed_rule
+from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
@@ -66,7 +67,8 @@ def filled(
 
     columns, expressions = columns or {}, texts or {}
     own = specialised(template.ir, dict.fromkeys(columns, ()))
-    free = {column: free_names(new, own) for column, new in columns.items()}
+    unique = iter(free_names(chain.from_iterable(columns.values()), own))
+    free = {column: tuple(islice(unique, len(new))) for column, new in columns.items()}
     variables = {
         old.name: ir.Var(new.name)
         for column in columns
@@ -109,6 +111,13 @@ def keeping_rows_apart(columns: tuple[ir.Column, ...]) -> tuple[ir.Column, ...]:
     if keyed or all(plain) or plain != sorted(plain, reverse=True):
         return columns
     return tuple(replace(c, key=own) for c, own in zip(columns, plain, strict=True))
+
+
+def unused_variables(rule: ir.Rule, stem: str) -> Iterator[ir.Var]:
+    """Yield variables that a rule does not have: `stem`, and `stem` with a number."""
+    taken = variables_of(rule)
+    names = chain([stem], (f"{stem}_{number}" for number in count(2)))
+    return (ir.Var(name) for name in names if name not in taken)
 
 
 def with_value(rule: ir.Rule, variable: str, value: ir.Expr) -> ir.Rule:

@@ -15,10 +15,6 @@ from bloomish.analysis.result import Point
 from bloomish.ir.errors import counted, where
 
 WIDTH = 100
-NEEDLESS = (
-    "`check` proves that the program needs none of this. It is inserted because nodes may have "
-    "stored data with it. Run a new cluster without `--coordinate`."
-)
 
 
 def render(coordinated: Coordinated) -> str:
@@ -73,10 +69,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
     for gap in plan.not_proved:
         yield from _wrapped(f"{gap.collection}: {gap.why}", "  ")
     if plan.not_proved:
-        yield from ("`check --coordinate` flags these. Test them with `sim --coordinate`.", "")
-    if plan.needless:
-        yield from _wrapped(NEEDLESS, "")
-        yield ""
+        yield from ("`run --coordinate` runs these with a warning. Test them with `sim`.", "")
     if plan.proposals:
         yield "Cheaper, if the program may change:"
         by_text: dict[str, dict[str, None]] = {}
@@ -101,9 +94,12 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
         shards = f", in {insertion.shards} shards" if insertion.shards > 1 else ""
         yield from _field("scope", f"per ({', '.join(insertion.gate)}){shards}")
     if insertion.whole:
-        yield from _field(
-            "shards", "none: no column is a key that all rules behind the log keep to"
-        )
+        yield from _field("shards", f"none: {insertion.why_whole}")
+    if insertion.agreed:
+        names = ", ".join(insertion.agreed)
+        yield from _field("agreed", f"{names}: now() and random() come from the log's commands")
+    if insertion.waits:
+        yield from _field("waits", "after each command, until a tick changes nothing")
     if insertion.together:
         names = ", ".join(insertion.together)
         yield from _field("ticks", f"one for all waiting commands with different keys, for {names}")
@@ -137,5 +133,6 @@ def _summary(coordinated: Coordinated) -> str:
     before = sum(v.word == "needs coordination" for v in coordinated.before.verdicts)
     after = sum(v.word == "needs coordination" for v in coordinated.after.verdicts)
     needed = f"{counted(before, 'collection')} needed coordination"
-    gaps = f"; {len(coordinated.plan.not_proved)} not proved" if coordinated.plan.not_proved else ""
+    unproved = len(coordinated.plan.not_proved)
+    gaps = f" ({unproved} not proved)" if unproved else ""
     return f"{coordinated.plan.name}: {needed}, {after or 'none'} now{gaps}"

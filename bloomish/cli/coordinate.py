@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from bloomish import ir
-from bloomish.analysis.coordinate import Coordinated, with_gaps
+from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordinate import coordinate as insert
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.load import missing_coordination
@@ -89,25 +89,26 @@ def coordinate(
             "  help: to keep the coordination of a program, write it to a file with -o"
         )
     coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
-    coordinated = with_gaps(_without_refuted(coordinated, loaded), loaded, replicas)
+    coordinated = _without_refuted(coordinated, loaded)
     only_plan = plan or form == "json"
     if form == "json":
         click.echo(json.dumps(as_data(coordinated), ensure_ascii=False, indent=2))
     elif plan or output is not None:
         click.echo(render(coordinated), nl=False)
-    if coordinated.after.status:
+    if coordinated.after.status and not only_plan and output is None:
+        click.echo(render(coordinated), err=True, nl=False)
+    if not coordinated.runs:
         if output is not None:
             click.echo(f"bloomish: {output} is not written: rules are still flagged", err=True)
-        elif not only_plan:
-            click.echo(render(coordinated), err=True, nl=False)
         return 1
     if output is not None:
         _write(output, coordinated.deployed.deployment)
     elif not only_plan:
         click.echo(printed(coordinated.deployed.deployment), nl=False)
-        for gap in coordinated.plan.not_proved:
-            click.echo(f"bloomish: {gap.collection}: {gap.why}", err=True)
-    return 0
+        for one in coordinated.plan.insertions:
+            if one.whole:
+                click.echo(f"bloomish: {one.role} has one log: {one.why_whole}", err=True)
+    return coordinated.after.status
 
 
 def _without_refuted(coordinated: Coordinated, target: Target) -> Coordinated:

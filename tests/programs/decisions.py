@@ -16,8 +16,8 @@ import bloomish.programs
 import tests.programs
 from bloomish import Cluster, Program, coordinate
 from bloomish.analysis.checking import loaded
+from bloomish.analysis.coordinate import Coordinated
 from bloomish.deprecated import MODULES
-from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import is_source
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
@@ -37,42 +37,52 @@ def modules() -> Iterator[str]:
                 yield module.name
 
 
-def decisions(module: str) -> list[str]:
-    """Return one line for each program of a module, and one for each decision about it."""
-    lines = []
-    for name, value in sorted(vars(importlib.import_module(module)).items()):
-        own = isinstance(value, type) and value.__module__ == module
-        if not isinstance(value, Cluster) and not (own and issubclass(value, Program)):
-            continue
-        if any(is_source(program) for program, _ in loaded(value).programs):
-            continue  # a service has classes instead
-        lines.append(f"{module.removeprefix('bloomish.')}:{name}")
-        try:
-            made = coordinate(value)
-        except BloomishError:
-            lines.append("  rejected")
-            continue
-        open_rules = {point.rule for point in made.after.unguarded}
-        assert {refusal.rule for refusal in made.plan.refusals} == open_rules, lines[-1]
-        lines.append(f"  status {made.before.status} -> {made.after.status}")
-        for one in made.plan.insertions:
-            rules = ", ".join(sorted(one.rules))
-            at = f"{', '.join(one.entries)} by ({', '.join(one.gate)})"
-            lines.append(f"  {one.mechanism} at {one.role}: {rules}; entries {at}")
-        lines += sorted(f"  refused: {refusal.rule}" for refusal in made.plan.refusals)
-    return lines
-
-
-def golden() -> dict[str, list[str]]:
-    """Return the decisions in the golden file, by module."""
-    found: dict[str, list[str]] = {}
-    module = ""
-    for line in GOLDEN.read_text().splitlines():
-        if not line.startswith(" "):
-            module = line.partition(":")[0]
-        found.setdefault(module, []).append(line)
+def targets() -> dict[str, type[Program] | Cluster]:
+    """Return all clusters, and all programs, by their names in the golden file."""
+    found: dict[str, type[Program] | Cluster] = {}
+    for module in modules():
+        for name, value in sorted(vars(importlib.import_module(module)).items()):
+            own = isinstance(value, type) and value.__module__ == module
+            if isinstance(value, Cluster) or (own and issubclass(value, Program)):
+                found[f"{module.removeprefix('bloomish.')}:{name}"] = value
     return found
 
 
+def target(name: str) -> type[Program] | Cluster:
+    """Return the cluster or program with this name in the golden file."""
+    module, _, attribute = name.partition(":")
+    package = "bloomish." if module.startswith("programs.") else ""
+    return getattr(importlib.import_module(package + module), attribute)
+
+
+def decisions(made: Coordinated) -> list[str]:
+    """Return one line for each decision about a program."""
+    open_rules = {point.rule for point in made.after.unguarded}
+    assert {refusal.rule for refusal in made.plan.refusals} == open_rules
+    lines = [f"  status {made.before.status} -> {made.after.status}"]
+    for one in made.plan.insertions:
+        rules = ", ".join(sorted(one.rules))
+        at = f"{', '.join(one.entries)} by ({', '.join(one.gate)})"
+        lines.append(f"  {one.mechanism} at {one.role}: {rules}; entries {at}")
+    return lines + sorted(f"  refused: {refusal.rule}" for refusal in made.plan.refusals)
+
+
+def golden() -> dict[str, list[str]]:
+    """Return the decisions in the golden file, by program."""
+    found: dict[str, list[str]] = {}
+    for line in GOLDEN.read_text().splitlines():
+        if line.startswith(" "):
+            found[next(reversed(found))].append(line)
+        else:
+            found[line] = []
+    return found
+
+
+def _lines() -> Iterator[str]:
+    for name, value in targets().items():
+        if not any(is_source(program) for program, _ in loaded(value).programs):  # it has classes
+            yield from (name, *decisions(coordinate(value)))
+
+
 if __name__ == "__main__":
-    GOLDEN.write_text("".join(f"{line}\n" for module in modules() for line in decisions(module)))
+    GOLDEN.write_text("".join(f"{line}\n" for line in _lines()))

@@ -43,6 +43,7 @@ from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.result import Point, Report
+from bloomish.analysis.verdicts.proved import judged
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.notation.cluster import CompiledCluster
 
@@ -56,6 +57,7 @@ def insert_transactions(
     report: Report,
     points: Sequence[Point],
     log: LogKind = "paxos",
+    proved: bool = True,
 ) -> Inserted:
     """Insert atomic commit for these points: they lie in a transaction, or the user forces one.
 
@@ -89,7 +91,7 @@ def insert_transactions(
             return _refused(before, points, work.refused)
         deployed = work.carry_out()
         after = infer(System(deployed.deployment))
-        still = still_open(after, work.participants)
+        still = still_open(after, work.participants, judged(after, proved).unguarded)
         more = {(role, node) for role, node in still if node in system.nodes} - entries
         if not more:
             break

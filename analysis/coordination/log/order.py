@@ -24,19 +24,22 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
+from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
 from bloomish.analysis.coordination.log.keys import Shard, key_of
-from bloomish.analysis.coordination.log.refusals import refused
+from bloomish.analysis.coordination.log.refusals import goes_on, refused
 from bloomish.analysis.coordination.log.senders import (
     FOR_SOME,
     SHARD_OF,
     Entry,
     Sending,
     in_shard,
+    ordered_name,
     send_to_logs,
 )
-from bloomish.analysis.coordination.log.settle import settled
+from bloomish.analysis.coordination.log.settle import endless, going_on, waiting
+from bloomish.analysis.coordination.log.shard import obstacle
 from bloomish.analysis.coordination.log.sharing import sharing
-from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance, sources
+from bloomish.analysis.coordination.meeting import never_together, only_by_chance, sources
 from bloomish.analysis.coordination.plan import (
     Inserted,
     Insertion,
@@ -46,6 +49,7 @@ from bloomish.analysis.coordination.plan import (
     Refusal,
 )
 from bloomish.analysis.coordination.splice import (
+    add,
     embed,
     free_path,
     new_rules,
@@ -122,71 +126,64 @@ def _stops(nodes: int) -> str:
     return f"nothing, as long as {majority} of {nodes} nodes are up; with fewer, {affected}"
 
 
+@dataclass(frozen=True, slots=True)
+class LogOptions:
+    """What kind of logs are inserted."""
+
+    kind: LogKind = "paxos"
+    shards: int = 1
+    """How many logs share the work of a role, if its rules keep to one key."""
+    proved: bool = True
+    """Whether a point is settled only by a proof."""
+    agreed: bool = False
+    """Whether `now()` and `random()` behind a log get agreed values."""
+
+
 def insert_logs(
     before: CompiledCluster,
     inference: Inference,
     report: Report,
     points: Sequence[Point],
-    log: LogKind = "paxos",
-    shards: int = 1,
-    proved: bool = False,
+    options: LogOptions,
 ) -> Inserted:
-    """Insert a log for every role that has some of these points of order.
-
-    With `shards`, several logs share the work, if the rules keep to one key.  With `proved`, a
-    point is settled only by a proof.
-    """
+    """Insert a log for every role that has some of these points of order."""
     deployed = before
     insertions: list[Insertion] = []
     refusals: list[Refusal] = []
-    for role, (mine, goals) in _by_role(inference, points).items():
-        step = _order(deployed, inference, role, mine, goals, log, shards, proved)
-        if open_points := _left_open(step, role, mine, proved):
+    for role, (mine, goals) in _by_role(inference, points, options.agreed).items():
+        step, left = _Ordering(deployed, inference, role, mine, goals, options).insert()
+        if left:
             # The log does not help these points, so it must not be inserted because of them.
             refusals += (
-                refused(point, inference, goals, late=late) for point, late in open_points.items()
+                refused(point, inference, goals, left=why, agreed=options.agreed)
+                for point, why in left.items()
             )
-            rest = [point for point in mine if point not in open_points]
+            rest = [point for point in mine if point not in left]
             step = Inserted(deployed)
             if rest:
-                _, goals = _by_role(inference, rest)[role]
-                step = _order(deployed, inference, role, rest, goals, log, shards, proved)
+                _, goals = _by_role(inference, rest, options.agreed).get(role, (rest, goals))
+                step, _ = _Ordering(deployed, inference, role, rest, goals, options).insert()
         deployed = step.deployed
         insertions += step.insertions
         refusals += step.refusals
     return Inserted(deployed, tuple(insertions), tuple(refusals))
 
 
-def _left_open(
-    step: Inserted, role: str, points: Sequence[Point], proved: bool
-) -> dict[Point, bool]:
-    """Return the points that the inserted log leaves flagged.
-
-    The value says whether their rules are out of step with the log.
-    """
-    if not step.insertions:
-        return {}
-    after = infer(System(step.deployed.deployment))
-    late = {after.system.units[id].rule.name for id in after.known.pace.late}
-    open_ = {point.rule for point in judged(after, proved).unguarded if point.role == role}
-    return {
-        point: point.rule in late for point in points if point.role == role and point.rule in open_
-    }
-
-
 def _by_role(
-    inference: Inference, points: Sequence[Point]
+    inference: Inference, points: Sequence[Point], agreed: bool
 ) -> dict[str, tuple[list[Point], list[Unit]]]:
     """Group points by the role that needs a log, with the rules that need an order.
 
-    If a clock decides what is sent, the order is needed by the rules that receive it.  If rows meet
-    by chance before they are sent, it is needed where they meet.
+    If a clock decides what is sent, the order is needed by the rules that receive it, unless
+    the sender gets an `agreed` time anyway.  If rows meet by chance before they are sent, it is
+    needed where they meet.
     """
     system = inference.system
     by_role: dict[str, tuple[list[Point], list[Unit]]] = {}
+    timed = {point.role for point in points if agreed and point.kind != PointKind.CLOCK.value}
     for point in points:
         units = system.stated(point.role, point.rule)
-        if point.kind == PointKind.CLOCK.value:
+        if point.kind == PointKind.CLOCK.value and point.role not in timed:
             sent = {unit.head for unit in units if unit.op == "<~"}
             units = [reader for node in sent for reader in system.readers[node]] or units
         if point.kind == PointKind.UNGUARDED_JOIN.value:
@@ -213,83 +210,175 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
     return elsewhere or [unit]
 
 
-def _breaks_a_join(inference: Inference, role: str, entries: Sequence[str]) -> str:
-    """Return why a log for these entries would silence another rule of the role, or ""."""
-    system = inference.system
+def _breaks_a_join(system: System, role: str, entries: Sequence[str]) -> str:
+    """Return why a log for these entries would silence a rule of the role, or ""."""
     for unit in (unit for unit in system.units if unit.role == role):
-        joined = sources(system, unit)
-        if joined and joined <= {*entries} and (apart := kept_apart(inference, unit)):
+        joined = sources(system, unit, staged=True)
+        if joined and joined <= {*entries} and (apart := never_together(system, unit)):
             return f"its log would silence `{unit.rule.name}`, because {only_by_chance(apart)}"
     return ""
 
 
-def _order(
-    before: CompiledCluster,
-    inference: Inference,
-    role: str,
-    points: Sequence[Point],
-    goals: Sequence[Unit],
-    kind: LogKind,
-    shards: int,
-    proved: bool,
-) -> Inserted:
-    """Insert a log at one role, before the rules `goals`."""
-    system = inference.system
-    cut = placement(inference, role, goals)
-    if cut.uncut or not cut.entries:
-        return Inserted(before, (), tuple(refused(p, inference, goals, cut.uncut) for p in points))
-    log = log_for(role_of(before, role).size, kind)
-    entries = list(cut.entries)
-    reasons = [f"{nearest(system, e, goals).rule.name} depends on its order" for e in entries]
-    while True:  # until no rule meets both ordered and unordered rows
-        key = key_of(system, role, entries, goals[0].head, _shared_gate(points))
-        paths = _paths(before, shards if key.names else 1)
-        deployed, sending = _carry_out(before, system, role, entries, log, paths, key)
+@dataclass(frozen=True, slots=True)
+class _Trial:
+    """A log before some entries, and what the analyser says about the role behind it."""
+
+    entries: tuple[str, ...]
+    agreed: Agreement
+    key: Shard
+    paths: tuple[str, ...]
+    after: Inference
+    unguarded: tuple[Point, ...]
+    going_on: Sequence[Unit]
+    restless: Unit | None
+    """A rule for which the log cannot wait, because it may never rest."""
+    waits: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Ordering:
+    """The insertion of a log at one role, before the rules `goals`.
+
+    All trials use the log's contract, which promises the same as Multi-Paxos in a tenth of the
+    rules.  The search judges the result once more, with the real log.
+    """
+
+    before: CompiledCluster
+    inference: Inference
+    role: str
+    points: Sequence[Point]
+    goals: Sequence[Unit]
+    options: LogOptions
+
+    def insert(self) -> tuple[Inserted, dict[Point, str]]:
+        """Return the insertion, and the points that it leaves flagged, each with the reason."""
+        system, role, points, goals = self.inference.system, self.role, self.points, self.goals
+        cut = placement(self.inference, role, goals)
+        if cut.uncut or not cut.entries:
+            refusals = (refused(point, self.inference, goals, cut.uncut) for point in points)
+            return Inserted(self.before, (), tuple(refusals)), {}
+        reasons = {
+            entry: f"{nearest(system, entry, goals).rule.name} depends on its order"
+            for entry in cut.entries
+        }
+        while True:  # until no rule meets both ordered and unordered rows
+            trial = self._tried(tuple(reasons))
+            uncut = still_open(trial.after, [role], trial.unguarded)
+            more = {
+                n: why for (_, n), why in uncut.items() if n not in reasons and n in system.nodes
+            }
+            if not more:
+                break
+            reasons |= more
+        if trial.unguarded and not trial.waits and not trial.restless:
+            patient = self._tried(trial.entries, wait=True)
+            trial = patient if len(patient.unguarded) < len(trial.unguarded) else trial
+        if why := _breaks_a_join(system, role, trial.entries):
+            refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
+            return Inserted(self.before, (), tuple(refusals)), {}
+        return self._inserted(trial, tuple(reasons.values())), self._left_open(trial)
+
+    def _tried(self, entries: tuple[str, ...], wait: bool = False) -> _Trial:
+        """Judge a log before these entries.  It waits if asked to, or if a rule is out of step."""
+        system, role, options = self.inference.system, self.role, self.options
+        agreed = agreement(self.inference, role, entries) if options.agreed else Agreement()
+        key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
+        paths = _paths(self.before, options.shards if key.names and not agreed else 1)
+        deployed, _ = self._carried_out(log_for(1, "contract"), entries, agreed, key, paths)
         after = infer(System(deployed.deployment))
-        waiting = settled(deployed, after, role, paths, ORIGIN)
-        if waits := waiting is not deployed:
-            deployed, after = waiting, infer(System(waiting.deployment))
-        uncut = still_open(after, [role], proved)
-        more = {at[1]: why for at, why in uncut.items() if at[1] not in entries}
-        if not more:
-            break
-        entries += more
-        reasons += more.values()
-    if not waits and _is_flagged(after, role, proved):
-        waiting = settled(deployed, after, role, paths, ORIGIN, flagged=True, proved=proved)
-        if waiting is not deployed and not _is_flagged(
-            later := infer(System(waiting.deployment)), role, proved
-        ):
-            deployed, after = waiting, later
-    if why := _breaks_a_join(inference, role, entries):
-        return Inserted(before, (), tuple(Refusal(p.id, p.rule, p.span, why) for p in points))
-    apart = _apart(after, role, paths[0], sending, entries)
-    together: tuple[str, ...] = ()
-    if kind != "contract":
-        together, rules = sharing(after, role, paths)
-        deployed = insert(deployed, role, (), rules, ORIGIN)
-    deployed = _keep_state(deployed, after, role, paths, key)
-    insertion = Insertion(
-        log.mechanism,
-        role,
-        tuple(point.id for point in points),
-        tuple(dict.fromkeys(point.rule for point in points)),
-        tuple(entries),
-        key.names,
-        log.what,
-        log.price,
-        tuple(dict.fromkeys(new_rules(before, deployed))),
-        len(paths),
-        together,
-        apart,
-        shards > 1 and not key.names,
-        tuple(reasons),
-    )
-    return Inserted(deployed, (insertion,))
+        names = (ordered_name(paths[0], system.nodes[e].collection.name) for e in entries)
+        rules = going_on(after, role, (after.system.id(role, name) for name in names))
+        wait |= any(after.system.units[id].role == role for id in after.known.pace.late)
+        restless = endless(after, rules)
+        if wait := wait and not restless:
+            deployed = waiting(deployed, after, rules, role, paths, ORIGIN)
+            after = infer(System(deployed.deployment))
+        unguarded = self._unguarded(after)
+        if any(point.kind == PointKind.FORGOTTEN.value for point in unguarded):
+            deployed = _keep_state(deployed, after, role, paths, key)
+            unguarded = self._unguarded(infer(System(deployed.deployment)))
+        return _Trial(entries, agreed, key, paths, after, unguarded, rules, restless, wait)
 
+    def _unguarded(self, after: Inference) -> tuple[Point, ...]:
+        return tuple(p for p in judged(after, self.options.proved).unguarded if p.role == self.role)
 
-def _is_flagged(after: Inference, role: str, proved: bool) -> bool:
-    return any(point.role == role for point in judged(after, proved).unguarded)
+    def _left_open(self, trial: _Trial) -> dict[Point, str]:
+        left = {point.rule: f"a log does not settle it: {point.why}" for point in trial.unguarded}
+        if trial.restless:
+            left = dict.fromkeys(left, goes_on(trial.restless.rule.name))
+        return {p: left[p.rule] for p in self.points if p.role == self.role and p.rule in left}
+
+    def _carried_out(
+        self, log: Log, nodes: Sequence[str], agreed: Agreement, key: Shard, paths: Sequence[str]
+    ) -> tuple[CompiledCluster, Sending]:
+        """Insert the logs with these entries: senders submit, replicas keep and deliver."""
+        system, role, deployed = self.inference.system, self.role, self.before
+        entries = [_entry(system, role, node, key if len(paths) > 1 else NO_KEY) for node in nodes]
+        if agreed.beat:
+            deployed = add(deployed, role, [agreed.beat.collection])
+            entries.append(agreed.beat)
+        outbox = f"{log.module}:{log.outbox}"
+        sending = send_to_logs(deployed, role, paths, entries, outbox, ORIGIN, bool(agreed))
+        deployed = sending.deployed
+        keeper = f"{log.module}:{log.keeper}" + ("Peer" if role in sending.submitters else "")
+        for path in paths:
+            deployed = embed(deployed, role, path, keeper, {"replica": role}, ORIGIN)
+            deployed = _tell_submitters(deployed, role, path, sending.submitters)
+        read = [entry for entry in entries if entry is not agreed.beat]
+        deployed = _deliver(deployed, role, paths, read, sending)
+        if agreed:
+            forms = [
+                (e, f) for e in entries for f in sorted(sending.forms.get(e.collection.name, ()))
+            ]
+            deployed = with_agreed_values(deployed, role, paths[0], agreed, forms, ORIGIN)
+        return deployed, sending
+
+    def _inserted(self, trial: _Trial, reasons: tuple[str, ...]) -> Inserted:
+        """Insert the real log, as a trial has it."""
+        role, options, after, paths = self.role, self.options, trial.after, trial.paths
+        log = log_for(role_of(self.before, role).size, options.kind)
+        deployed, sending = self._carried_out(log, trial.entries, trial.agreed, trial.key, paths)
+        if trial.waits:
+            deployed = waiting(deployed, after, trial.going_on, role, paths, ORIGIN)
+        together: tuple[str, ...] = ()
+        if options.kind != "contract" and not trial.agreed:  # each command has a stamp of its own
+            together, rules = sharing(after, role, paths)
+            deployed = insert(deployed, role, (), rules, ORIGIN)
+        deployed = _keep_state(deployed, after, role, paths, trial.key)
+        whole = options.shards > 1 and len(paths) == 1
+        insertion = Insertion(
+            log.mechanism,
+            role,
+            tuple(point.id for point in self.points),
+            tuple(dict.fromkeys(point.rule for point in self.points)),
+            trial.entries,
+            trial.key.names,
+            log.what,
+            log.price,
+            tuple(dict.fromkeys(new_rules(self.before, deployed))),
+            len(paths),
+            together,
+            _apart(after, role, paths[0], sending, trial.entries),
+            whole,
+            reasons,
+            self._why_whole(trial) if whole else "",
+            trial.agreed.rules,
+            trial.waits,
+        )
+        return Inserted(deployed, (insertion,))
+
+    def _why_whole(self, trial: _Trial) -> str:
+        """Return the rule that prevents shards, with the reason."""
+        if trial.agreed:
+            return f"{trial.agreed.rules[0]} needs an agreed time or draw, which one log must give"
+        system = self.inference.system
+        names = {
+            system.id(self.role, c.name): c.name for c in system.program(self.role).collections
+        }
+        gateless = min(self.points, key=lambda point: len(point.gate))
+        return obstacle(system.program(self.role), [names[entry] for entry in trial.entries]) or (
+            f"{gateless.rule} needs one order for rows that differ in every key: {gateless.why}"
+        )
 
 
 def _apart(
@@ -310,7 +399,7 @@ def _apart(
         name = system.nodes[entry].collection.name
         if FOR_SOME not in sending.forms.get(name, ()) or name in forwarded:
             continue
-        ordered = system.id(role, _ordered(path, name))
+        ordered = system.id(role, ordered_name(path, name))
         if any(nx.has_path(system.digraph, ordered, table) for table in tables):
             apart.append(entry)
     return tuple(apart)
@@ -325,30 +414,10 @@ def _shared_gate(points: Sequence[Point]) -> tuple[str, ...]:
 # ------------------------------------------------------------------ carrying it out
 
 
-def _paths(before: CompiledCluster, shards: int) -> list[str]:
+def _paths(before: CompiledCluster, shards: int) -> tuple[str, ...]:
     """Return the path at which each log is embedded."""
     base = free_path(before, "order")
-    return [base] if shards == 1 else [f"{base}_{number}" for number in range(1, shards + 1)]
-
-
-def _carry_out(
-    before: CompiledCluster,
-    system: System,
-    role: str,
-    nodes: Sequence[str],
-    log: Log,
-    paths: Sequence[str],
-    key: Shard,
-) -> tuple[CompiledCluster, Sending]:
-    """Insert the logs with these entries: senders submit, replicas keep and deliver."""
-    entries = [_entry(system, role, node, key if len(paths) > 1 else NO_KEY) for node in nodes]
-    sending = send_to_logs(before, role, paths, entries, f"{log.module}:{log.outbox}", ORIGIN)
-    deployed = sending.deployed
-    keeper = f"{log.module}:{log.keeper}" + ("Peer" if role in sending.submitters else "")
-    for path in paths:
-        deployed = embed(deployed, role, path, keeper, {"replica": role}, ORIGIN)
-        deployed = _tell_submitters(deployed, role, path, sending.submitters)
-    return _deliver(deployed, role, paths, entries, sending), sending
+    return (base,) if shards == 1 else tuple(f"{base}_{n}" for n in range(1, shards + 1))
 
 
 def _entry(system: System, role: str, node: str, key: Shard) -> Entry:
@@ -381,7 +450,7 @@ def _deliver(
     sending: Sending,
 ) -> CompiledCluster:
     """Let the rules that read an entry read what the logs deliver of it."""
-    names = {e.collection.name: _ordered(paths[0], e.collection.name) for e in entries}
+    names = {e.collection.name: e.ordered(paths[0]) for e in entries}
     collections: list[ir.Collection] = []
     rules: list[ir.Rule] = []
 
@@ -410,11 +479,6 @@ def _deliver(
         if rule.head not in submit  # what submits an entry's rows goes on reading the entry
     }
     return replace_rules(deployed, role, changed)
-
-
-def _ordered(path: str, name: str) -> str:
-    """Return the name of the collection that holds the delivered rows of an entry."""
-    return f"{path}.ordered_{name.replace('.', '_')}"
 
 
 def _keep_state(

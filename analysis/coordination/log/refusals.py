@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.coordination.cut import by_a_timer, is_private
+from bloomish.analysis.coordination.log.agreed import polls
 from bloomish.analysis.coordination.plan import Refusal
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Inference
+from bloomish.analysis.modes import DET
 from bloomish.analysis.result import Point
 
 
@@ -16,18 +18,30 @@ def refused(
     inference: Inference,
     goals: Sequence[Unit],
     uncut: str = "",
-    late: bool = False,
+    left: str = "",
+    agreed: bool = False,
 ) -> Refusal:
     """Return the refusal of a log for a point.
 
     `goals` are the rules that need an order.  `uncut` is a collection whose rows always reach them
-    unordered, because nothing can be inserted behind it; "" if there is none.  `late` says that its
-    rule would be out of step with a log.
+    unordered, because nothing can be inserted behind it; "" if there is none.  If a log was tried,
+    `left` says what is still wrong behind it, and `agreed` whether it gave agreed values.
     """
-    return Refusal(point.id, point.rule, point.span, _why(point, inference, goals, uncut, late))
+    why = _why(point, inference, goals, uncut, left, agreed)
+    return Refusal(point.id, point.rule, point.span, why)
 
 
-def _why(point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, late: bool) -> str:
+def goes_on(rule: str) -> str:
+    """Return why a log cannot wait for a rule."""
+    return (
+        f"{rule} goes on by itself after a message, perhaps without end, and the next "
+        "message may arrive in between: let it act in the tick of the message"
+    )
+
+
+def _why(
+    point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, left: str, agreed: bool
+) -> str:
     node = inference.system.nodes.get(uncut)
     logs = inference.known.lineage.logs
     if node is not None and node.kind == "periodic":
@@ -36,7 +50,7 @@ def _why(point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, 
         return f"it depends on {uncut}, and that belongs to a protocol with an order of its own"
     if uncut:
         return f"no log can be inserted between {uncut} and {point.rule}"
-    if question := asks_the_clock(inference, point):
+    if question := _asks_the_clock(inference, point, agreed):
         return (
             f"{question} at each node, and no order of messages makes the answers equal: ask once, "
             "where the message is sent, and send the answer with it"
@@ -46,27 +60,27 @@ def _why(point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, 
             "it reads a decided log as a whole, not one slot per tick: keep the number of the next "
             "slot in a table, and read only that slot"
         )
-    if writer := _unprompted_writer(inference.system, goals):
+    if writer := _unprompted_writer(inference, goals):
         table = inference.system.nodes[writer.head].collection.name
         return (
             f"{writer.rule.name} writes to {table} at a tick of the node's own, not when the log "
             f"delivers a command: state the rows that exist from the start as facts, "
             f"`{table} <= [...]`"
         )
-    if late:
-        return (
-            f"{point.rule} goes on by itself after a message, perhaps without end, and the next "
-            "message may arrive in between: let it act in the tick of the message"
-        )
-    return "no channel and no input leads to it, so there are no messages to put in order"
+    return left or "no channel and no input leads to it, so there are no messages to put in order"
 
 
-def asks_the_clock(inference: Inference, point: Point) -> str:
-    """Return which rule behind a point reads a clock or chance: "p_1 asks for now()", or ""."""
+def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:
+    """Return which rule behind a point reads a clock or chance: "p_1 asks for now()", or "".
+
+    Those that have `agreed` values do not count.
+    """
     system, lineage = inference.system, inference.known.lineage
     queue, seen = system.stated(point.role, point.rule), set[str]()
     for unit in queue:
         clocks = lineage.clocks(unit)
+        if agreed and not polls(system, unit):
+            clocks = tuple(one for one in clocks if one == "tick_number()")
         if clocks:
             return f"{unit.rule.name} asks for {clocks[0]}"
         for node in dict.fromkeys(use.node for use in unit.uses if use.node not in seen):
@@ -76,11 +90,13 @@ def asks_the_clock(inference: Inference, point: Point) -> str:
     return ""
 
 
-def _unprompted_writer(system: System, goals: Iterable[Unit]) -> Unit | None:
+def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | None:
     """Return a rule that writes to what the goals depend on without any message."""
+    system, modes = inference.system, inference.modes
     for goal in goals:
         cycle = system.components[system.component[goal.head]]
-        for unit in (u for node in sorted(cycle) for u in system.producers[node]):
+        read = sorted(use.node for use in goal.uses if modes[use.node] is DET)
+        for unit in (u for node in (*sorted(cycle), *read) for u in system.producers[node]):
             if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
                 if not any(use.node in system.asynchronous for use in unit.positives):
                     return unit

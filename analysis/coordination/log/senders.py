@@ -28,7 +28,7 @@ from bloomish.analysis.coordination.splice import (
     role_of,
     with_function,
 )
-from bloomish.analysis.coordination.template import columns_of, filled, insert
+from bloomish.analysis.coordination.template import columns_of, filled, insert, unused_variables
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.binding import is_positive
@@ -58,12 +58,23 @@ class Entry:
         label = label_of(self.collection)
         return {"entry": ir.Const(label), "entry@": ir.Const(label + FOR_SOME)}
 
+    def ordered(self, path: str) -> str:
+        """Return the name of the collection that holds the rows that a log delivers of it."""
+        return ordered_name(path, self.collection.name)
+
+
+def ordered_name(path: str, name: str) -> str:
+    """Return the name of the collection that holds the delivered rows of an entry."""
+    return f"{path}.ordered_{name.replace('.', '_')}"
+
 
 @dataclass(slots=True)
 class Sending:
     """The deployment after its senders were changed, and what the log has to deliver now."""
 
     deployed: CompiledCluster
+    stamped: bool = False
+    """Whether each command ends with its sender's clock and a seed: see `agreed.py`."""
     submitters: list[str] = field(default_factory=list)
     """Roles that submit.  The ordered role needs no outbox for it: its log's module has one."""
     forms: dict[str, set[str]] = field(default_factory=dict)
@@ -79,12 +90,13 @@ def send_to_logs(
     entries: Sequence[Entry],
     outbox: str,
     origin: str,
+    stamped: bool,
 ) -> Sending:
     """Turn all rules that send to these entries of the role `ordered` into submissions.
 
     `paths` say where the log is embedded, or each of several logs that share the work.
     """
-    sending = Sending(deployed)
+    sending = Sending(deployed, stamped)
     roles = [
         _Submitter(sending, role.name, ordered, tuple(paths), outbox, origin)
         for role in deployed.deployment.roles
@@ -219,7 +231,20 @@ class _Submitter:
                     first = len(columns["to"]) - 1  # the label stands where the address was
                     key = [command.items[place - first] for place in entry.key]
                     rule = in_shard(rule, key, number, len(self.paths))
+                    if self.sending.stamped:
+                        rule = self._stamped(rule, command, path, box)
                 self.rules.append(rule)
+
+    def _stamped(self, rule: ir.Rule, command: ir.TupleExpr, path: str, box: str) -> ir.Rule:
+        """Return a rule that submits its command with a stamp."""
+        if box == "submit":
+            return replace(rule, args=(ir.TupleExpr((*command.items, ir.Now(), ir.Random())),))
+        once = filled(templates.StampedOnce, path, {})
+        self.collections += once.collections
+        self.rules += (*once.rules, replace(rule, head=f"{path}.standing"))
+        stamp = tuple(next(unused_variables(rule, stem)) for stem in ("time", "seed"))
+        body = (*rule.body, ir.Atom(f"{path}.stamps", (command, *stamp)))
+        return replace(rule, args=(ir.TupleExpr((*command.items, *stamp)),), body=body)
 
     def _is_forwarded(self, entry: Entry, rule: ir.Rule) -> bool:
         """Return whether the commands of another entry already bring the rows of this rule."""

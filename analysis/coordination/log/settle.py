@@ -1,70 +1,162 @@
 """Let a log wait until a command has taken full effect, if that takes several ticks.
 
 Without it, a replica that applies the next command at once would see another state than one that
-pauses in between: see `properties/pace.py`.  Programs whose commands are complete in the next tick
-do not need it, and do not pay for it.
+pauses in between: see `properties/pace.py`.  The wait costs a tick per command.  It is left out if
+the prover shows that a pause changes nothing.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+import networkx as nx
+
 from bloomish import ir
+from bloomish.analysis.coordination.log.behind import rules_behind
 from bloomish.analysis.coordination.splice import role_of, with_role
 from bloomish.analysis.coordination.template import filled, insert
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.logic.clauses import PICKING
+from bloomish.ir.walk import atoms_of, conjuncts
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.program import Program
+
+STAGED = ("<+", "<-", "<+-")
 
 
-def settled(
+def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]:
+    """Return the rules for which a log waits: all that may change its state in a later tick.
+
+    `commands` are the collections with what it delivers.  A command's own changes of tables are
+    complete in the next tick.  So are the rows that a table gets from constants at the start.
+    """
+    system, pace = after.system, after.known.pace
+    staged = {
+        unit.id: unit
+        for unit in (*rules_behind(system, role, commands), *pace.goes_on(role))
+        if unit.op in STAGED and not (pace.is_prompted(unit) and system.nodes[unit.head].persisted)
+    }
+    effects = {unit.id for unit in pace.effects(role)}
+
+    def is_done_at_once(unit: Unit) -> bool:
+        if unit.id in effects or not system.nodes[unit.head].persisted:
+            return False
+        reached = {unit.head, *nx.descendants(system.digraph, unit.head)}
+        others = (other for other in staged.values() if other is not unit)
+        return not any(use.node in reached for other in others for use in other.uses)
+
+    return [staged[id] for id in sorted(staged) if not is_done_at_once(staged[id])]
+
+
+def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
+    """Return one of these rules that may change the state again and again without any message.
+
+    A log that waited for it would never deliver again.  A cycle that only moves rows has few
+    states, and so has one that counts up to a limit, or works off a queue.  One that computes
+    other values may not rest.
+    """
+    system = after.system
+    for unit in rules:
+        if _flickers(after, unit):
+            return unit
+        if not any(system.recursive(unit, use) for use in unit.positives):
+            continue
+        if after.known.pace.is_prompted(unit):  # a row that passes: any other literal may end it
+            if len(unit.body) == 1 and unit.positives[0].node == unit.head:
+                return unit
+        elif not all(_is_bounded(unit, arg) for arg in unit.rule.args):
+            if not any(_is_worked_off(after, use.node) for use in unit.positives):
+                return unit
+    return None
+
+
+def _flickers(after: Inference, unit: Unit) -> bool:
+    """Return whether a rule puts back the missing rows of a table that each tick empties."""
+    misses = any(use.node == unit.head for use in unit.negatives)
+    if not misses or unit.op == "<-" or after.known.pace.is_prompted(unit):
+        return False
+    if any(_is_worked_off(after, use.node) for use in unit.positives):
+        return False
+    removing = (rule for rule in after.system.producers[unit.head] if rule.op == "<-")
+    return any(
+        len(rule.body) == 1 and after.system.is_own_row(rule, rule.uses[0])
+        for rule in removing
+        if rule.uses
+    )
+
+
+def _is_worked_off(after: Inference, node: str) -> bool:
+    """Return whether a collection shows rows of a queue, which then loses them.
+
+    Only commands add rows to a queue, so it is empty in the end.
+    """
+    system = after.system
+    for taking in system.readers[node]:
+        queue, read = taking.head, {use.node for use in taking.positives}
+        if taking.op != "<-" or len(taking.positives) < len(taking.body) or read - {node, queue}:
+            continue
+        makers = [] if node == queue else system.producers[node]
+        adding = (unit for unit in system.producers[queue] if unit.op != "<-")
+        if all(map(after.known.pace.is_prompted, adding)) and all(
+            not system.nodes[node].persisted and any(use.node == queue for use in maker.positives)
+            for maker in makers
+        ):
+            return True
+    return False
+
+
+def _is_bounded(unit: Unit, arg: ir.HeadArg) -> bool:
+    """Return whether a rule only moves a value, or counts it towards a limit."""
+    match arg:
+        case ir.Var() | ir.Const():
+            return True
+        case ir.Aggregate(name, value) if name in PICKING and value is not None:
+            return _is_bounded(unit, value)
+        case ir.Binary("+" | "-" as op, ir.Var() as number, ir.Const(int(step))) if step > 0:
+            tests = (test for one in unit.conditions for test in conjuncts(one.test))
+            limits = (_limit(test, number, op == "+") for test in tests)
+            own = {x for use in unit.positives if use.node == unit.head for x in use.atom.args}
+            fixed = {*unit.rule.args} | {
+                x for use in unit.positives for x in use.atom.args if x not in own
+            }
+            return any(isinstance(limit, ir.Const) or limit in fixed for limit in limits)
+    return False
+
+
+def _limit(test: ir.Expr, number: ir.Var, above: bool) -> ir.Expr | None:
+    """Return the value that a test keeps above a number, or below it."""
+    if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
+        low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
+        mine, limit = (low, high) if above else (high, low)
+        if mine == number != limit and isinstance(limit, (ir.Var, ir.Const)):
+            return limit
+    return None
+
+
+def waiting(
     deployed: CompiledCluster,
     after: Inference,
+    rules: Sequence[Unit],
     role: str,
     paths: Sequence[str],
     origin: str,
-    flagged: bool = False,
-    proved: bool = False,
 ) -> CompiledCluster:
-    """Return the deployment with logs that wait for the rules of a role, if they have to.
-
-    With `flagged`, rules of the role are still flagged, which the wait may settle.  Nothing
-    changes if some rule may go on for ever.  Then its log would never deliver again.
-
-    A log that is inserted for a missing proof, which `proved` says, waits in more cases.
-    """
-    pace, system = after.known.pace, after.system
-    rules = pace.goes_on(role)
-    late = flagged and (proved or bool(rules))
-    late |= any(system.units[id].role == role for id in pace.late)
-    if not late or any(_may_not_end(after, unit, PICKING if proved else ()) for unit in rules):
-        return deployed
+    """Return the deployment with logs that wait until these rules change nothing any more."""
     for path in paths:
-        deployed = _waiting(deployed, rules, role, path, origin)
+        deployed = _waiting(deployed, after, rules, role, path, origin)
     return deployed
 
 
-def _may_not_end(after: Inference, unit: Unit, picking: Container[str]) -> bool:
-    """Return whether a rule may change the state again and again without any message.
-
-    A cycle that only moves rows comes to rest, but one that computes new values may not.  The
-    aggregates in `picking` only move a value.
-    """
-    system = after.system
-    if not system.nodes[unit.head].persisted:
-        return not after.known.pace.is_prompted(unit)
-    args = (
-        a.value if isinstance(a, ir.Aggregate) and a.name in picking else a for a in unit.rule.args
-    )
-    computes = any(not isinstance(arg, (ir.Var, ir.Const)) for arg in args)
-    return computes and any(system.recursive(unit, use) for use in unit.positives)
-
-
 def _waiting(
-    deployed: CompiledCluster, rules: Sequence[Unit], role: str, path: str, origin: str
+    deployed: CompiledCluster,
+    after: Inference,
+    rules: Sequence[Unit],
+    role: str,
+    path: str,
+    origin: str,
 ) -> CompiledCluster:
     """Let one log wait for these rules."""
     program = role_of(deployed, role).program
@@ -75,17 +167,22 @@ def _waiting(
     own: list[ir.Rule] = []
     for number, unit in enumerate(rules, 1):
         head = declared[unit.rule.head]
-        if head.kind != "table":
+        if head.kind != "table" and after.known.pace.is_prompted(unit):
             parts.append(
                 filled(templates.Passing, path, {"passing": head.name}, {"row": head.columns})
             )
             continue
-        template = templates.Removing if unit.op == "<-" else templates.Adding
+        template: type[Program] = templates.Removing if unit.op == "<-" else templates.Adding
+        template = template if head.kind == "table" else templates.Copying
         following = f"{path}.next_{number}"
-        names = {"next": following, "state": head.name}
+        names = {"next": following, "last": f"{path}.last_{number}", "state": head.name}
         parts.append(filled(template, path, names, {"row": head.columns}))
+        merges = any(isinstance(c.type, ir.Lattice) for c in head.columns)
+        if template is templates.Removing and not merges:
+            again = (n for n, u in enumerate(rules, 1) if u.head == unit.head and u.op != "<-")
+            parts[-1] = _unless_in(parts[-1], [f"{path}.next_{n}" for n in again])
         own.append(replace(unit.rule, head=following, op="<="))
-        if unit.op == "<+" and any(isinstance(c.type, ir.Lattice) for c in head.columns):
+        if template is templates.Adding and unit.op == "<+" and merges:
             row = tuple(ir.Var(column.name) for column in head.columns)
             own.append(
                 replace(
@@ -107,3 +204,10 @@ def _waiting(
         replace(program, facts=(*program.facts, first)),
         deployed.externals[role],
     )
+
+
+def _unless_in(removing: ir.Program, added: Sequence[str]) -> ir.Program:
+    """Return the template for a deletion without the rows that are added again in the same tick."""
+    (rule,) = removing.rules
+    absent = (replace(atoms_of(rule)[0], collection=name, negated=True) for name in added)
+    return replace(removing, rules=(replace(rule, body=(*rule.body, *absent)),))

@@ -8,9 +8,11 @@ locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from operator import itemgetter
 
 from bloomish import ir
+from bloomish.ir.walk import atoms_of
 
 FREE = ("const", "roster")
 """Collections that never change: rows of any key may be joined with them."""
@@ -40,12 +42,23 @@ def spread(
     `column` is the key of `start`.  The result is None if some rule joins rows with different keys,
     or if an entry or a table does not have the key.
     """
-    names = frozenset(entries)
-    kinds = {c.name: c.kind for c in program.collections}
-    attempt = _Keys(program, kinds, names)
-    needed = names | {name for name in attempt.cluster if kinds[name] == "table"}
-    keys = attempt.spread(start, column)
-    return keys if keys is not None and needed <= keys.keys() else None
+    attempt = _Keys(program, frozenset(entries))
+    return None if attempt.obstacle(start, column) else attempt.keys
+
+
+def obstacle(program: ir.Program, entries: Sequence[str]) -> str:
+    """Return the rule that keeps the best column of these entries from being a key, and why.
+
+    The best column is the one that reaches the most collections.  Return "" if it is a key.
+    """
+    first = next(c for c in program.collections if c.name == entries[0])
+    found = []
+    for place in range(1 if first.kind == "channel" else 0, len(first.columns)):
+        attempt = _Keys(program, frozenset(entries))
+        if not (why := attempt.obstacle(first.name, place)):
+            return ""
+        found.append((len(attempt.keys), f"by {first.columns[place].name} of {first.name}, {why}"))
+    return max(found, key=itemgetter(0))[1] if found else ""
 
 
 def _places(collection: ir.Collection) -> list[int]:
@@ -60,10 +73,9 @@ def _places(collection: ir.Collection) -> list[int]:
 class _Keys:
     """One attempt to find the key column of all collections that the entries lead to."""
 
-    def __init__(
-        self, program: ir.Program, kinds: Mapping[str, ir.Kind], entries: frozenset[str]
-    ) -> None:
-        self.program, self.kinds, self.entries = program, kinds, entries
+    def __init__(self, program: ir.Program, entries: frozenset[str]) -> None:
+        self.program, self.entries = program, entries
+        self.kinds = {c.name: c.kind for c in program.collections}
         self.cluster = self._reached()
         self.keys: dict[str, int] = {}
         self.places = {c.name: _places(c) for c in program.collections}
@@ -82,48 +94,50 @@ class _Keys:
                     again = True
         return frozenset(reached)
 
-    def spread(self, start: str, column: int) -> Mapping[str, int] | None:
-        """Return all key columns that follow from one; None if a rule joins different keys."""
+    def obstacle(self, start: str, column: int) -> str:
+        """Find all key columns that follow from one.  Return what prevents that, or ""."""
         self.keys[start] = column
         again = True
         while again:
             before = len(self.keys)
             for rule in self.program.rules:
-                if not self._fits(rule):
-                    return None
+                if why := self._misfit(rule):
+                    return f"{rule.name} {why}"
             again = len(self.keys) > before
-        return self.keys
+        for rule in self.program.rules:
+            for name in (*(atom.collection for atom in atoms_of(rule)), rule.head):
+                stored = name in self.cluster and self.kinds[name] == "table"
+                if (stored or name in self.entries) and name not in self.keys:
+                    return f"{rule.name} uses {name}, whose rows no rule ties to this key"
+        return ""
 
-    def _fits(self, rule: ir.Rule) -> bool:
-        """Return whether a rule keeps to one key, and learn more key columns from it."""
-        atoms = [
-            part
-            for part in rule.body
-            if isinstance(part, ir.Atom) and part.collection in self.cluster
-        ]
+    def _misfit(self, rule: ir.Rule) -> str:
+        """Return how a rule mixes keys, or "".  Learn more key columns from it."""
+        atoms = [atom for atom in atoms_of(rule) if atom.collection in self.cluster]
         leaves = rule.head not in self.cluster
+        totals = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         if not atoms or self.kinds[rule.head] in CHECKS:
-            return True
+            return ""
         if leaves and len(atoms) == 1:
-            return not any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-        if any(
-            isinstance(part, ir.Atom)
-            and part.collection not in self.cluster
-            and self.kinds[part.collection] not in FREE
-            for part in rule.body
-        ):
-            return False
+            return f"sends or shows a total over {atoms[0].collection}" * totals
+        for atom in atoms_of(rule):
+            if atom.collection not in self.cluster and self.kinds[atom.collection] not in FREE:
+                return f"also reads {atom.collection}, which does not come from the log"
         sides: list[Side] = [(atom.collection, atom.args) for atom in atoms]
         sides += [] if leaves else [(rule.head, rule.args)]
-        known = [args[self.keys[name]] for name, args in sides if name in self.keys]
+        known = [(name, args[self.keys[name]]) for name, args in sides if name in self.keys]
         if not known:
-            return True  # no key is known yet; the rule is asked again when one is
-        key = known[0]
+            return ""  # no key is known yet; the rule is asked again when one is
+        source, key = known[0]
         if not isinstance(key, ir.Var):
-            return False
-        if leaves and any(isinstance(arg, ir.Aggregate) for arg in rule.args):
-            return key in rule.args and all(self._settle(*side, key) for side in sides)
-        return all(self._settle(*side, key) for side in sides)
+            return f"has no variable for the key of {source}, so it brings several keys together"
+        if leaves and totals and key not in rule.args:
+            return f"takes a total over all values of {key.name}"
+        for number, (name, args) in enumerate(sides):
+            if not self._settle(name, args, key):
+                verb = "reads" if number < len(atoms) else "writes"
+                return f"{verb} rows of {name} whose key is not the {key.name} of {source}"
+        return ""
 
     def _settle(self, name: str, args: tuple[ir.HeadArg, ...], key: ir.Var) -> bool:
         """Return whether a collection has the key in its key column; if that is open, choose it."""

@@ -2,6 +2,7 @@
 
 A command of the log is a tuple: the name of the collection whose row it is, then the row.  If it is
 not for all replicas, `@` follows the name, and the tuple of the nodes that it is for ends it.
+If rules behind the log read `now()` or `random()`, a stamp follows: the sender's clock, and a seed.
 
 In these templates, `row` stands for the columns of the user's collection, `to` for the address
 that a channel has before them, and "entry" for its name.  Where several logs share the work, every
@@ -9,11 +10,26 @@ rule that submits, saves or removes a row has one more condition: `shard_of(key,
 """
 
 from bloomish import (
-    Address, Any, Key, Program, _, collect, each, field, here, notin, scratch, table, variables,
+    Address,
+    Any,
+    Key,
+    Max,
+    Program,
+    _,
+    collect,
+    each,
+    field,
+    here,
+    notin,
+    now,
+    random,
+    scratch,
+    table,
+    variables,
 )
 
-command, node, nodes, number, parts, row, saved = variables(
-    "command node nodes number parts row saved"
+at, command, node, nodes, number, parts, row, saved = variables(
+    "at command node nodes number parts row saved"
 )
 
 
@@ -65,6 +81,16 @@ class ArrivedForOne(Log):
     Log.submit(("entry@", row, (here,))) <= entry(row)
 
 
+class StampedOnce(Program):
+    """A command that is derived in every tick keeps its first stamp, and so stays one command."""
+
+    standing = scratch(command=Any)
+    stamps = table(command=Key(Any), time=float, seed=float, durable=True)
+
+    stamps(command, now(), random()) < +standing(command) & notin(stamps(command, _, _))
+    stamps(command, at, number) < -stamps(command, at, number) & notin(standing(command))
+
+
 # ------------------------------------------------------------------ from the log to the rules
 
 
@@ -84,8 +110,10 @@ class DeliveredToSome(Log):
     ordered = scratch(to=Address, row=Any)  # rows of `entry` in the order of the log
 
     ordered(here, field(command, 1, Any)) <= (
-        Log.deliver(_, command) & (field(command, 0, str) == "entry@")
-        & each(node, field(command, 2, Any)) & (node == here)
+        Log.deliver(_, command)
+        & (field(command, 0, str) == "entry@")
+        & each(node, field(command, 2, Any))
+        & (node == here)
     )
 
 
@@ -95,9 +123,43 @@ class SeenByAll(Log):
     seen = scratch(origin=Address, to=Address, row=Any)  # rows of `entry` and the node they are for
 
     seen(field((node,), 0, Address), field((node,), 0, Address), field(command, 1, Any)) <= (
-        Log.deliver(_, command) & (field(command, 0, str) == "entry@")
+        Log.deliver(_, command)
+        & (field(command, 0, str) == "entry@")
         & each(node, field(command, 2, Any))
     )
+
+
+class Stamp(Log):
+    """The stamp of a command.  Its fields are moved behind the command's row."""
+
+    stamp = scratch(time=float, seed=float)
+
+    stamp(field(command, 1, float), field(command, 2, float)) <= (
+        Log.deliver(_, command) & (field(command, 0, str) == "entry")
+    )
+
+
+class AgreedTime(Program):
+    """The user's rules read `time` instead of `now()`.  It never goes back."""
+
+    stamp = scratch(time=float, seed=float)
+    clock = table(time=Max(float))  # the greatest clock that the log has delivered
+    time = scratch(time=float)
+
+    clock(at) <= stamp(at, _)
+    time(at) <= clock(at)
+
+
+class AgreedSeed(Program):
+    """The user's rules draw from `seed`: that of the last command."""
+
+    stamp = scratch(time=float, seed=float)
+    last = table(one=Key(int), seed=float)
+    seed = scratch(seed=float)
+
+    last(0, number) < +-stamp(_, number)
+    seed(number) <= stamp(_, number)
+    seed(number) <= last(0, number) & notin(stamp(_, _))
 
 
 # ------------------------------------------------------------------------- the state of a replica
@@ -110,18 +172,18 @@ class Settled(Log):
     """
 
     changing = scratch(yes=bool)
-    phase = table(one=Key(int), phase=int)      # 2 in the first tick, then 0 and 1 in turn
+    phase = table(one=Key(int), phase=int)  # 2 in the first tick, then 0 and 1 in turn
 
     Log.busy(True) <= phase(_, 2)
-    Log.busy(True) <+ Log.deliver(_, _)
-    Log.busy(True) <+ changing(_)
-    phase(0, (number + 1) % 2) <+- phase(0, number) & Log.busy(_)
+    Log.busy(True) < +Log.deliver(_, _)
+    Log.busy(True) < +changing(_)
+    phase(0, (number + 1) % 2) < +-phase(0, number) & Log.busy(_)
 
 
 class SettledImage(Log):
     """So does the first command after an image."""
 
-    Log.busy(True) <+ Log.installed(_, _)
+    Log.busy(True) < +Log.installed(_, _)
 
 
 class Passing(Log):
@@ -131,6 +193,18 @@ class Passing(Log):
     passing = scratch(row=Any)
 
     changing(True) <= passing(row)
+
+
+class Copying(Log):
+    """A rule whose rows are `next` derives other rows for a view than in the tick before."""
+
+    changing = scratch(yes=bool)
+    next = scratch(row=Any)
+    last = scratch(row=Any)
+
+    last(row) < +next(row)
+    changing(True) <= next(row) & notin(last(row))
+    changing(True) <= last(row) & notin(next(row))
 
 
 class Adding(Log):
@@ -159,7 +233,7 @@ class Saved(Log):
     state = table(row=Any)
 
     Log.part(("entry", row)) <= Log.imaged(_) & state(row)
-    state(row) <- Log.installed(_, _) & state(row)
-    state(field(saved, 1, Any)) <+ (
+    state(row) < -Log.installed(_, _) & state(row)
+    state(field(saved, 1, Any)) < +(
         Log.installed(_, parts) & each(saved, parts) & (field(saved, 0, str) == "entry")
     )

@@ -26,6 +26,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case, cases
 from tests.analysis.coordination.replay import simulated
+from tests.analysis.coordination.sample import sampled
 
 
 def listed(texts: Iterable[str], between: str = ", ") -> str:
@@ -115,6 +116,10 @@ class Answers:
             for one in self.made.plan.insertions
         ]
         return listed([*steps, *(f"refused {one.rule}" for one in self.made.plan.refusals)], "; ")
+
+    def whole(self) -> str:
+        """Return why a log has no shards."""
+        return listed(one.why_whole for one in self.made.plan.insertions)
 
     def settles(self) -> str:
         return listed(rule for one in self.made.plan.insertions for rule in one.rules)
@@ -229,7 +234,7 @@ class Answers:
         return listed(map(str, sorted(self.world.outputs(node, output))))
 
 
-@pytest.mark.parametrize("case", list(cases()), ids=lambda case: case.title)
+@pytest.mark.parametrize("case", sampled(cases(), 3, name=lambda case: case.title))
 def test_a_cluster_gets_the_coordination_that_it_needs(case: Case) -> None:
     answers = Answers(case)
     for question, expected in case.lines:

@@ -7,13 +7,18 @@ from typing import Any
 
 import pytest
 
+from bloomish import coordinate
+from bloomish.analysis.checking import loaded
+from bloomish.analysis.coordinate import deployed_of, planned
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.findings import Finding, Origin
 from bloomish.analysis.result import Fix
-from tests.programs.decisions import decisions, golden, modules
+from bloomish.ir.service import is_source
+from tests.analysis.coordination.sample import sampled
+from tests.programs.decisions import decisions, golden, target, targets
 
 TEXTS = {Finding: "why", Origin: "why", Fix: "text", Refusal: "why"}
-MODULES = tuple(modules())
+GOLDEN = golden()
 
 
 @pytest.fixture
@@ -26,21 +31,35 @@ def seen(monkeypatch: pytest.MonkeyPatch) -> dict[type, int]:
     return seen
 
 
+def is_shipped_with_a_plan(name: str) -> bool:
+    is_cluster = name.startswith("programs.") and name.partition(":")[2].islower()
+    return is_cluster and len(GOLDEN[name]) > 1
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("module", MODULES)
-def test_every_program_gets_the_coordination_that_it_had(
-    module: str, seen: dict[type, int]
-) -> None:
+@pytest.mark.parametrize("name", sampled(GOLDEN, 25, is_shipped_with_a_plan))
+def test_every_program_gets_the_coordination_that_it_had(name: str, seen: dict[type, int]) -> None:
     """No decision can depend on a text, because all are the same."""
-    assert decisions(module) == golden().get(module.removeprefix("bloomish."), [])
+    assert decisions(coordinate(target(name))) == GOLDEN[name]
 
 
-def test_nothing_is_known_of_other_programs() -> None:
-    assert golden().keys() <= {module.removeprefix("bloomish.") for module in MODULES}
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sampled(filter(is_shipped_with_a_plan, GOLDEN), 4))
+def test_a_node_finds_the_plan_of_a_shipped_cluster_without_proofs(name: str) -> None:
+    deployed = deployed_of(target(name))
+    proved, inferred = (planned(deployed, "", "sequencer", 1, proved) for proved in (True, False))
+    assert proved.deployed.deployment == inferred.deployed.deployment
+
+
+@pytest.mark.campaign
+def test_the_golden_file_has_all_programs() -> None:
+    services = {n for n, v in targets().items() if any(is_source(p) for p, _ in loaded(v).programs)}
+    assert GOLDEN.keys() == targets().keys() - services
 
 
 def test_every_kind_of_text_is_replaced(seen: dict[type, int]) -> None:
-    decisions("tests.programs.micro.unsettled")
+    for name in ("racing:M10", "unsettled:M25"):
+        coordinate(target(f"tests.programs.micro.{name}"), log="contract")
     assert all(seen.values())
 
 

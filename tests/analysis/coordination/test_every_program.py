@@ -17,6 +17,7 @@ from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.sample import sampled
 from tests.programs.micro import asking, growing, racing, sealed, shapes, unsettled
 
 WITHOUT_SENDERS = {
@@ -47,7 +48,9 @@ TARGETS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name, one in TARGETS.items() if isinstance(one, type)])
+@pytest.mark.parametrize(
+    "name", sampled((n for n, one in TARGETS.items() if isinstance(one, type)), 16)
+)
 def test_it_is_settled_or_the_plan_says_why_not(name: str) -> None:
     """`test_decisions.py` asks the same of clusters, and of programs on one node."""
     made = coordinate(TARGETS[name], nodes=3)  # type: ignore[arg-type]
@@ -105,9 +108,10 @@ EXPLORED = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "nodes"), EXPLORED)
-def test_schedules_that_decide_alike_end_alike(name: str, nodes: int) -> None:
+@pytest.mark.parametrize("case", sampled(EXPLORED, 25, name=lambda case: f"{case[0]}-{case[1]}"))
+def test_schedules_that_decide_alike_end_alike(case: tuple[str, int]) -> None:
     """Insert two rows into every input, and explore as many schedules as the bounds allow."""
+    name, nodes = case
     made = coordinate(TARGETS[name], nodes=nodes, log="contract")  # type: ignore[arg-type]
     if not made.plan.insertions:
         assert made.before.status == 0

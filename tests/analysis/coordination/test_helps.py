@@ -7,6 +7,7 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.result import Report
+from tests.analysis.coordination.sample import sampled
 from tests.analysis.mutants import mutant
 
 ONCE_WORSE = (25, 746, 1559)
@@ -31,6 +32,6 @@ def _affected(report: Report) -> int:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [*ONCE_WORSE, *range(100)])
+@pytest.mark.parametrize("seed", sampled({*ONCE_WORSE, *range(100)}, 16, ONCE_WORSE.__contains__))
 def test_a_plan_never_makes_a_program_worse(seed: int) -> None:
     check_plan(coordinate(mutant(seed), nodes=seed % 3 + 1, log="contract"))

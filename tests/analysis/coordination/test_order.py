@@ -39,6 +39,7 @@ from bloomish import (
     roster,
     scratch,
     table,
+    tick_number,
     variables,
 )
 from bloomish.analysis.coordinate import Coordinated
@@ -386,20 +387,20 @@ def test_a_log_read_by_the_batch_is_refused() -> None:
     assert "one slot per tick" in made.plan.refusals[0].why
 
 
-def test_now_in_a_rule_that_reads_the_log_stays_flagged() -> None:
+def test_the_number_of_a_tick_in_a_rule_that_reads_the_log_stays_flagged() -> None:
     class Stamped(Program):
         put = channel(to=Address, key=str)
-        last = table(key=Key(str), at=float)
-        now_and_then = scratch(key=str, at=float)
+        last = table(key=Key(str), at=int)
+        now_and_then = scratch(key=str, at=int)
 
-        now_and_then(key, now()) <= put(_, key)
+        now_and_then(key, tick_number()) <= put(_, key)
         last(key, max_(value)) <+- now_and_then(key, value)
 
     made = coordinate(Stamped)
     assert made.after.status == 1
     assert made.plan.refusals
     for refusal in made.plan.refusals:
-        assert "now_and_then_1 asks for now() at each node" in refusal.why
+        assert "now_and_then_1 asks for tick_number() at each node" in refusal.why
 
 
 def test_a_deletion_that_reads_nothing_is_ordered_with_the_insertions() -> None:

@@ -35,7 +35,6 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.report.plan import render
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome, by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
@@ -622,17 +621,18 @@ class Claimant(Claims):
     Claims.claim(at, topic, who) <~ want(topic, who) & nodes(at)
 
 
-def test_no_log_is_put_before_what_a_clock_decides() -> None:
+def test_a_lease_gets_a_log_with_an_agreed_time() -> None:
     made = coordinate(Cluster(node=Lessor * 3, claimant=Claimant), log="contract")
-    assert [insertion.mechanism for insertion in made.plan.insertions] == ["delivery"]
-    assert {refusal.rule for refusal in made.plan.refusals} == {"lease_1", "lease_2"}
-    assert all("asks for now()" in refusal.why for refusal in made.plan.refusals)
+    (log,) = made.plan.insertions
+    assert (log.mechanism, log.agreed) == ("consensus", ("lease_1", "lease_2"))
+    assert not made.after.status
 
 
-def test_a_log_says_that_it_settles_what_it_settles_beside_a_clock() -> None:
+def test_only_the_rules_that_read_a_clock_get_the_agreed_time() -> None:
     made = coordinate(Cluster(node=Stamper * 3, claimant=Claimant), log="contract")
-    assert [one.rules for one in made.plan.insertions] == [("owner_1",)]
-    assert [refusal.rule for refusal in made.plan.refusals] == ["stamps_1"]
+    (log,) = made.plan.insertions
+    assert (log.rules, log.agreed) == (("owner_1", "stamps_1"), ("stamps_1",))
+    assert not made.after.status
 
 
 class Handing(Claims):
@@ -648,11 +648,10 @@ class Handing(Claims):
     lease(topic, who, x) <- (lease(topic, who, x) & (x < now()))
 
 
-def test_what_a_clock_spoils_for_others_is_named() -> None:
+def test_a_race_before_a_lease_goes_through_the_same_log() -> None:
     made = coordinate(Cluster(node=Handing * 3, claimant=Claimant), log="contract")
-    why = {refusal.rule: refusal.why for refusal in made.plan.refusals}
-    assert "settles it before lease_1 and lease_2 can be settled: two rows" in why["first_1"]
-    assert "say so: `protocol(by=...)`" in render(made)
+    (log,) = made.plan.insertions
+    assert {*log.rules} >= {"first_1", "lease_1"} and not made.after.status
 
 
 class Basket(Claims):

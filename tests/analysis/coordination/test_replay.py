@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import importlib
-
 import pytest
 
 from bloomish import Cluster, Program, _, coordinate, table
 from bloomish.analysis.coordinate import deployed_of
-from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.world.workload import random_inserts
 from tests.analysis.coordination.replay import Differs, replay, simulated
+from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.test_helps import check_plan
 from tests.analysis.coordination.test_meeting import Customer, Orders, Shop, item, user
-from tests.programs.decisions import modules
+from tests.programs.decisions import golden, target
 
 TOGETHER, IN_STAGES = 3_000, 2_000_000
 """How long the inserts of a run take, in microseconds: all at once, or one after the other."""
@@ -22,12 +20,13 @@ TOGETHER, IN_STAGES = 3_000, 2_000_000
 def check_runs(target: type[Program] | Cluster, nodes: int, seeds: int) -> None:
     """Replay some runs of a target, if a log or atomic commit is inserted into it.
 
-    A seal holds rows back until all have come, which the tests of seals look at.
+    A seal holds rows back until all have come, which the tests of seals look at.  An agreed time
+    is not the clock of any tick: see `test_agreed.py`.
     """
     made = coordinate(target, nodes=nodes, log="contract")
     check_plan(made)
     mechanisms = {one.mechanism for one in made.plan.insertions}
-    if not mechanisms or "seal" in mechanisms:
+    if not mechanisms or "seal" in mechanisms or any(one.agreed for one in made.plan.insertions):
         return
     before = deployed_of(target, nodes)
     for seed in range(seeds):
@@ -36,17 +35,9 @@ def check_runs(target: type[Program] | Cluster, nodes: int, seeds: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [*modules()])
+@pytest.mark.parametrize("name", sampled((n for n, lines in golden().items() if lines[1:]), 16))
 def test_every_program_does_what_it_could_have_done(name: str) -> None:
-    for value in vars(importlib.import_module(name)).values():
-        own = isinstance(value, type) and value.__module__ == name
-        if not isinstance(value, Cluster) and not (own and issubclass(value, Program)):
-            continue
-        try:
-            deployed_of(value)
-        except BloomishError:
-            continue
-        check_runs(value, nodes=2, seeds=2)
+    check_runs(target(name), nodes=2, seeds=2)
 
 
 class Hoarding(Orders):

@@ -1,4 +1,4 @@
-"""`coordinate` agrees with `check`, and keeps the plans that nodes have without a solver."""
+"""`coordinate` agrees with `check`, and with `run --coordinate`."""
 
 import json
 import subprocess
@@ -30,6 +30,10 @@ LOOKS_UNSAFE = (
     "best = table(k=Key(int), n=int); best <= [(0, 0)]; left(k, n) <= best(k, n);"
     "best(k, max_(n)) <+- put(_, k, n) & best(k, m) & (n > m)"
 )
+FINAL = (
+    "rows, total = table(k=int, n=int), output(k=int, n=int, final=True);"
+    "rows(k, n) <= put(_, k, n); total(k, count()) <= rows(k, _)"
+)
 
 
 @pytest.fixture
@@ -55,26 +59,38 @@ def test_a_node_runs_the_log_that_a_missing_proof_asks_for(written):
     assert load_target(TargetSpec(target, True)).cluster.deployment == made.deployed.deployment
 
 
-def test_stored_rows_get_such_a_log_only_on_request(written, capsys):
-    target = written(LOOKS_SAFE.format(", durable=True"))
-    assert run(["coordinate", target, "--plan"]) == 1
-    assert "`--with paxos`" in " ".join(capsys.readouterr().out.split())
-    assert "not proved: left, rows" in missing_coordination(load_target(TargetSpec(target, True)))
-    assert coordinate(target, "paxos").plan.insertions
+def test_stored_rows_get_such_a_log_too(written):
+    made = coordinate(written(LOOKS_SAFE.format(", durable=True")))
+    assert made.plan.insertions and not made.after.status
 
 
-def test_a_proved_program_keeps_its_plan_and_runs_without_a_warning(written, capsys):
+def test_a_proved_program_gets_nothing_and_runs_without_a_warning(written, capsys):
     target = written(LOOKS_UNSAFE)
-    assert not check(target).status and not missing_coordination(load_target(TargetSpec(target)))
+    assert not check(target).status
+    assert not any(missing_coordination(load_target(TargetSpec(target, c))) for c in (False, True))
     assert run(["coordinate", target, "--format", "json"]) == 0
     plan = json.loads(capsys.readouterr().out)
-    assert plan["needless"] and plan["insertions"] and not plan["not_proved"]
+    assert not (plan["needless"] or plan["insertions"] or plan["not_proved"])
 
 
-def test_the_plan_names_what_is_not_proved_behind_a_log(capsys):
-    assert run(["coordinate", "bloomish.programs.chat:Client", "--plan"]) == 0
+@pytest.mark.parametrize(
+    "target", ["bloomish.programs.chat:Client", "tests.programs.micro.unsettled:M25"]
+)
+def test_a_log_waits_unless_a_proof_drops_the_wait(target):
+    made = coordinate(target)
+    assert made.plan.insertions[0].waits and not made.after.status
+
+
+def test_all_three_commands_say_what_is_not_proved_behind_a_log(written, capsys, tmp_path):
+    target, forced = written(FINAL), ["--with", "paxos"]
+    assert run(["coordinate", target, *forced, "-o", str(tmp_path / "out.py")]) == 1
     said = capsys.readouterr().out
-    assert "join: not proved that" in said and said.endswith("none now; 1 not proved\n")
+    assert "total: not proved" in said and said.endswith("1 now (1 not proved)\n")
+    assert (tmp_path / "out.py").exists()
+    assert run(["check", target, "--coordinate", *forced, "--no-explore"]) == 1
+    for _planned_and_remembered in range(2):
+        loaded = load_target(TargetSpec(target, True, "paxos"))
+        assert "these are not proved: total" in missing_coordination(loaded)
 
 
 @pytest.mark.parametrize("name", ["first_come_lock", "state.counter"])
@@ -87,10 +103,13 @@ def test_a_program_of_the_library_starts_without_a_solver(name, no_solver, tmp_p
         assert bool(warning) == (name == "first_come_lock" and not coordinated)
 
 
-def test_a_plan_with_insertions_needs_no_solver(written, no_solver):
-    target = load_target(TargetSpec(written(LOOKS_UNSAFE), True))
-    assert not missing_coordination(target)
-    assert any(rule.origin for rule in target.programs[0].program.rules)
+def test_a_remembered_plan_needs_no_solver(written, request):
+    spec = TargetSpec(written(LOOKS_SAFE.format("")), True)
+    first = load_target(spec)
+    request.getfixturevalue("no_solver")
+    again = load_target(spec)
+    assert again.cluster.deployment == first.cluster.deployment
+    assert not missing_coordination(again)
 
 
 def test_importing_the_analysis_does_not_import_z3():

@@ -1,0 +1,189 @@
+"""Agreed values for `now()` and `random()` in the rules behind a log.
+
+    lease(name, who, now() + 30) <+ acquire(_, name, who) & notin(lease(name, _, _))
+
+Each replica has a clock of its own, so equal logs would leave different leases.  So the sender of a
+command stamps it with its clock and a random seed.  Behind the log, `now()` is the greatest clock
+that the log has delivered, and `random()` is a hash of the last seed and the rule's match.  Both
+follow from the log alone, so the prover needs to know nothing about them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import chain, count
+
+from bloomish import ir
+from bloomish.analysis.coordination.log.behind import rules_behind
+from bloomish.analysis.coordination.log.senders import Entry
+from bloomish.analysis.coordination.meeting import sources
+from bloomish.analysis.coordination.splice import replace_rules, role_of, with_function
+from bloomish.analysis.coordination.template import columns_of, filled, insert, unused_variables
+from bloomish.analysis.coordination.templates import log as templates
+from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.inference import Inference
+from bloomish.ir import transform
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import mentions
+from bloomish.notation.cluster import CompiledCluster
+
+DRAW = "bloomish.programs.draws:agreed_draw"
+BEAT = 1.0
+"""The seconds between two commands that only bring the time."""
+
+
+@dataclass(frozen=True, slots=True)
+class Agreement:
+    """The rules of a role that get agreed values, by name."""
+
+    rules: tuple[str, ...] = ()
+    prefix: str = ""
+    """Begins the names of the collections that hold the values."""
+    beat: Entry | None = None
+    """A timer whose commands move the time, if a rule acts on it without any message."""
+
+    def __bool__(self) -> bool:
+        return bool(self.rules)
+
+
+def agreement(inference: Inference, role: str, entries: Sequence[str]) -> Agreement:
+    """Return which rules need agreed values if these entries go through a log."""
+    system = inference.system
+    units = [
+        unit
+        for unit in rules_behind(system, role, entries)
+        if mentions(unit.rule, ir.Now, ir.Random)
+        and sources(system, unit) <= {*entries}
+        and not polls(system, unit)
+    ]
+    taken = [c.name for c in system.program(role).collections]
+    prefixes = chain(["agreed_"], (f"agreed{number}_" for number in count(2)))
+    prefix = next(one for one in prefixes if not any(name.startswith(one) for name in taken))
+    beat = None
+    if _acts_alone(inference, [unit for unit in units if mentions(unit.rule, ir.Now)]):
+        columns = (ir.Column("number", ir.Plain("int")),)
+        beat = Entry("", ir.Collection(f"{prefix}beat", "periodic", columns, period=BEAT), False)
+    return Agreement(tuple(dict.fromkeys(unit.rule.name for unit in units)), prefix, beat)
+
+
+def polls(system: System, unit: Unit) -> bool:
+    """Return whether a passing row comes back to a rule in a later tick, to ask again.
+
+    The log would wait for that row, and the row for the next command.
+    """
+    queue = [(unit, unit.temporal)]
+    for rule, later in queue:
+        if rule.op != "<~" and not system.nodes[rule.head].persisted:
+            if later and unit in system.readers[rule.head]:
+                return True
+            steps = ((reader, later or reader.temporal) for reader in system.readers[rule.head])
+            queue += (step for step in steps if step not in queue)
+    return False
+
+
+def _acts_alone(inference: Inference, timed: Sequence[Unit]) -> bool:
+    """Return whether the time may change a table, an output or a send without any message."""
+    system, queue = inference.system, [*timed]
+    for unit in queue:
+        if not inference.known.pace.is_prompted(unit):
+            head = system.nodes[unit.head]
+            if head.persisted or head.kind != "scratch":
+                return True
+            queue += (reader for reader in system.readers[unit.head] if reader not in queue)
+    return False
+
+
+def with_agreed_values(
+    deployed: CompiledCluster,
+    role: str,
+    path: str,
+    agreed: Agreement,
+    forms: Sequence[tuple[Entry, str]],
+    origin: str,
+) -> CompiledCluster:
+    """Let the rules read their clock and their chance from the commands of the log at `path`.
+
+    `forms` has each entry with each form of its commands.
+    """
+    program = role_of(deployed, role).program
+    asking = [rule for rule in program.rules if rule.name in agreed.rules]
+    names = {name: agreed.prefix + name for name in ("stamp", "clock", "time", "last", "seed")}
+    parts: list[ir.Program] = []
+    for entry, form in forms:
+        place = 1 + len(columns_of(entry.collection)["row"]) + bool(form)
+        label = {"entry": entry.texts[f"entry{form}"]}
+        parts.append(_stamp_at(place, filled(templates.Stamp, path, names, texts=label)))
+    if any(mentions(rule, ir.Now) for rule in asking):
+        parts.append(filled(templates.AgreedTime, path, names))
+    if any(mentions(rule, ir.Random) for rule in asking):
+        parts.append(filled(templates.AgreedSeed, path, names))
+        deployed = with_function(deployed, role, DRAW)
+    collections = [collection for part in parts for collection in part.collections]
+    deployed = insert(deployed, role, collections, [r for p in parts for r in p.rules], origin)
+    columns = {c.name: c.columns for c in program.collections}
+    addressed = {entry.ordered(path) for entry, _ in forms if entry.collection.kind == "channel"}
+    changed = {rule.name: (_agreeing(rule, names, columns, addressed),) for rule in asking}
+    return replace_rules(deployed, role, changed)
+
+
+def _stamp_at(place: int, template: ir.Program) -> ir.Program:
+    """Return the template that reads a stamp, for commands that have it at this place."""
+    (rule,) = template.rules
+    fields = (arg for arg in rule.args if isinstance(arg, ir.Field))
+    args = tuple(replace(field, place=at) for at, field in enumerate(fields, place))
+    return replace(template, rules=(replace(rule, args=args),))
+
+
+def _agreeing(
+    rule: ir.Rule,
+    names: Mapping[str, str],
+    columns: Mapping[str, Sequence[ir.Column]],
+    addressed: set[str],
+) -> ir.Rule:
+    """Return a rule with agreed values.  `addressed` are the views that begin with `here`."""
+    time, seed = (next(unused_variables(rule, stem)) for stem in ("time", "seed"))
+    unnamed = unused_variables(rule, "other")
+    values: dict[ir.Expr, ir.Expr] = {ir.Now(): time}
+    body = list(rule.body)
+    more = [ir.Atom(names["time"], (time,))] * mentions(rule, ir.Now)
+    if mentions(rule, ir.Random):
+        match: list[ir.Expr] = [ir.Const(rule.name)]
+        for number, part in enumerate(body):
+            if mentions(part, ir.Random):
+                continue
+            if isinstance(part, ir.Each):
+                body[number] = part = replace(part, items=_named(part.items, unnamed))
+                match += part.items
+            elif is_positive(part):
+                # Each row has a number of its own, also if it differs only where `_` stands.
+                args = list(part.args)
+                for place, column in enumerate(columns[part.collection]):
+                    if not isinstance(column.type, ir.Lattice) and (
+                        place or part.collection not in addressed
+                    ):
+                        (args[place],) = _named([args[place]], unnamed)
+                        match.append(args[place])
+                body[number] = replace(part, args=tuple(args))
+        parts = (transform.expr(value, _by(values)) for value in dict.fromkeys(match))
+        values[ir.Random()] = ir.Call("agreed_draw", (seed, ir.TupleExpr(tuple(parts))))
+        more.append(ir.Atom(names["seed"], (seed,)))
+    return replace(
+        rule,
+        args=tuple(transform.head_arg(arg, _by(values)) for arg in rule.args),
+        body=(*(transform.literal(part, _by(values)) for part in body), *more),
+        span=replace(rule.span, text=""),
+    )
+
+
+def _named(args: Iterable[ir.Expr], unnamed: Iterator[ir.Var]) -> tuple[ir.Expr, ...]:
+    """Return arguments with a new variable in place of each `_`."""
+
+    def name(part: ir.Expr) -> ir.Expr | None:
+        return next(unnamed) if isinstance(part, ir.Wild) else None
+
+    return tuple(transform.expr(arg, name) for arg in args)
+
+
+def _by(values: Mapping[ir.Expr, ir.Expr]) -> transform.Change:
+    return lambda part: values.get(part) if isinstance(part, (ir.Now, ir.Random)) else None

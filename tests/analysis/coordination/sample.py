@@ -1,0 +1,24 @@
+"""Sweeps over many programs: a fixed sample always runs, and the rest with `pytest -m campaign`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+from zlib import crc32
+
+import pytest
+
+
+def sampled(
+    items: Iterable[Any],
+    one_in: int,
+    always: Callable[[Any], bool] = lambda item: False,
+    name: Callable[[Any], str] = str,
+) -> list[Any]:
+    """Return parameters of a test.  About `one_in` of them run always: their names decide which."""
+
+    def parameter(item: Any) -> Any:
+        chosen = always(item) or not crc32(name(item).encode()) % one_in
+        return pytest.param(item, id=name(item), marks=() if chosen else pytest.mark.campaign)
+
+    return [parameter(item) for item in items]
