@@ -1,8 +1,10 @@
 """Lets a node keep the coordination that an earlier release has inserted into its program.
 
-A later release may plan otherwise: it proves that no log is needed, or prefers a log to a seal.
-But the inserted tables hold data, such as commands that only some replicas have applied.  So a node
-goes on with the program in its store, for as long as the user's rules are the same.
+A later release may plan otherwise: it proves that some messages need no log, or prefers a log to a
+seal.  But the inserted tables hold data, such as commands that only some replicas have applied.  So
+a node goes on with the program in its store, for as long as the user's rules are the same.
+
+A plan that only adds coordination loses nothing, so all nodes take it, also those without a store.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.versions import Version, saved_version
 from bloomish.runtime.store.upgrade import saved_program
@@ -28,8 +31,18 @@ def with_kept_plan(newest: Version, file: ClusterFile, name: str, data: Path | N
         return newest
     path = data / f"{name}.sqlite"
     saved = saved_program(path)
-    gone = _modules(saved) - _modules(newest.program) if saved is not None else set()
-    if saved is None or not gone:
+    if saved is None:
+        return newest
+    before, after = _commands(saved), _commands(newest.program)
+    gone = _modules(saved) - _modules(newest.program) or before - after
+    if not gone:
+        if after and not before:
+            log.warning(
+                "%s gets a log, and keeps the rows that it stored without one\n"
+                "  help: if the nodes of its role hold different rows, they go on to differ; move "
+                "one node's data to a new cluster, with `bloomish data export` and `import`",
+                name,
+            )
         return newest
     source = roles(load(file.spec.text), tuple(file.nodes)).of(name).program
     if not _was_made_of(saved, source):
@@ -47,6 +60,16 @@ def with_kept_plan(newest: Version, file: ClusterFile, name: str, data: Path | N
 def _modules(program: ir.Program) -> set[str]:
     """Return the names of the embedded programs that have durable tables."""
     return {c.name.partition(".")[0] for c in program.collections if c.durable and "." in c.name}
+
+
+def _commands(program: ir.Program) -> set[str]:
+    """Return the kinds of commands that a program submits to an inserted log, or reads from one."""
+    found: set[object] = set()
+    for rule in (rule for rule in program.rules if rule.origin == "coordination: order"):
+        submits = rule.head.endswith((".submit", ".keep"))
+        if submits or any(atom.collection.endswith(".deliver") for atom in atoms_of(rule)):
+            found |= {part.value for part in walk(rule) if isinstance(part, ir.Const)}
+    return {label for label in found if isinstance(label, str)}
 
 
 def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:

@@ -32,7 +32,7 @@ def modules() -> Iterator[str]:
     for package in (bloomish.programs, tests.programs):
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             is_test = module.name.rpartition(".")[2].startswith("test_")
-            slow = module.name in TOO_SLOW or module.name.rpartition(".")[0] in TOO_SLOW
+            slow = f"{module.name}.".startswith(tuple(f"{name}." for name in TOO_SLOW))
             if not module.ispkg and not is_test and not slow and module.name not in MODULES:
                 yield module.name
 

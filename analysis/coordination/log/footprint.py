@@ -198,6 +198,9 @@ class _Keys:
             ]
             self._demand(unit, [args[place] for place in common])
             self._need(use.node, Key(tuple(column(place) for place in common)))
+        if any(one.name == "index" for _, one in unit.aggregates):  # it numbers the whole group
+            group = (unit.rule.args[place] for place in unit.group)
+            self._demand(unit, [arg for arg in group if self.effects.follows(unit, arg)])
         key = self._merged_by(unit.head)
         if unit.aggregates or self.effects.leaves(unit) or key is not None:
             args = [unit.rule.args[place] for place in key] if key is not None else unit.rule.args

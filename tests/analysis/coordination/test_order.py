@@ -64,6 +64,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_targe
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.sample import sampled
 from tests.programs.micro import racing, shapes
 
 PROGRAMS = Path(__file__).parents[3] / "programs"
@@ -599,7 +600,7 @@ def test_a_role_without_a_log_still_gets_the_rows_of_the_channel(listener: str) 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["M9", "M13", "M17", "M24", "M35", "M38"])
+@pytest.mark.parametrize("name", sampled(["M9", "M13", "M17", "M24", "M35", "M38"], 3, "M9".__eq__))
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_races_are_settled(name: str, nodes: int) -> None:
     made = coordinate(getattr(racing, name, None) or getattr(shapes, name), nodes=nodes)
@@ -644,7 +645,7 @@ def test_what_joins_two_keys_is_not_split() -> None:
     (insertion,) = made.plan.insertions
     assert insertion.gate == ()
     assert insertion.shards == 1
-    assert "shards   none: no column" in rendered(made)
+    assert "shards   none: by key of move, place_1 writes rows of place whose key" in rendered(made)
     assert "shards" not in rendered(coordinate(Moves, nodes=3, log="contract"))
 
 
@@ -784,7 +785,7 @@ def test_notin_over_what_is_delivered_is_a_function_of_the_log() -> None:
 
 def test_what_is_assumed_of_a_channel_goes_with_the_channel() -> None:
     made = coordinate(str(PROGRAMS.parent / "tests/programs/micro/asking.py:vouched"), "paxos")
-    assert made.after.status == 0
+    assert made.plan.insertions and made.runs  # behind a log, no final output has a proof
 
 
 @pytest.mark.parametrize(

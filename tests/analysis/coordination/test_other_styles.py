@@ -351,7 +351,7 @@ def test_a_row_that_need_not_stay_is_a_condition(hotel: type[Program]) -> None:
     assert mechanisms(made) == [("atomic commit", "airline")]
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_the_guest_who_gets_the_room_also_gets_the_seat() -> None:
     made = coordinate(Cluster(airline=Plane, hotel=Hostel, agency=Agency), log="contract")
     assert mechanisms(made) == [("atomic commit", "airline")]

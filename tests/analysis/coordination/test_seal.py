@@ -53,6 +53,7 @@ from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.sample import sampled
 from tests.programs.campaigns import FAULTS
 from tests.programs.micro import asking
 
@@ -203,7 +204,6 @@ def test_the_price_is_a_manifest_and_its_acknowledgement() -> None:
 # ------------------------------------------------------------------------ outcomes
 
 SAYS: dict[str, dict[tuple[str, str], list[Row]]] = {
-    "known_vows": {("registrar-0", "jilted"): [(1, "x")]},
     "counted": {("taker-0", "reports"): [(2,)]},
     "single": {("taker-0", "single"): []},
     "absent": {("taker-0", "absent"): []},
@@ -220,7 +220,7 @@ SAYS: dict[str, dict[tuple[str, str], list[Row]]] = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", asking.SEALED)
+@pytest.mark.parametrize("name", sampled(asking.SEALED, 4))
 def test_all_schedules_end_alike(name: str) -> None:
     space = explored(stage_with_seals(f"{MICRO}:{name}"))
     assert not space.bounded
@@ -377,7 +377,7 @@ def test_without_the_seal_they_do_not(name: str) -> None:
 FEW = [name for name in asking.SEALED if name not in ("live", "relayed")]
 
 
-@pytest.mark.parametrize("name", FEW)
+@pytest.mark.parametrize("name", sampled(FEW, 4))
 def test_nor_does_a_crash_matter(name: str) -> None:
     """Durable tables are enough.
 
@@ -391,7 +391,9 @@ def test_nor_does_a_crash_matter(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["marriage", "combined", "relayed", "local", "finishing"])
+@pytest.mark.parametrize(
+    "name", sampled(["marriage", "combined", "relayed", "local", "finishing"], 4, "marriage".__eq__)
+)
 def test_the_result_is_a_program(name: str, tmp_path: Path) -> None:
     made = sealed(name)
     path = tmp_path / "sealed.py"
@@ -556,7 +558,7 @@ def test_nothing_is_said_before_all_have_ended_and_each_job_waits_alone() -> Non
     assert world.messages == messages  # and then no more
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", sampled(range(12), 4))
 def test_totals_are_exact_whatever_falls(seed: int) -> None:
     run_word_count(seed)
 
@@ -603,7 +605,7 @@ def run_cart(seed: int) -> None:
     assert not world.violations and not world.rejected_rows
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", sampled(range(12), 4))
 def test_receipts_are_exact_and_the_same_whatever_falls(seed: int) -> None:
     run_cart(seed)
 

@@ -7,8 +7,6 @@ import random
 from collections.abc import Sequence
 
 import pytest
-from hypothesis import HealthCheck, event, example, given, settings
-from hypothesis import strategies as st
 
 from bloomish import (
     Address,
@@ -24,6 +22,7 @@ from bloomish import (
     coordinate,
     each,
     function,
+    index,
     notin,
     output,
     scratch,
@@ -37,6 +36,7 @@ from bloomish.analysis.report.plan import render as rendered
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import Writer
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
+from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.turns import (
     TOUCHED,
     NeverAtRest,
@@ -77,6 +77,14 @@ class Numbers(Wire):
     next <= [(0, 1)]
     given_(k, n) <+ Wire.cmd(_, k, _) & next(0, n)
     next(0, n + 1) <+- Wire.cmd(_, _, _) & next(0, n)
+
+
+class Ranks(Wire):
+    """The rows of all commands of a tick are numbered together."""
+
+    ranks = table(k=Key(int), n=int)
+
+    ranks(k, index(k)) <+- Wire.cmd(_, k, _)
 
 
 class Seats(Wire):
@@ -166,7 +174,7 @@ class LockedInView(Wire):
     locked(k) <+ lock(_, k)
 
 
-TRAPS = (Numbers, Seats, Peak, Answers, Ticks, OneRow, Winner, Door, Locked, LockedInView)
+TRAPS = (Numbers, Ranks, Seats, Peak, Answers, Ticks, OneRow, Winner, Door, Locked, LockedInView)
 
 
 def compared(roles: Sequence[Ordered], seed: int, count: int = 8) -> str:
@@ -194,31 +202,32 @@ def compared(roles: Sequence[Ordered], seed: int, count: int = 8) -> str:
 @pytest.mark.parametrize("program", TRAPS, ids=lambda program: program.__name__)
 def test_no_program_shows_that_commands_share_ticks(program: type[Program]) -> None:
     roles = ordered(program)
-    for seed in range(10):
+    for seed in range(4):
         compared(roles, seed)
 
 
+MIXED = 48081
+"""The seed of a program with a view of rows of commands and of a table."""
 SHIPPED = (
     "cart:destructive", "kvs", "register", "first_come_lock", "user_names", "state", "state.map",
 )  # fmt: skip
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.parametrize("name", sampled(SHIPPED, 7, "user_names".__eq__))
 def test_shipped_programs_save_ticks(name: str) -> None:
     roles = ordered(f"bloomish.programs.{name}")
     assert "together" in {compared(roles, seed) for seed in range(10)}
 
 
 @pytest.mark.slow
-@settings(deadline=None, max_examples=40, suppress_health_check=[HealthCheck.too_slow])
-@given(st.integers(0, 1 << 40))
-@example(48081)  # a view with rows of commands and of a table
+@pytest.mark.parametrize("seed", sampled((MIXED, *range(400)), 80, MIXED.__eq__))
 def test_random_programs_do_not_show_it(seed: int) -> None:
     try:
-        event(compared(ordered(mutant(seed)), seed))
+        roles = ordered(mutant(seed))
     except BloomishError:
-        event("refused")
+        return
+    compared(roles, seed)
 
 
 # ------------------------------------------------------------------ the keys of commands

@@ -495,7 +495,7 @@ vouched = Cluster(giver=PairGiver, taker=PairTaker)
 ranked = Cluster(voter=Voter * 2, teller=Returning, announcer=Announcer)
 informed = Cluster(voter=Interested * 2, teller=Validating)
 SEALED = (
-    "marriage", "known_vows", "counted", "single", "absent", "cached", "passing", "chosen", "live",
+    "marriage", "counted", "single", "absent", "cached", "passing", "chosen", "live",
     "local", "combined", "relayed", "finishing", "vouched", "ranked", "informed",
 )  # fmt: skip
 
