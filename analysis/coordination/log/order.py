@@ -26,7 +26,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
 from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
 from bloomish.analysis.coordination.log.keys import Shard, key_of
-from bloomish.analysis.coordination.log.refusals import goes_on, refused
+from bloomish.analysis.coordination.log.refusals import goes_on, refused, unsettled
 from bloomish.analysis.coordination.log.senders import (
     FOR_SOME,
     SHARD_OF,
@@ -303,7 +303,7 @@ class _Ordering:
         return tuple(p for p in judged(after, self.options.proved).unguarded if p.role == self.role)
 
     def _left_open(self, trial: _Trial) -> dict[Point, str]:
-        left = {point.rule: f"a log does not settle it: {point.why}" for point in trial.unguarded}
+        left = {point.rule: unsettled(point) for point in trial.unguarded}
         if trial.restless:
             left = dict.fromkeys(left, goes_on(trial.restless.rule.name))
         return {p: left[p.rule] for p in self.points if p.role == self.role and p.rule in left}

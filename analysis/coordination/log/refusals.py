@@ -6,10 +6,11 @@ from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.coordination.cut import by_a_timer, is_private
 from bloomish.analysis.coordination.log.agreed import polls
+from bloomish.analysis.coordination.log.settle import endless
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Inference
-from bloomish.analysis.modes import DET
+from bloomish.analysis.modes import CONST
 from bloomish.analysis.result import Point
 
 
@@ -29,6 +30,11 @@ def refused(
     """
     why = _why(point, inference, goals, uncut, left, agreed)
     return Refusal(point.id, point.rule, point.span, why)
+
+
+def unsettled(point: Point) -> str:
+    """Return that a point is still there behind a log."""
+    return f"a log does not settle it: {point.why}"
 
 
 def goes_on(rule: str) -> str:
@@ -67,7 +73,12 @@ def _why(
             f"delivers a command: state the rows that exist from the start as facts, "
             f"`{table} <= [...]`"
         )
-    return left or "no channel and no input leads to it, so there are no messages to put in order"
+    if left:
+        return left
+    if not any(map(inference.system.is_async, goals)):
+        return "no channel and no input leads to it, so there are no messages to put in order"
+    restless = endless(inference, inference.known.pace.goes_on(point.role))  # behind an earlier log
+    return goes_on(restless.rule.name) if restless else unsettled(point)
 
 
 def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:
@@ -95,7 +106,8 @@ def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | No
     system, modes = inference.system, inference.modes
     for goal in goals:
         cycle = system.components[system.component[goal.head]]
-        read = sorted(use.node for use in goal.uses if modes[use.node] is DET)
+        local = (use.node for use in goal.uses if use.node not in system.asynchronous)
+        read = sorted(node for node in local if modes[node] is not CONST)
         for unit in (u for node in (*sorted(cycle), *read) for u in system.producers[node]):
             if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
                 if not any(use.node in system.asynchronous for use in unit.positives):
