@@ -267,6 +267,8 @@ class Core:
         # The first write marks a disk as used, even if it is empty.
         if self._has_disk and (done.packed or not self.tick_number):
             self._writes.append(done.packed)
+            if not done.packed.keys().isdisjoint(self.logs.configurations):
+                self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
             self._unsynced = True
             if not self._recoverable.issuperset(done.packed):
                 self.must_sync = True

@@ -95,6 +95,7 @@ class Logs:
         own = [one for one in program.collections if one.name.startswith(scopes)]
         self.tables = frozenset(one.name for one in own if one.durable)
         """The durable tables of the logs."""
+        self.configurations = [log + CONFIGURATION for log in self.prefixes]
         self.channels = frozenset(one.wire for one in own if one.kind == "channel")
         listing = {prefix + DECLARED[-1] for prefix in self._declared}
         listed = {row[0] for one in program.facts if one.collection in listing for row in one.rows}

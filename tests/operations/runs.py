@@ -57,7 +57,7 @@ class Run:
         """Machines that get no new requests."""
         self.faulty = self.writing = True
 
-    def run(self) -> Counter[str]:
+    def run(self, steps: int = STEPS) -> Counter[str]:
         """Return how often each thing has happened."""
         for name in self.software.founders:
             Machine(self.world, name, "", "", self.version)
@@ -66,7 +66,7 @@ class Run:
         self._fault()
         self._client()
         actions = [self.replace, self.add, self.remove, self.back_up, self.restore, self.upgrade]
-        for _ in range(STEPS):
+        for _ in range(steps):
             self._wait("health", self._is_healthy)
             self.world.run(self.chance.random() / 2)
             self.chance.choice(actions)()
@@ -338,6 +338,6 @@ def software(name: str) -> Software:
     return Software(WORKLOADS[name]().version)
 
 
-def play(name: str, seed: int) -> Counter[str]:
+def play(name: str, seed: int, steps: int = STEPS) -> Counter[str]:
     """Play one run of a workload.  Return how often each thing has happened."""
-    return Run(WORKLOADS[name](), software(name), seed).run()
+    return Run(WORKLOADS[name](), software(name), seed).run(steps)

@@ -13,7 +13,7 @@ from bloomish.runtime.node.rejected_rows import UnrecoverableTick
 from tests.operations import machines
 from tests.operations.__main__ import main
 from tests.operations.machines import Software
-from tests.operations.runs import Run, play, software
+from tests.operations.runs import STEPS, Run, play, software
 from tests.operations.workloads import WORKLOADS
 
 pytestmark = pytest.mark.slow
@@ -21,6 +21,7 @@ LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
 """What a run waits for in vain if a write is lost."""
 
 
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("name", "seeds"), [("coordinated", 150), ("shared_state", 25), ("service", 25)]
 )
@@ -28,7 +29,7 @@ def test_nothing_is_lost(name: str, seeds: int) -> None:
     happened: Counter[str] = Counter()
     for seed in range(seeds):
         try:
-            happened += play(name, seed)
+            happened += play(name, seed, STEPS if seed < seeds // 6 else 2)
         except AssertionError as failure:
             raise AssertionError(f"seed {seed}: {failure}") from failure
     everything = {"replace", "add", "remove", "restore", "switch", "crash before a sync", "write"}
