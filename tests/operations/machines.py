@@ -96,6 +96,10 @@ class Machines:
         self._queue: list[Any] = []
         self._order = count()
 
+    def __contains__(self, name: object) -> bool:
+        """Return whether the cluster file has a node.  The operator deletes a removed one."""
+        return name in (self.all if name in self.software.names else self.software.all_names)
+
     def after(
         self, seconds: float, event: Callable[..., None], *arguments: Any, on: Machine | None = None
     ) -> None:
@@ -164,7 +168,7 @@ class Machine:
         self.core = Core(
             software.program,
             self.evaluator,
-            software.all_names,
+            self.world,
             str(self.life),
             has_disk=True,
             send_early=lambda frames: self.world.send(self, frames),
