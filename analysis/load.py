@@ -45,6 +45,7 @@ def load_coordinated(
 
     `nodes` is the number of nodes of a program that belongs to no cluster.
     """
+    program = load(program) if isinstance(program, str) else program
     cluster, warnings = _coordinated(program, spec, log, nodes)
     return replace(target_of(spec, cluster), warnings=warnings)
 

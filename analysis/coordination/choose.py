@@ -101,8 +101,7 @@ def _mechanism(
     if point.kind == PointKind.SENT_ONCE.value:
         return "delivery"
     if point.kind == PointKind.FORGOTTEN.value:
-        why = f"{point.why}: keep its rows in a durable table"
-        return Refusal(point.id, point.rule, point.span, why)
+        return Refusal(point.id, point.rule, point.span, "a table must be durable: see `check`")
     if forced == "seal" or (forced is None and _is_final_view(inference, point)):
         why = sealable(inference, report, point)
         return Refusal(point.id, point.rule, point.span, why) if why else "seal"
