@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import product
+from itertools import product, repeat
 
 from bloomish import ir
 from bloomish.ir.binding import assignments, is_positive
@@ -204,9 +204,12 @@ def _tuples(items: Sequence[Origins]) -> Origins:
 
 
 def _elements(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
-    """Return the elements of a list or a set, or the keys of a map."""
-    sources, found = _of(literal.source, known), []
+    """Return the elements of a tuple, a list or a set, or the keys of a map."""
+    sources, found = _of(literal.source, known), list[Origin]()
     for source in sources or ():
+        if isinstance(source.value, ir.TupleExpr) and isinstance(source.type, ir.TupleOf):
+            found += map(Origin, source.value.items, source.type.items, repeat(source.ranging))
+            continue
         match expand(source.type) if isinstance(source.type, ir.Lattice) else source.type:
             case ir.Lattice("SetUnion" | "MapUnion", (type_, *_)):
                 pass

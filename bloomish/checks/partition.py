@@ -115,7 +115,7 @@ class Partitioning:
             why = f"that comes from a value of `{name}` whose type is not {type_text(type_)}"
         raise self._prevents(
             access.rule,
-            f"it {verb} `{access.table}` under a `{self.by}` {why}",
+            f"it {verb} `{access.table}` under a key {why}",
             f"pass the `{self.by}` as a parameter of `{name}`, or several as a set; "
             "a call must know its groups before it reads any row",
             "SRV20",

@@ -8,7 +8,10 @@ from bloomish.analysis.checking import analyse
 from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
+from bloomish.analysis.report.service import with_verdicts
+from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.cli.options import TARGET, Seconds
+from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.targets.load import load
 
 
@@ -30,7 +33,8 @@ def ask(target: str, query: str | None, seconds: float) -> int:
         bloomish ask programs/cart.py:disorderly "mode(C, 'Flux')"
         bloomish ask programs/kvs.py:cluster "reaches_negated('Kvs.put', O), output(O)"
 
-    Without QUERY, list the relations that a question can use.
+    Without QUERY, list the relations that a question can use. For a service, `verdict` has the
+    class of each operation.
 
     Exit status: 0 if there is an answer, 1 if there is none.
     """
@@ -38,12 +42,22 @@ def ask(target: str, query: str | None, seconds: float) -> int:
         load(target)  # a wrong TARGET is an error even without a question
         click.echo(_relations(), nl=False)
         return 0
-    answers = answers_to(Catalog(*analyse(target)), query, seconds)
+    answers = answers_to(_catalog(target), query, seconds)
     if not answers.rows:
         click.echo("no")
         return 1
     click.echo(_table(answers), nl=False)
     return 0
+
+
+def _catalog(target: str) -> Catalog:
+    """Return what questions are about.  A service has classes instead of verdicts."""
+    loaded = load(target)
+    if (parts := parts_of(loaded)) is None:
+        return Catalog(*analyse(loaded))
+    inference, _ = analyse(loaded, judge=conclude)
+    report = parts.empty if parts.others is None else analyse(parts.others)[1]
+    return Catalog(inference, with_verdicts(report, parts.explained()))
 
 
 def _table(answers: Answers) -> str:

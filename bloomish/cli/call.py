@@ -15,8 +15,9 @@ from bloomish.cli.answers import FORMS, json_text, show
 from bloomish.cli.options import Seconds
 from bloomish.cli.sources import CLUSTER, NODE, Place
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import REPLY, SERVING
+from bloomish.ir.service import REPLY
 from bloomish.ir.text import row_text, type_text, value_text
+from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
 from bloomish.runtime.input.cells import Numbers, cell_parser
@@ -24,7 +25,7 @@ from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.node.questions import REQUEST
 from bloomish.runtime.query.questions import Answer
 from bloomish.runtime.service.answers import Failed, Refused
-from bloomish.runtime.service.wire import OWN_COLUMNS, callable_inputs
+from bloomish.runtime.service.wire import OWN_COLUMNS, Signature, callable_inputs
 
 REFUSED, UNKNOWN = 1, 3
 TIMEOUT = 10.0
@@ -142,7 +143,7 @@ def matched(
     columns, by_name = parameters(node, name), dict(named)
     rest = [one.name for one in columns if one.name not in by_name]
     given = by_name | dict(zip(rest, positional, strict=False))
-    optional = {one.name for one in columns if getattr(one.type, "name", "") == "Optional"}
+    optional = {one.name for one in columns if is_optional(one.type)}
     if len(given) < len(named) + len(positional) or {*given, *optional} != {
         c.name for c in columns
     }:
@@ -176,9 +177,8 @@ async def called(
         if is_service:
             ok = await node.ask(name, *row, timeout=timeout, **options)
             more = {"id": ok.id, "token": ok.token}
-            if returns := node.collections.get(f"{SERVING}.returns.{name}"):
-                record: Any = returns.columns[0].type
-                answer = Answer.of([*map(ir.Column, record.fields, record.items)], ok.rows)
+            if returns := Signature(name, node.collections).returns:
+                answer = Answer.of([*map(ir.Column, returns, returns.values())], ok.rows)
         elif node.collections[name].names[0] == REQUEST:
             found = await node.ask(name, *row, timeout=timeout)
             answer = Answer.of(node.collections[found.collection].columns[1:], [found])

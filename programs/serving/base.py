@@ -11,11 +11,12 @@ from bloomish import (
     Address, Any, Key, Max, Program, _, as_record, const, each, either, input, notin,
     protocol, scratch, table, use, variables,
 )
+from bloomish.programs.log.interface import Configuration, Member
 from bloomish.programs.log.ordering import ReplicatedPeer
 from bloomish.programs.serving.evaluation import Evaluation
 from bloomish.programs.serving.records import (
-    BUNDLE, CALL, DECLINED, FAILED, OK, REFUSED, RETRY, Bundle, Call, Command, Configuration,
-    Member, Ordered, Pending, Result,
+    BUNDLE, CALL, DECLINED, FAILED, OK, REFUSED, RETRY, Bundle, Call, Command, Ordered, Pending,
+    Result,
 )
 
 body, bundle, call, command, entry, given, id_, kind, member, name, number = variables(

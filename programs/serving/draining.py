@@ -14,9 +14,9 @@ from bloomish import (
     Address, _, as_record, channel, each, here, input, notin, now, output, scratch, table,
     variables,
 )
+from bloomish.programs.log.interface import Member, Reached
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.pending import Bundles
-from bloomish.programs.serving.records import Member, Reached
 
 configuration, epoch, leader, name, number, other, replica, request, until = variables(
     "configuration epoch leader name number other replica request until"

@@ -19,11 +19,12 @@ from bloomish import (
     Any, Key, _, as_record, collect, const, count, each, either, field, here, index, notin, now,
     or_zero, scratch, sum_, table, variables,
 )
+from bloomish.programs.log.interface import Member
 from bloomish.programs.log.ordering import node_of
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
 from bloomish.programs.serving.pending import Bundles
-from bloomish.programs.serving.records import RETRY, RETURN, SPEND, Command, Member
+from bloomish.programs.serving.records import RETRY, RETURN, SPEND, Command
 from bloomish.programs.serving.requests import Requests
 
 amount, bundle, call, clock, command, disk, entry, grant, held, id_, key, left = variables(

@@ -10,9 +10,10 @@ from bloomish import (
     Address, Key, Max, _, collect, each, function, here, min_, notin, now, scratch, table,
     variables,
 )
+from bloomish.programs.log.interface import Member
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
-from bloomish.programs.serving.records import BUNDLE, Bundle, Command, Member, Pending
+from bloomish.programs.serving.records import BUNDLE, Bundle, Command, Pending
 
 call, calls, command, covered, disk, floor, given, last, least, lifetime, me, member = variables(
     "call calls command covered disk floor given last least lifetime me member"

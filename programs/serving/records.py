@@ -3,6 +3,7 @@
 from typing import Any, NamedTuple
 
 from bloomish import Address
+from bloomish.programs.log.interface import Member
 
 OK, REFUSED, FAILED = "ok", "refused", "failed"
 DECLINED = "declined"
@@ -89,30 +90,6 @@ class Pending(NamedTuple):
     time: float
     rows: Any
     writes: Any
-
-
-class Member(NamedTuple):
-    """A replica in a configuration."""
-
-    replica: Address
-    disk: str
-
-
-class Configuration(NamedTuple):
-    """The members of an epoch, and the version of the program that they run."""
-
-    epoch: int
-    members: Any
-    version: str
-
-
-class Reached(NamedTuple):
-    """How far a snapshot of the log goes."""
-
-    position: int
-    slot: int
-    first_of_slot: int
-    configuration: Configuration
 
 
 class Bundle(NamedTuple):

@@ -8,7 +8,6 @@ from functools import cached_property
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import SERVING
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import shortened
 from bloomish.runtime.api.problems import Problem
@@ -86,12 +85,7 @@ class Call:
         signature = Signature(name, collections)
         self.name, self.is_query = name, signature.is_query
         self.parameters = {one.name: Parameter(one.name, one.type) for one in signature.parameters}
-        self.returns: dict[str, ir.Type] = {}
-        """The columns of its answer."""
-        if (returns := collections.get(f"{SERVING}.returns.{name}")) is not None:
-            row = returns.columns[0].type
-            assert isinstance(row, ir.TupleOf)
-            self.returns = dict(zip(row.fields, row.items, strict=True))
+        self.returns = signature.returns
 
     def arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""

@@ -6,6 +6,7 @@ A wrong guess costs only a message, because any node forwards a call.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import product
 from typing import Any
 
 from bloomish.ir.service import SERVING
@@ -13,32 +14,39 @@ from bloomish.programs.serving.groups.keys import group_of_key
 
 ROUTES = f"{SERVING}.routes"
 """The const of a node that says where the keys of each call are."""
+_group_of = group_of_key.__wrapped__
 
 
 class Routes:
-    """The rows of `ROUTES`, and the role of each group.
-
-    The steps of a route begin at "arguments", at "id", or at "const" and its value.  Each further
-    step takes an item of a tuple, or "each" of them.
-    """
+    """The rows of `ROUTES`, and the role of each group."""
 
     def __init__(self, routes: Iterable[Sequence[Any]], groups: Iterable[Sequence[Any]]) -> None:
         self.roles: list[str] = [role for _, role in sorted(groups)]
-        self._steps: dict[str, list[Sequence[Any]]] = {}
-        for operation, steps in routes:
-            self._steps.setdefault(operation, []).append(steps)
+        self._routes: dict[str, list[Sequence[Any]]] = {}
+        for operation, route in routes:
+            self._routes.setdefault(operation, []).append(route)
 
     def role(self, operation: str, id: str, arguments: Sequence[object]) -> str:
         """Return the role of the lowest group that has a key of a call."""
-        groups = []
-        for start, constant, *steps in self._steps.get(operation, ()):
-            keys: list[Any] = [
-                arguments if start == "arguments" else id if start == "id" else constant
-            ]
-            try:
-                for step in steps:
-                    keys = [k for key in keys for k in (key if step == "each" else (key[step],))]
-            except (TypeError, LookupError):  # the routes are those of another version
-                continue
-            groups += (group_of_key(key, len(self.roles)) for key in keys)
-        return self.roles[min(groups, default=0)]
+        try:
+            routes = self._routes.get(operation, ())
+            keys = [key for route in routes for key in _values(route, id, arguments)]
+        except (TypeError, LookupError):  # the routes are those of another version
+            keys = []
+        return self.roles[min([_group_of(key, len(self.roles)) for key in keys], default=0)]
+
+
+def _values(route: Sequence[Any], id: str, arguments: Sequence[object]) -> list[Any]:
+    """Return the values of a call that a route leads to."""
+    match route:
+        case ("item", whole, place):
+            return [one[place] for one in _values(whole, id, arguments)]
+        case ("arguments",):
+            return [arguments]
+        case ("each", whole):
+            return [item for one in _values(whole, id, arguments) for item in one]
+        case ("tuple", *items):
+            return [*product(*(_values(item, id, arguments) for item in items))]
+        case ("const", value):
+            return [value]
+    return [id]

@@ -41,6 +41,12 @@ class Signature:
         self._forms = [Values().conform(one.type) for one in self.parameters]
         self._returns = collections.get(f"{SERVING}.returns.{name}")
 
+    @property
+    def returns(self) -> dict[str, ir.Type]:
+        """The columns of the answer."""
+        row = self._returns.columns[0].type if self._returns else None
+        return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
+
     def arguments(self, values: Sequence[object], named: Mapping[str, object]) -> tuple[Any, ...]:
         """Return the arguments of a call in their one form, or raise RequestFailed."""
         if named or len(values) != len(self._names):

@@ -20,6 +20,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json
+from bloomish.ir.service import moved_rows
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
@@ -249,6 +250,7 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
         for name, source in sources.items()
         if source in before and not _keeps_key(before[source], after[name])
     ]
+    problems += moved_rows(old, new)
     _refuse(problems, path)
 
 

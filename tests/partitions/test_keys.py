@@ -1,13 +1,15 @@
 """Which services can be partitioned, and what their plans say."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
 from bloomish import ProgramError, compile, partition
 from bloomish.analysis.report.service import text
 from bloomish.analysis.services.partitioned import explained
-from bloomish.ir.service import Written
+from bloomish.cli.main import main
+from bloomish.ir.service import Written, moved_rows
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.targets.load import load as load_target
 from tests.partitions.library import Library
@@ -75,6 +77,7 @@ def test_the_rule_that_prevents_partitioning_is_named(rules, why, tmp_path):
         ),
         ("bad('limit') <= limit(n) & (n < 0); limit(n) <+ do(_, _, n)", "ordered"),
         ("cash.add(x, 1) <+ do.id(x)", "ordered"),
+        ("cash.add(x, 1) <+ do(a, _, _) & each(x, ('tax', 'fee', a))", "commit"),
         ("cash.add(when(n > 0, a, 'bank'), n) <+ do(a, _, n)", "commit"),
         ("cash.add(a, n) <+ do(a, _, _) & limit(n)", "commit"),
         (
@@ -108,3 +111,29 @@ def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
     assert "which each call takes for banned, moved; such calls run one after the other" in report
     assert "a commit may carry all rows of books under `each(moves)[1]`" in report
     assert report.endswith("3 ordered, 5 commit")
+
+
+def test_ask_gives_the_classes_of_a_service(tmp_path, capsys):
+    load("cash.add(a, n) <+ do(a, _, _) & limit(n)", tmp_path)
+    assert main(["ask", str(tmp_path / "s.py"), "verdict(C, W)"]) == 0
+    assert capsys.readouterr().out.split()[2:] == ["do", "commit", "tick", "ordered"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "why"),
+    [
+        ("groups=2", "groups=3", "split among 2 groups, and this version has 3"),
+        ('partition(by="user", groups=2)', "", "this version has none"),
+        ("(user=str, other=str)", "(other=str, user=str)", "friends is split by another column"),
+        ("(most=int)", "(user=Default(str, ''), most=int)", "limit is split by another column"),
+        ("(most=int)", "(most=int, user=Default(str, ''))", None),
+    ],
+)
+def test_an_upgrade_cannot_move_rows_to_another_group(old, new, why, tmp_path):
+    def as_stored(source, name):
+        (tmp_path / name).write_text(source)
+        program = load_target(str(tmp_path / name)).programs[0].program
+        return replace(program, service=replace(program.service, source=program))
+
+    found = [*moved_rows(as_stored(HEAD, "a.py"), as_stored(HEAD.replace(old, new), "b.py"))]
+    assert [why in one for one in found] == [True] * bool(why)

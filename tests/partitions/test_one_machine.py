@@ -5,8 +5,12 @@ import random
 import pytest
 
 from bloomish import Failed, Ok, Refused, compile, partition
+from bloomish.analysis.replicated import replicated
+from bloomish.notation.printer import printed
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.runtime.simulation.services.machine import Call, Machine
+from bloomish.targets.load import load
+from tests.partitions import library
 from tests.partitions.library import Library
 from tests.partitions.simulated import Run, keys_in
 
@@ -103,3 +107,13 @@ def test_tpcc_by_warehouse():
         ]
     seen = compared(ByWarehouse, calls, ("stock", "order_lines", "balance", "history"))
     assert seen >= {("new_order", "ok"), ("new_order", "no such item"), ("delivery", "ok")}
+
+
+@pytest.mark.campaign
+def test_the_printed_groups_are_programs(tmp_path):
+    cluster = replicated(load(library.__file__)).cluster.deployment
+    (tmp_path / "printed.py").write_text(printed(cluster))
+    again = load(str(tmp_path / "printed.py")).cluster.deployment
+    assert [(one.name, len(one.program.rules)) for one in again.roles] == [
+        (one.name, len(one.program.rules)) for one in cluster.roles
+    ]

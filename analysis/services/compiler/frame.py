@@ -92,8 +92,11 @@ def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
             # Without a key, all rows with a lattice column would merge, or conflict.
-            merges = any(isinstance(one.type, ir.Lattice) for one in declared.columns)
-            inputs = (replace(request, key=merges), *columns[1:], *declared.columns)
+            inputs = (*columns, *declared.columns)
+            merges = [isinstance(one.type, ir.Lattice) for one in inputs]
+            if any(merges):
+                keys = merges.index(True)
+                inputs = (*(replace(one, key=True) for one in inputs[:keys]), *inputs[keys:])
             out.declare(replace(declared, name=label, columns=inputs))
             out.rule(head, atom(label, _REQUEST, _TOKEN, second, *row))
         if (answer := service.collections.get(part(name, ANSWER))) is not None:

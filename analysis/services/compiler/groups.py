@@ -161,8 +161,7 @@ class _Compiler:
         if where == "claimed" and reach.several and reach.anchor is not None:
             self.out.rule(atom(serving("claimed.anchor"), _TAG, reach.anchor.value), call)
         if where == "route":
-            paths = filter(None, map(_steps, reach.keys))
-            self.out.state("routes", *((name, steps) for steps in paths))
+            self.out.state("routes", *((name, _route(k.value, k.ranging)) for k in reach.keys))
 
     def touch(self, name: str, reach: Reach) -> None:
         """Let calls share a turn of the log if they have different keys."""
@@ -229,24 +228,25 @@ def _is(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
     """Yield literals that give a column each value of an origin, with elements of its own."""
 
     def renamed(value: ir.Expr) -> ir.Expr | None:
-        is_element = isinstance(value, ir.Var) and value not in (CALL, ARGUMENTS)
-        return ir.Var(f"{column.name}_{value.name}") if is_element else None  # type: ignore[union-attr]
+        if isinstance(value, ir.Var) and value not in (CALL, ARGUMENTS):
+            return ir.Var(f"{column.name}_{value.name}")
+        return None
 
     yield from (transform.literal(one, renamed) for one in origin.ranging)
     yield test("==", column, transform.expr(origin.value, renamed))
 
 
-def _steps(origin: Origin) -> tuple[object, ...] | None:
-    """Return how a client gets from a call to the values of an origin; see `routes`."""
-    sources: dict[ir.Expr, ir.Each] = {one.items[0]: one for one in origin.ranging}
-    value, steps = origin.value, tuple[object, ...]()
-    while True:
-        if isinstance(value, ir.Field):
-            value, steps = value.of, (value.place, *steps)
-        elif value in sources:
-            each = sources[value]
-            value, steps = each.source, ("each", *(0,) * (len(each.items) - 1), *steps)
-        elif isinstance(value, ir.Const):
-            return ("const", value.value, *steps)
-        else:
-            return {CALL: ("id", (), *steps), ARGUMENTS: ("arguments", (), *steps)}.get(value)  # type: ignore[call-overload,no-any-return]
+def _route(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> tuple[object, ...]:
+    """Return how a client gets from a call to the values of an origin; see `routes.py`."""
+    match value:
+        case ir.Const(constant):
+            return ("const", constant)
+        case ir.TupleExpr(items):
+            return ("tuple", *(_route(item, ranging) for item in items))
+        case ir.Field(whole, place, _):
+            return ("item", _route(whole, ranging), place)
+    for each in ranging:
+        if each.items[0] == value:
+            element = ("each", _route(each.source, ranging))
+            return element if len(each.items) == 1 else ("item", element, 0)
+    return ("id",) if value == CALL else ("arguments",)

@@ -70,9 +70,13 @@ class Commits(Locks):
         Locks.going(id_) & notin(Locks.astray(id_, _)) & Locks.callers(id_, command, call)
     )
     proceeding(id_, commit, runs) <= Locks.going(id_) & Locks.visitors(id_, _, commit, runs)
-    runner(id_, other) <= Locks.claimed.anchor(id_, key) & Locks.placed(id_, key, other)
+    runner(id_, other) <= (
+        Locks.going(id_) & Locks.claimed.anchor(id_, key) & Locks.placed(id_, key, other)
+    )
     runner(id_, last) <= Locks.stops(id_, _, last) & notin(Locks.claimed.anchor(id_, _))
-    onward(id_, min_(other)) <= Locks.placed(id_, _, other) & Contacts.group(me) & (other > me)
+    onward(id_, min_(other)) <= (
+        Locks.going(id_) & Locks.placed(id_, _, other) & Contacts.group(me) & (other > me)
+    )
     executing(id_, commit, runs) <= (
         proceeding(id_, commit, runs) & notin(onward(id_, _)) & runner(id_, me) & Contacts.group(me)
     )

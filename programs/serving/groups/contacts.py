@@ -7,8 +7,8 @@ from bloomish import (
     Address, Key, Max, _, argmin, as_record, channel, const, each, here, min_, notin, now, scratch,
     table, variables,
 )
+from bloomish.programs.log.interface import Configuration, Member
 from bloomish.programs.serving.base import Base
-from bloomish.programs.serving.records import Configuration, Member
 from bloomish.programs.serving.replica import Serving
 
 configuration, leader, me, member, node, number, other, time = variables(

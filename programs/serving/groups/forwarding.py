@@ -30,7 +30,7 @@ class Forwarding(Contacts):
     """Compiled rules derive `requested` from the inputs."""
 
     requested = scratch(request=str, call=Call)
-    routes = const(operation=str, steps=Any)        # for clients: `runtime/service/routes.py`
+    routes = const(operation=str, route=Any)        # for clients: `runtime/service/routes.py`
     route = use(Keys)
 
     forward = channel(to=Address, node=Address, request=str, version=str, call=Call)

@@ -3,11 +3,13 @@
 from bloomish import Any, Program, function, scratch
 from bloomish.programs.sharding import shard_of
 
+_shard_of = shard_of.__wrapped__        # each key of each call needs it, so skip the wrapper
+
 
 @function
 def group_of_key(key: Any, groups: int) -> int:
     """Return the group of a key. The key `()` stands for all tables that are not split."""
-    return 0 if key == () else shard_of(key, groups)
+    return 0 if key == () else _shard_of(key, groups)
 
 
 class Keys(Program):

@@ -8,7 +8,8 @@ circle. Locks never time out.
 """
 
 from bloomish import (
-    Any, Key, _, as_record, const, count, max_, min_, notin, scratch, table, use, variables,
+    Address, Any, Key, _, as_record, const, count, max_, min_, notin, scratch, table, use,
+    variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.groups.closing import UPGRADE, Closings
@@ -19,10 +20,10 @@ from bloomish.programs.serving.reads import LatestReads
 from bloomish.programs.serving.records import BARRIER, CALL, RETRY, Call, Command, Ordered, Result
 from bloomish.programs.serving.requests import Requests
 
-body, call, command, commit, first, id_, key, least, name, number, other, position = variables(
-    "body call command commit first id_ key least name number other position"
+call, clock, command, commit, first, id_, key, least, name, number, other, position = variables(
+    "call clock command commit first id_ key least name number other position"
 )
-reason, request, runs, slot = variables("reason request runs slot")
+looked, reason, request, runs, sender, slot = variables("looked reason request runs sender slot")
 
 LONGEST_QUEUE = 1000
 """If so many calls wait for a key, no further one begins in its group."""
@@ -37,8 +38,11 @@ class Locks(Closings):
     queue = table(key=Any, position=int, id=str, durable=True)
     parked = table(position=Key(int), id=Key(str), keys=int, command=Command, durable=True)
 
-    # --- the calls of this tick, and their keys
+    # --- the calls of this tick, and their keys. While nothing is in the way, a call of one key is
+    # --- left to `Base`
 
+    contended = scratch(yes=bool)
+    noticed = scratch(sender=Address, clock=float, call=Call, looked=int)
     callers = scratch(id=str, command=Command, call=Call)
     visitors = scratch(id=str, command=Command, commit=Commit, runs=bool)
     claiming = scratch(id=str, command=Command, call=Call)
@@ -48,11 +52,19 @@ class Locks(Closings):
     commits = scratch(id=str)
     astray = scratch(id=str, first=int)             # a timer is called where its row is due
 
-    callers(call.id, command, call) <= (
-        Base.commands(command, True) & (command.kind == CALL) & Base.version(command.version)
-        & (body == as_record(command.body, Ordered)) & (call == body.call)
-        & (call.operation != BARRIER) & Base.horizon(least) & (body.looked >= least)
-        & notin(Base.answers(call.id, _, _, _, _))
+    contended(True) <= Closings.locks(_, _)
+    contended(True) <= parked(_, _, _, _)
+    contended(True) <= Closings.closings(_, _, _)
+    noticed(sender, clock, call, looked) <= (
+        contended(_) & Base.delivered(sender, clock, call, looked, True, True)
+        & (call.operation != BARRIER)
+    )
+    noticed(sender, clock, call, looked) <= (
+        Base.delivered(sender, clock, call, looked, True, True) & spread(call.operation)
+    )
+    callers(call.id, Command(CALL, name, sender, clock, Ordered(call, looked)), call) <= (
+        noticed(sender, clock, call, looked) & Base.version(name) & Base.horizon(least)
+        & (looked >= least) & notin(Base.answers(call.id, _, _, _, _))
     )
     visitors(commit.call.id, command, commit, runs) <= (
         Base.commands(command, runs) & (command.kind == VISIT)
@@ -69,7 +81,7 @@ class Locks(Closings):
     )
     own_keys(id_, key) <= claimed.key(id_, key) & notin(placed(id_, key, _))
     own_keys(id_, key) <= placed(id_, key, other) & Contacts.group(other)
-    stops(id_, min_(other), max_(other)) <= placed(id_, _, other)
+    stops(id_, min_(other), max_(other)) <= commits(id_) & placed(id_, _, other)
     commits(id_) <= placed(id_, _, other) & notin(Contacts.group(other))
     commits(id_) <= visitors(id_, _, _, _)
     astray(id_, first) <= stops(id_, first, _) & notin(Contacts.group(first)) & callers(id_, _, _)
