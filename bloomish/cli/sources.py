@@ -89,6 +89,14 @@ class Place:
                     "no node and no store is named\n"
                     "  help: add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`"
                 )
+            roles = declared_roles(self._file.nodes if self._file else ())
+            groups = roles.get(self.node or min(roles, default=""), [])
+            if len(groups) > 1 and (self.node or len(roles) == 1):
+                raise BloomishError(
+                    f"each of these roles has other rows: {', '.join(groups)}\n"
+                    f"  help: name one, as in `--node {groups[0]}`; `bloomish call` finds the "
+                    "group of a query itself"
+                )
             async with self.connect() as node:
                 yield await Source.of_node(node, lambda: self._externals(node.program))
             return

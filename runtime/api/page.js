@@ -78,6 +78,7 @@ function compare(article) {
 function show({ replica, tables, problem }) {
   for (const article of all("article")) {
     const figure = all("figure", article).find((one) => one.dataset.replica === replica);
+    if (!figure) continue; // a table of another group
     const note = figure.querySelector("figcaption span");
     figure.classList.toggle("silent", !tables);
     note.title = problem ?? "";

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from importlib.resources import files
 
 from jinja2 import Environment, StrictUndefined
@@ -58,7 +58,7 @@ class Page:
         return templates.from_string(_file("page.html")).render(
             root=root,
             program=self._role.program,
-            replicas=self._role.nodes,
+            tables=self._places(),
             service=self._service,
             decisions=self._decisions,
             calls=calls,
@@ -66,6 +66,17 @@ class Page:
             choices=_choices,
             hint=_hint,
         )
+
+    def _places(self) -> Iterator[tuple[str, str, Sequence[str]]]:
+        """Yield each table with its replicas: once for each group that has rows of it, if any."""
+        assert self._role.program.service is not None
+        partition = self._role.program.service.partition
+        for name in self._service.tables:
+            if partition is None:
+                yield name, "", self._role.nodes
+                continue
+            for group in partition.roles if self._service.is_split(name) else partition.roles[:1]:
+                yield name, group, self._cluster.roles.role(group).nodes
 
     async def _changes(self) -> AsyncIterator[bytes]:
         """Yield the tables of a replica whenever they have changed."""

@@ -8,7 +8,7 @@ import pytest
 from bloomish import ProgramError, compile, partition
 from bloomish.analysis.report.service import text
 from bloomish.analysis.services.partitioned import explained
-from bloomish.cli.main import main
+from bloomish.cli.main import run
 from bloomish.ir.service import Written, moved_rows
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.targets.load import load as load_target
@@ -115,7 +115,7 @@ def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
 
 def test_ask_gives_the_classes_of_a_service(tmp_path, capsys):
     load("cash.add(a, n) <+ do(a, _, _) & limit(n)", tmp_path)
-    assert main(["ask", str(tmp_path / "s.py"), "verdict(C, W)"]) == 0
+    assert run(["ask", str(tmp_path / "s.py"), "verdict(C, W)"]) == 0
     assert capsys.readouterr().out.split()[2:] == ["do", "commit", "tick", "ordered"]
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import Failed, Ok, Refused, compile, partition
 from bloomish.analysis.replicated import replicated
-from bloomish.notation.printer import printed
+from bloomish.cli.show import printed
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.runtime.simulation.services.machine import Call, Machine
 from bloomish.targets.load import load
