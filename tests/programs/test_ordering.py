@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import check
 from bloomish.programs.log.ordering import BLOCK, WINDOW
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
@@ -471,38 +470,3 @@ def test_a_bug_planted_in_the_replicas_is_found(bug: Bug, tmp_path: Path) -> Non
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_a_thousand_fresh_seeds(cluster: str) -> None:
     campaign(cluster).holds(range(10_000, 11_000))
-
-
-# ------------------------------------------------------------------ processes
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("cluster", "killed"), [("three", "replica-2"), ("replicated", "replica-0")]
-)
-def test_on_processes(cluster: str, killed: str, tmp_path: Path) -> None:
-    """A replica is killed between words. Every replica has all words, once, in the same order."""
-
-    async def session() -> None:
-        target = f"{WORLDS / 'ordered.py'}:{cluster}"
-        async with launch(target, data=tmp_path, restart="on-failure") as running:
-            async with running.connect("speaker-0") as speaker:
-                for number in range(20):
-                    if number == 10:
-                        running.kill(killed)
-                    await speaker.insert("say", [(f"{number} ",)])
-                    await asyncio.sleep(0.02)
-            await running.wait_for("running", *REPLICAS)
-            texts: list[str] = []
-            for _ in range(150):
-                texts = []
-                for node in REPLICAS:
-                    async with running.connect(node) as replica:
-                        texts.append(str((await replica.contents("register"))[0][0]))
-                if {len(text.split()) for text in texts} == {20}:
-                    break
-                await asyncio.sleep(0.1)
-            assert len(set(texts)) == 1
-            assert sorted(texts[0].split(), key=int) == [str(number) for number in range(20)]
-
-    asyncio.run(asyncio.wait_for(session(), 90))

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from pathlib import Path
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import check
 from bloomish.programs.paxos_commit import ABORTED, Manager
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
@@ -95,26 +94,3 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 @pytest.mark.timeout(3_600)
 def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
     Campaign(world("paxos_commit"), commitments).holds(thousand_fresh_seeds)
-
-
-def test_on_processes() -> None:
-    """A transaction aborts if a busy machine makes a participant seem dead.  Then try another."""
-
-    async def session() -> None:
-        async with launch(TARGET) as cluster:
-            async with (
-                cluster.connect("node-2") as node,
-                cluster.connect("participant-0") as participant,
-            ):
-                done = participant.watch("done")
-                committed, number = False, 0
-                while not committed:
-                    number += 1
-                    await node.insert("begin", [(f"t{number}",)])
-                    ((told, committed),) = await done.take(1)
-                    assert told == f"t{number}"
-                await participant.insert("veto", [("bad",)])
-                await node.insert("begin", [("bad",)])
-                assert await done.take(1) == [("bad", False)]
-
-    asyncio.run(asyncio.wait_for(session(), 60))

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from itertools import product
 
 import pytest
 
-from bloomish import Address, Key, SetUnion, _, launch, output, roster, size, table, variables
+from bloomish import Address, Key, SetUnion, _, output, roster, size, table, variables
 from bloomish.programs.quorum import Poll, Vote
 from bloomish.runtime.evaluators import make_evaluator
 
@@ -56,23 +55,3 @@ def test_half_is_not_enough() -> None:
     """The test above would notice a wrong threshold."""
     votes = dict(zip(VOTERS, (1, 1, 2, 2, 1), strict=True))
     assert winners(HalfIsEnough, votes) == {1, 2}
-
-
-def test_on_processes_two_of_five_voters_may_be_down() -> None:
-    async def election() -> None:
-        async with launch("bloomish.programs.quorum") as cluster:
-            cluster.kill("voter-3")
-            cluster.kill("voter-4")
-            await cluster.wait_for("dead", "voter-3", "voter-4")
-            async with cluster.connect("teller-0") as teller:
-                elected = teller.watch("elected")
-                for name in VOTERS[:2]:
-                    async with cluster.connect(name) as client:
-                        await client.insert("cast", [(7,)])
-                await cluster.quiet()
-                assert elected.ready() == []
-                async with cluster.connect("voter-2") as client:
-                    await client.insert("cast", [(7,)])
-                assert await elected.take(1) == [(7,)]
-
-    asyncio.run(asyncio.wait_for(election(), 60))

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import check
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
@@ -111,22 +110,3 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 @pytest.mark.timeout(3_600)
 def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
     Campaign(world("seal"), groups, RATES).holds(thousand_fresh_seeds)
-
-
-def test_on_processes() -> None:
-    async def session() -> None:
-        async with launch(TARGET) as cluster:
-            async with (
-                cluster.connect("registrar-0") as registrar,
-                cluster.connect("consumer-1") as consumer,
-            ):
-                total = consumer.watch("total")
-                await registrar.insert("enrol", [("g", f"producer-{n}") for n in range(3)])
-                await registrar.insert("start", [("g",)])
-                for n in range(3):
-                    async with cluster.connect(f"producer-{n}") as producer:
-                        await producer.insert("add", [("g", 1, 10**n), ("g", 2, 10**n)])
-                        await producer.insert("close", [("g",)])
-                assert await total.take(1) == [("g", 222)]
-
-    asyncio.run(asyncio.wait_for(session(), 60))

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import check
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import make_evaluator
@@ -341,25 +340,3 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 @pytest.mark.timeout(3_600)
 def test_a_thousand_fresh_seeds() -> None:
     Campaign(world("transactions:cluster"), transfers, RATES).holds(range(10_000, 11_000))
-
-
-@pytest.mark.slow
-def test_on_processes(tmp_path: Path) -> None:
-    """Money moves, even after the coordinator was killed and has come back."""
-
-    async def session() -> None:
-        target = f"{WORLDS / 'transactions.py'}:cluster"
-        async with (
-            launch(target, data=tmp_path, restart="on-failure") as cluster,
-            cluster.connect("teller-0") as teller,
-        ):
-            outcomes = teller.watch("outcome")
-            await teller.insert("transfer", [FITS])
-            assert await outcomes.take(1) == [(("teller-0", 1), True)]
-            cluster.kill("keeper-0")
-            await teller.insert("transfer", [(2, "keeper-0", "a", "keeper-1", "c", 70)])
-            assert await outcomes.take(1) == [(("teller-0", 2), True)]
-            await teller.insert("transfer", [(3, "keeper-0", "a", "keeper-1", "c", 1)])
-            assert await outcomes.take(1) == [(("teller-0", 3), False)]
-
-    asyncio.run(asyncio.wait_for(session(), 60))

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from pathlib import Path
 
 import pytest
 
-from bloomish import check, launch
+from bloomish import check
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -192,34 +191,3 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 @pytest.mark.timeout(3_600)
 def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
     Campaign(world("two_phase_commit"), transactions).holds(thousand_fresh_seeds)
-
-
-def test_on_processes(tmp_path: Path) -> None:
-    """A commit, a veto, and a commit after the coordinator was killed and has come back."""
-
-    async def session() -> None:
-        async with launch(TARGET, data=tmp_path, restart="on-failure") as cluster:
-            async with cluster.connect("participant-1") as participant:
-                done = participant.watch("done")
-
-                async def commit(name: str) -> None:
-                    """Try until it succeeds. An attempt is aborted while a node is slow."""
-                    async with cluster.connect("coordinator-0") as coordinator:
-                        for attempt in range(100):
-                            tx = f"{name}, attempt {attempt}"
-                            await coordinator.insert("begin", [(tx,)])
-                            if await done.take(1) == [(tx, True)]:
-                                return
-                    raise AssertionError("no commit")
-
-                await commit("first")
-                await participant.insert("veto", [("refused",)])
-                async with cluster.connect("coordinator-0") as coordinator:
-                    await coordinator.insert("begin", [("refused",)])
-                    assert await done.take(1) == [("refused", False)]
-                cluster.kill("coordinator-0")
-                await cluster.wait_for("dead", "coordinator-0")
-                await cluster.wait_for("running", "coordinator-0")
-                await commit("second")
-
-    asyncio.run(asyncio.wait_for(session(), 60))

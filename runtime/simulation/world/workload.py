@@ -181,11 +181,11 @@ def external_collections(
     """
     internal = cluster.internal_channels()
     for member, collection in cluster.collections("input", "channel"):
+        if member.program.notation == "dedalus" or member.program.service is not None:
+            continue
         left_out = {ending.collection.name for ending in end_inputs(member.program)}
         left_out.update(skip_inputs(member.program))
         left_out.update(membership_inputs(member.program, *INPUTS))
-        if member.program.notation == "dedalus" or member.program.service is not None:
-            continue
         if collection.name in left_out:
             continue
         if collection.kind == "input" or (collection.wire or collection.name) not in internal:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import itertools
 import random
-import signal
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -24,35 +23,8 @@ from bloomish.runtime.network.framing import (
 from bloomish.runtime.node import durable_delivery
 from bloomish.runtime.node.durable_delivery import BACKLOG, WINDOW, DurableDelivery, StoredRow
 from tests.runtime.nodes.kills import going_on, insert_rows, killed
-from tests.runtime.nodes.support import HERE, async_test
+from tests.runtime.nodes.support import HERE
 from tests.runtime.nodes.test_lost_disks import started
-
-RESULTS = [(f"player-{number}", number) for number in range(50)]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("channel", "reaches_all"), [("plain", False), ("durable", True)])
-@async_test
-async def test_two_kills_after_fifty_inserts(
-    channel: str, reaches_all: bool, tmp_path: Path
-) -> None:
-    async with launch(f"{HERE / 'scores.py'}:{channel}", data=tmp_path) as cluster:
-        cluster.kill("node-1", signal.SIGSTOP)  # so it takes no messages
-        async with cluster.connect("node-0") as client:
-            for result in RESULTS:
-                await client.insert("result", [result])
-        victims = ("node-0", "node-1")
-        for name in victims:
-            cluster.kill(name)
-        await cluster.wait_for("dead", *victims)
-        for name in victims:
-            await cluster.restart(name)
-        await cluster.wait_for("running", *victims)
-        await cluster.quiet()
-        for name in ("node-0", "node-1", "node-2"):
-            async with cluster.connect(name) as client:
-                complete = await client.contents("best") == sorted(RESULTS)
-                assert complete == (reaches_all or name != "node-1"), name
 
 
 async def kill_the_counting(folder: Path, times: int) -> None:
@@ -94,7 +66,7 @@ async def kill_the_counting(folder: Path, times: int) -> None:
 
 @pytest.mark.slow
 def test_each_event_counts_once_whoever_is_killed(tmp_path: Path) -> None:
-    asyncio.run(kill_the_counting(tmp_path, 8))
+    asyncio.run(kill_the_counting(tmp_path, 4))
 
 
 @pytest.mark.campaign

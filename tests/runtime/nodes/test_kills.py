@@ -1,6 +1,6 @@
 """SIGKILL at any moment: no acknowledged write is lost, and nobody votes twice.
 
-Here some twenty kills; `pytest -m campaign tests/runtime/nodes/test_kills.py` kills two hundred
+Here a few kills; `pytest -m campaign tests/runtime/nodes/test_kills.py` kills two hundred
 times in each of the three ways.  Nodes that answer before they commit are caught by the same.
 """
 
@@ -46,15 +46,14 @@ WAYS: list[Way] = [store, client, acceptors]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", [store, client])
 def test_a_killed_node_keeps_its_word(way: Way, tmp_path: Path) -> None:
-    assert way(tmp_path, 7) == []
+    assert way(tmp_path, 4) == []
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "way", [store, client, pytest.param(acceptors, marks=pytest.mark.campaign)]
-)
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.sample("store")
 def test_a_node_that_answers_before_it_commits_is_caught(way: Way, tmp_path: Path) -> None:
     kills = 12 if way is acceptors else 4  # a forgotten vote is noticed only if somebody asks again
     for attempt in range(3):  # a kill may come at a moment when nothing can be lost

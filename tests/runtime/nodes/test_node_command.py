@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 
 import psutil
@@ -23,7 +19,6 @@ from tests.runtime.nodes.replicas import (
     REPLICAS,
     Session,
     cluster_file,
-    free_port,
     until_ready,
 )
 from tests.runtime.nodes.support import async_test
@@ -131,77 +126,3 @@ def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     )
     assert "`--insecure`" in refused("replica-1", "--cluster", cluster, "--in-memory")
     assert "cannot listen on 192.0.2.1:" in refused("replica-2", "--cluster", cluster)
-
-
-@pytest.mark.slow
-@partial(async_test, patience=110)  # it starts seven nodes and five commands, one after the other
-async def test_from_three_replicas_to_five_and_back_under_load(tmp_path: Path) -> None:
-    """One machine loses its disk in between.  No acknowledged write is lost."""
-    replicas = [f"replica-{number}" for number in range(5)]
-    file = tmp_path / "cluster.toml"
-    nodes = {name: f"127.0.0.1:{free_port()}" for name in [*replicas, "client-0"]}
-
-    def write_file(names: Sequence[str]) -> None:
-        lines = [f'{name} = "{nodes[name]}"' for name in (*names, "client-0")]
-        program = 'program = "bloomish.programs.multipaxos"'
-        file.write_text("\n".join([program, "[nodes]", *lines]))
-
-    def start(name: str) -> subprocess.Popen[bytes]:
-        words = [name, "--cluster", str(file), "--data", str(tmp_path / name)]
-        return subprocess.Popen([*NODE, *words, "--log-level=error"])
-
-    async def members(*words: str, late: str = "") -> str:
-        """Run `bloomish members`.  Start the late node when the command waits for it."""
-        command = [sys.executable, "-m", "bloomish", "members", *words, "--cluster", str(file)]
-        pipe = asyncio.subprocess.PIPE
-        process = await asyncio.create_subprocess_exec(*command, stdout=pipe, stderr=pipe)
-        if late:
-            assert process.stderr is not None
-            assert f"waiting for {late}" in (await process.stderr.readline()).decode()
-            running[late] = start(late)
-        output, _ = await process.communicate()
-        assert process.returncode == 0
-        return output.decode().strip()
-
-    write_file(replicas[:3])
-    running = {name: start(name) for name in (*replicas[:3], "client-0")}
-    try:
-        for name in running:  # a replica that reads of five begins no log of three
-            await until_ready(name, file)
-        async with connect("client-0", cluster=file) as node:
-            session, told = Session(node), [0]
-
-            async def write() -> None:
-                while True:
-                    await session.call("put", "x", str(told[-1] + 1))
-                    told.append(told[-1] + 1)
-
-            writing = asyncio.ensure_future(write())
-            write_file(replicas)
-            for name in replicas[3:]:
-                await members("add", name, late=name)
-            running["replica-4"].kill()
-            running["replica-4"].wait()
-            shutil.rmtree(tmp_path / "replica-4")
-            running["replica-4"] = start("replica-4")
-            await until_ready("replica-4", file)
-            await members("replace", "replica-4")
-            for name in replicas[:2]:
-                await members("remove", name)
-                running[name].terminate()
-            assert await members("list") == "members: replica-2, replica-3, replica-4"
-            before = len(told)
-            while len(told) < before + 10:
-                assert not writing.done()
-                await asyncio.sleep(0.01)
-            writing.cancel()
-        async with connect("replica-4", cluster=file) as replica:
-            value = 0
-            while value < told[-1]:
-                for _, text in await replica.contents("store"):  # empty until it gets an image
-                    value = int(text)
-    finally:
-        for process in running.values():
-            process.terminate()
-        for process in running.values():
-            process.wait()

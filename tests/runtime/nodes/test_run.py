@@ -17,6 +17,7 @@ import psutil
 import pytest
 
 from bloomish import connect
+from bloomish.cli.main import run
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.trace import read
 from tests.runtime.nodes.support import HERE, WEATHER, async_test, until
@@ -164,13 +165,12 @@ def test_a_bad_line_of_the_standard_input_is_told_and_the_run_goes_on(
     ],
 )
 def test_wrong_options_exit_with_2_and_say_what_would_be_right(
-    arguments: Sequence[str], complaint: str
+    arguments: Sequence[str], complaint: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    done = bloomish("run", *arguments)
-    assert done.returncode == 2
-    assert complaint in done.stderr
-    assert done.stderr.startswith(("bloomish: ", "Usage: "))  # click says the latter
-    assert "Traceback" not in done.stderr
+    assert run(["run", *arguments]) == 2
+    said = capsys.readouterr().err
+    assert complaint in said and "Traceback" not in said
+    assert said.startswith(("bloomish: ", "Usage: "))  # click says the latter
 
 
 @pytest.mark.slow

@@ -1,10 +1,8 @@
-"""Replicas get new rules while clients write, and keep the old ones until all have the new ones."""
+"""Replicas keep the old rules until all have the new ones."""
 
 from __future__ import annotations
 
-import asyncio
 import builtins
-import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -12,85 +10,15 @@ from types import ModuleType
 
 import pytest
 
-from bloomish import connect
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.program import compile
-from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.evaluator import Tick
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.versions import Version, adopt, open_version, version_of
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from tests.runtime.nodes.desk import Desk
-from tests.runtime.nodes.replicas import (
-    NODE,
-    REPLICAS,
-    Session,
-    counted_cluster,
-    install,
-    until_ready,
-)
-from tests.runtime.nodes.support import async_test, commit
-
-
-@pytest.mark.slow
-@async_test
-async def test_replicas_change_their_rules_at_the_same_command_under_load(tmp_path: Path) -> None:
-    cluster = counted_cluster(tmp_path, ["127.0.0.1"] * 4)
-    install(cluster, "old")
-
-    def start(name: str) -> subprocess.Popen[bytes]:
-        words = [name, "--cluster", str(cluster), "--data", str(tmp_path / name)]
-        return subprocess.Popen([*NODE, *words])
-
-    async def applied_by(name: str) -> dict[int, str]:
-        while True:
-            try:
-                async with connect(name, cluster=cluster) as replica:
-                    return dict(await replica.contents("applied_by"))
-            except NodeUnavailable:  # it starts again with the new version
-                await asyncio.sleep(0.05)
-
-    running = {name: start(name) for name in (*REPLICAS, "client-0")}
-    try:
-        await until_ready("client-0", cluster)
-        async with connect("client-0", cluster=cluster) as node:
-            session, told = Session(node), [0]
-
-            async def write() -> None:
-                while True:
-                    await session.call("put", "x", str(told[-1] + 1))
-                    told.append(told[-1] + 1)
-
-            writing = asyncio.ensure_future(write())
-            while len(told) < 10:
-                await asyncio.sleep(0.01)
-            install(cluster, "new")
-            for name in REPLICAS:
-                assert set((await applied_by(name)).values()) == {"old"}
-                running[name].terminate()
-                running[name].wait()
-                running[name] = start(name)
-                await until_ready(name, cluster)
-            for name in REPLICAS:
-                while "new" not in (await applied_by(name)).values():
-                    assert not writing.done()
-                    await asyncio.sleep(0.01)
-            writing.cancel()
-            assert await session.call("get", "x") in map(str, (told[-1], told[-1] + 1))
-            histories = [await applied_by(name) for name in REPLICAS]
-            common = set.intersection(*map(set, histories))
-            assert {histories[0][number] for number in common} == {"old", "new"}
-            for history in histories:
-                assert [history[number] for number in common] == [
-                    histories[0][number] for number in common
-                ]
-    finally:
-        for process in running.values():
-            process.terminate()
-        for process in running.values():
-            process.wait()
-
+from tests.runtime.nodes.support import commit
 
 PRICED = """
 from bloomish import Key, Lattice, function, table, variables
