@@ -8,14 +8,14 @@ rules are monotone, so this ends, and with the best modes that fit.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from bloomish.analysis.findings import Finding, Origin, Step
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.modes import CONST, DET, EVENT, GROW, NONDET, SEQ, Mode, worst
 from bloomish.analysis.rules import CORE, REFINEMENTS, TRANSFER
-from bloomish.analysis.rules.case import Case, Known
+from bloomish.analysis.rules.case import Case, Known, Proved
 from bloomish.analysis.watched import Read, Watched
 
 
@@ -45,15 +45,20 @@ class Inference:
 
 
 def infer(
-    system: System, verbose: bool = False, whole: Known | None = None, refined: bool = True
+    system: System,
+    verbose: bool = False,
+    whole: Known | None = None,
+    refined: bool = True,
+    proved: Mapping[str, Proved] | None = None,
 ) -> Inference:
     """Infer the mode of every collection; `verbose` records each step of the derivation.
 
     `whole` has the properties of the same system without given collections.  If it is not
-    `refined`, the inference makes only the excuses in `CORE`.
+    `refined`, the inference makes only the excuses in `CORE`.  `proved` has what the prover has
+    found out about some collections; the inference itself never asks a solver.
     """
     known = Known(system, whole)
-    known.refined = refined
+    known.refined, known.proved = refined, proved or known.proved
     modes = Watched({id: base(known, id) for id in system.nodes})
     evaluation = Evaluation(known, modes)
     first_case: dict[int, Case] = {}

@@ -1,7 +1,8 @@
 """The analyzer: how long a check takes, and how often it raises a false alarm.
 
-For speed, `check` runs on a program in memory, after all imports. The program consists of modules
-with ten rules each: stored messages, recursion, a count, a negation, a join and a reply. Each
+For speed, `bloomish check` runs on a program in memory, after all imports: first with an empty
+cache, and then again. The program consists of modules with thirteen rules each: stored messages,
+recursion, a count, a negation, a join, a reply, and a deletion whose proof needs the solver. Each
 module reads what two earlier ones derive.
 
 For false alarms, `check` runs on small generated programs. A false alarm is a program that the
@@ -12,15 +13,21 @@ analyzer flags, although no explored schedule changes any outcome. The share mus
 from __future__ import annotations
 
 import math
+import os
 import random
 from collections.abc import Iterator
+from dataclasses import replace
+from tempfile import TemporaryDirectory
 from time import perf_counter
+from unittest.mock import patch
 
 from benchmarks.row import Row, at_most
 from bloomish import ir
 
 INT, ADDRESS = ir.Plain("int"), ir.Plain("Address")
-MODULE = 10
+MODULE = 13
+LIMITS = {20: 1, 200: 5, 2_000: 60}
+"""The most seconds for a first check, by the number of rules."""
 
 
 def modules(rules: int, seed: int = 0) -> ir.Program:
@@ -41,7 +48,7 @@ def modules(rules: int, seed: int = 0) -> ir.Program:
         made.append(ir.Rule(f"{head}_{len(made)}", head, args, op, body))
 
     peers = declare("peers", "roster", ADDRESS)
-    for k in range(max(1, rules // MODULE)):
+    for k in range(math.ceil(rules / MODULE)):
         message = declare(f"message{k}", "channel", ADDRESS, INT, INT)
         reply = declare(f"reply{k}", "channel", ADDRESS, INT, INT)
         link = declare(f"link{k}", "table", INT, INT)
@@ -49,6 +56,13 @@ def modules(rules: int, seed: int = 0) -> ir.Program:
         total = declare(f"total{k}", "scratch", INT, INT)
         lonely = declare(f"lonely{k}", "scratch", INT, INT)
         shown = declare(f"shown{k}", "output", INT, INT)
+        kept, gone = (declare(f"{name}{k}", "table", INT) for name in ("kept", "gone"))
+        collections[-2] = replace(collections[-2], durable=True)  # so that it gets a verdict
+        ban = declare(f"ban{k}", "input", INT)
+        large = ir.Condition(ir.Binary(">", x, ir.Const(k)))  # so no two proofs are the same
+        rule(gone, (x,), "<=", ir.Atom(ban, (x,)))
+        rule(kept, (x,), "<=", ir.Atom(message, (blank, x, y)), ir.Atom(gone, (x,), True), large)
+        rule(kept, (x,), "<-", ir.Atom(kept, (x,)), ir.Atom(ban, (x,)))
         earlier = [rng.randrange(k) for _ in range(2)] if k else []
         rule(link, (x, y), "<=", ir.Atom(message, (blank, x, y)))
         rule(path, (x, y), "<=", ir.Atom(link, (x, y)))
@@ -66,42 +80,28 @@ def modules(rules: int, seed: int = 0) -> ir.Program:
     return ir.Program("Big", tuple(collections), tuple(made))
 
 
-def seconds(rules: int, repeat: int, explore: bool = False) -> tuple[float, int]:
-    """Return the best time of several checks of a new program, and its number of rules.
+def seconds(program: ir.Program) -> list[float]:
+    """Return how long a check takes with an empty cache, and then again."""
+    from bloomish.cli.check import report_on
 
-    With `explore`, the checks also try schedules, as they do by default.
-    """
-    from bloomish import check
-
-    best, count = math.inf, 0
-    for attempt in range(repeat):
-        program = modules(rules, attempt)
-        count = len(program.rules)
-        start = perf_counter()
-        check(program, explore=explore)
-        best = min(best, perf_counter() - start)
-    return best, count
+    times = []
+    with TemporaryDirectory() as cache, patch.dict(os.environ, XDG_CACHE_HOME=cache):
+        for _ in range(2):
+            start = perf_counter()
+            _, status = report_on(program, 1, explain=False, form="text", explore=True)
+            times.append(perf_counter() - start)
+            assert not status, "the program needs no coordination"
+    return times
 
 
 def run(quick: bool) -> Iterator[Row]:
     """Yield the rows of the group."""
-    seconds(20, 1, explore=True)  # import everything that a check needs
-    for rules, limit in ((20, 50), (1_000, 2_000)):
-        time, count = seconds(rules, 3)
-        yield at_most(f"check, {count} rules", "ms", time * 1e3, limit)
-        time, count = seconds(rules, 3, explore=True)
-        yield at_most(f"check that tries schedules, {count} rules", "ms", time * 1e3, limit + 1_000)
-    small, few = seconds(1_000 if quick else 2_500, 2)
-    large, many = seconds(2_500 if quick else 10_000, 1)
-    growth = (large / small) / (many * math.log(many) / (few * math.log(few)))
-    yield Row(
-        f"check, {many} rules",
-        "s",
-        large,
-        target=f"n log n from {few}",
-        met=growth <= 1.5,
-        note=f"{growth:.2f} of n log n",
-    )
+    seconds(modules(MODULE))  # import everything that a check needs
+    for rules, limit in [*LIMITS.items()][: 2 if quick else None]:
+        program = modules(rules)
+        first, again = seconds(program)
+        yield at_most(f"check, {len(program.rules)} rules", "s", first, limit)
+        yield at_most(f"the same again, {len(program.rules)} rules", "s", again, first / 5)
     from tests.analysis.alarms import SAMPLE, false_alarms
 
     found = false_alarms(SAMPLE)

@@ -82,7 +82,8 @@ The mode of a collection follows in three steps.
 2. **Rules.** Each rule of the program gives its rows a mode. The *transfer rules* below derive it:
    first from the body (what is joined, negated and aggregated), then from the head (whether the
    result is only shown, or stored, sent or deleted). Before that, the *refinements* recognise
-   patterns that look dangerous and are not.
+   a few patterns that look dangerous and are not, without a solver. For all others, a proof
+   withdraws the point of order ([T15](#t15-proved)).
 3. **Union.** A collection that several rules fill gets the best mode that all of them satisfy.
    `Const` is the best and `Nondet` the worst. `Event` or `Part` together with `Flux` is `Nondet`.
 

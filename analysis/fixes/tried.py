@@ -16,6 +16,7 @@ from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import infer
 from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
+from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.verdicts.proved import prove
 from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.checks.passes import check
@@ -109,7 +110,9 @@ def _settles(system: System, report: Report, proved: bool, point: Point, fix: Fi
     after, settled = infer(System(edited)), (point.role, point.rule, point.kind)
     inferred = _kinds(conclude(after, report.replicas))
     if settled in inferred:  # this saves most questions to the solver
-        return False
+        head = next(u.head for u in after.system.units if (u.role, u.rule.name) == settled[:2])
+        if not (proved and fix.promises and Evidence(after.system, report.replicas).mode(head)):
+            return False
     left = _kinds(prove(after, report.replicas)) if proved else inferred
     return left <= _kinds(report) - {settled}
 

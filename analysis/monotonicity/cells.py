@@ -43,8 +43,6 @@ class Cell:
     """Its worst use, as text."""
     tested: bool = False
     """Whether its worst use is a condition that the growing value may stop satisfying."""
-    even: bool = False
-    """Whether an expression reverses it twice (see `r10_even`)."""
 
 
 class Typing(ExpressionTypes):
@@ -84,7 +82,6 @@ class Typing(ExpressionTypes):
                 column,
                 type,
                 *self.judged.get(name, (Kept.MORPHISM, "", False)),
-                even=name in self.reversed_twice,
             )
             for name, (use, column, type) in self.where.items()
         )

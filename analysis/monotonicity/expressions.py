@@ -26,8 +26,7 @@ from bloomish.lattices.structure import structure
 class ExpressionTypes:
     """Infers polarities in an environment of variables.
 
-    `positive` names the variables that are known to be numbers of at least 0. `reversed_twice`
-    collects the lattice values that some expression reverses twice (see `r10_even`).
+    `positive` names the variables that are known to be numbers of at least 0.
     """
 
     def __init__(
@@ -39,7 +38,6 @@ class ExpressionTypes:
         self.lattices, self.functions = lattices, functions
         self.positive = positive
         self.env: dict[str, Typed] = {}
-        self.reversed_twice: set[str] = set()
 
     def fits(self, term: ir.Expr, into: ir.Lattice) -> Kept | None:
         """Return how a term merges into a lattice column, or None if it is not monotone."""
@@ -90,7 +88,7 @@ class ExpressionTypes:
                 inner = self.type(operand)
                 if op == "-" and not is_numeric(inner):
                     return unknown(inner)
-                return Typed(self._opposite(plainly(inner), inner), inner.kept, None, inner.cells)
+                return Typed(opposite(plainly(inner)), inner.kept, None, inner.cells)
             case ir.Binary():
                 return self._binary(term)
             case ir.When(test=test, then=then, otherwise=otherwise):
@@ -157,7 +155,7 @@ class ExpressionTypes:
             case "+" if is_numeric(left) and is_numeric(right):
                 way = either(a, b)
             case "-" if is_numeric(left) and is_numeric(right):
-                way = either(a, self._opposite(b, right))
+                way = either(a, opposite(b))
             case "*" if not right.cells:
                 way = self._scaled(a, term.right)
             case "*" if not left.cells:
@@ -165,9 +163,9 @@ class ExpressionTypes:
             case "/" | "//" | "div" if not right.cells:
                 way = self._scaled(a, term.right)
             case ">" | ">=":
-                way = either(a, self._opposite(b, right))
+                way = either(a, opposite(b))
             case "<" | "<=":
-                way = either(self._opposite(a, left), b)
+                way = either(opposite(a), b)
             case "and" | "or":
                 way = either(a, b)
             case "==" | "!=":
@@ -177,12 +175,6 @@ class ExpressionTypes:
     def _are_chains(self, cells: frozenset[str]) -> bool:
         """Return whether merging these values gives one of them, and no mixture."""
         return all(is_chain(core(self.env[name].type)) for name in cells)
-
-    def _opposite(self, way: Direction, typed: Typed) -> Direction:
-        """Return the opposite polarity; a falling value that now rises was reversed twice."""
-        if way is Direction.DOWN:
-            self.reversed_twice |= typed.cells
-        return opposite(way)
 
     def _scaled(self, way: Direction, factor: ir.Expr) -> Direction:
         if self.is_nonnegative(factor):
@@ -253,6 +245,6 @@ class ExpressionTypes:
             case "+":
                 return way
             case "-":
-                return self._opposite(way, part)
+                return opposite(way)
             case _:
                 return Direction.UNKNOWN

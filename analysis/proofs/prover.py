@@ -346,6 +346,9 @@ class Prover:
         firsts = {place.role: next(iter(place.role.places.values())) for place in wanted}
         return every(chain(map(self._key, keyed), map(self._never_stops, firsts.values())))
 
+    def has_no_conflict(self, place: Place) -> Proof:
+        return self._key(place) if place in self._keyed[place.role] else by("core")
+
     @_once("ACCEPTS")
     def _never_stops(self, place: Place) -> Proof:
         """Prove that no conflict stops a node of the role that has this place."""

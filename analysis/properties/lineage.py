@@ -1,15 +1,14 @@
 """Lineage: whether rows come from timers, clocks, decided logs or messages, and which columns.
 
 Several inference rules need more than the graph of collections. `r5_retry` asks whether an
-acknowledgement carries the value of the message. `r12_same_message` asks whether two views are
-derived from one message. `t14_ordered` asks whether a rule applies a log slot by slot.
+acknowledgement carries the value of the message. `t14_ordered` asks whether a rule applies a log
+slot by slot.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Set
-from dataclasses import dataclass
 from functools import cached_property
 
 from bloomish import ir
@@ -40,15 +39,6 @@ ONE_SLOT = "one slot per tick"
 """The name under which a guard, `protocol(by=...)`, promises this."""
 
 
-@dataclass(frozen=True, slots=True)
-class Stem:
-    """The message that all rows of a view are derived from."""
-
-    source: str
-    columns: Mapping[int, int]  # column of the view -> column of the message
-    used: frozenset[int]  # columns of the message that the view reads
-
-
 class Lineage:
     """Finds out where the rows of one system come from, and remembers it."""
 
@@ -59,7 +49,6 @@ class Lineage:
         self._clocks: dict[int, tuple[str, ...]] = {}
         self._traces: dict[tuple[str, str], Columns | None] = {}
         self._carriers: dict[tuple[int, str], Use | None] = {}
-        self._stems: dict[str, Stem | None] = {}
 
     # --------------------------------------------------------------- timers
 
@@ -441,48 +430,6 @@ class Lineage:
         return [j for j, other in enumerate(use.atom.args) if other == argument]
 
     # --------------------------------------------------------------- events
-
-    def stem(self, node: str) -> Stem | None:
-        """Return the message that all rows of a view are derived from, or None."""
-        if node not in self._stems:
-            self._stems[node] = None
-            self._stems[node] = self._stem(node)
-        return self._stems[node]
-
-    def _stem(self, node: str) -> Stem | None:
-        system = self.system
-        kind = system.nodes[node].kind
-        if kind in ("channel", "input"):
-            columns = {i: i for i in range(len(system.nodes[node].columns))}
-            return Stem(node, columns, frozenset())
-        units = system.producers[node]
-        if len(units) != 1 or system.nodes[node].persisted or system.nodes[node].lattices:
-            return None
-        (unit,) = units
-        if unit.op != "<=" or unit.aggregates or unit.negatives or self.clocks(unit):
-            return None
-        moving = [use for use in unit.positives if use.node in system.asynchronous]
-        if len(moving) != 1:
-            return None
-        (use,) = moving
-        inner = self.stem(use.node)
-        if inner is None:
-            return None
-        columns = {}
-        for i, argument in enumerate(unit.rule.args):
-            for j, other in enumerate(use.atom.args):
-                if isinstance(argument, ir.Var) and argument == other and j in inner.columns:
-                    columns[i] = inner.columns[j]
-        return Stem(inner.source, columns, inner.used | self.looked_at(use, inner))
-
-    @staticmethod
-    def looked_at(use: Use, stem: Stem) -> frozenset[int]:
-        """Return the columns of the message that an atom reads."""
-        return frozenset(
-            stem.columns[i]
-            for i, argument in enumerate(use.atom.args)
-            if not isinstance(argument, ir.Wild) and i in stem.columns
-        )
 
 
 def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:

@@ -1,13 +1,7 @@
-"""Memory: whether a collection only names rows that a rule has derived before.
+"""Memory: whether a collection names the rows that a rule has sent, once they have arrived.
 
-Programs remember what they have done, so as not to do it again. They handle a message unless `seen`
-has it, ask until `answers` has an answer, and keep a row until it is acknowledged. Such a memory
-changes how often a rule fires, and not which rows it derives over the run.
-
-There are two proofs that a row of the memory follows a row of the rule's head. Either the memory is
-derived from the head, or it is filled one tick after the rule had everything that it needs.
-
-A row may also be deleted once its message is acknowledged. Then the table is its own memory.
+Programs remember what was acknowledged, so as not to send it again. Or they delete a row once its
+message is acknowledged. Then the table is its own memory.
 """
 
 from __future__ import annotations
@@ -17,9 +11,8 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.graph import Node, System, Unit, Use
-from bloomish.analysis.properties.dependencies import Dependencies, Level, variables_at
+from bloomish.analysis.properties.dependencies import Dependencies, Level
 from bloomish.analysis.properties.lineage import Lineage
-from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.ir.walk import mentions, variables_of
 
 Binding = Mapping[str, ir.Expr]
@@ -34,31 +27,6 @@ class Memory:
     system: System
     dependencies: Dependencies
     lineage: Lineage
-    unfolding: Unfolding
-
-    def only_repeats(self, unit: Unit, guards: Sequence[Use], constant: Constant) -> bool:
-        """Return whether negated atoms keep out only rows that the rule has derived before."""
-        return all(self._from_the_head(unit, guard, constant) for guard in guards) or all(
-            self._from_the_body(one, constant) for one in self.unfolding.alternatives(unit)
-        )
-
-    # ------------------------------------------- the memory is derived from the head
-
-    def _from_the_head(self, unit: Unit, guard: Use, constant: Constant) -> bool:
-        named = self.named_columns(unit, guard)
-        if not named:
-            return False
-        if unit.op != "<~":
-            local = not self._passes_a_channel(guard.node, unit.head)
-            return local and self._fix_the_row(unit, named, Level.NODE, constant)
-        level = Level.NODE if self.returns_to_sender(unit, guard.node) else Level.RUN
-        if not self._fix_the_row(unit, named, level, constant):
-            return False
-        return (
-            0 in self.dependencies.head_determined(unit, named, level)
-            or self.system.nodes[unit.head].collection.durable
-            or self.any_answer_will_do(unit, guard)
-        )
 
     def named_columns(self, unit: Unit, use: Use) -> frozenset[int]:
         """Return the columns of the head that an atom names, if all its rows come from there."""
@@ -80,22 +48,6 @@ class Memory:
         return any(
             unit.rule.args[column] == ir.Here() for column in self.lineage.holder(node, unit.head)
         )
-
-    def _passes_a_channel(self, node: str, origin: str) -> bool:
-        """Return whether rows may come to a collection from the same one at another node."""
-        queue = [node]
-        for at in queue:
-            if at == origin:
-                continue
-            if self.system.nodes[at].kind == "channel":
-                return True
-            queue += (
-                use.node
-                for unit in self.system.producers[at]
-                for use in unit.positives
-                if use.node not in queue
-            )
-        return False
 
     def any_answer_will_do(self, unit: Unit, guard: Use) -> bool:
         """Return whether a message has no effect but an answer that all receivers give alike.
@@ -195,23 +147,6 @@ class Memory:
             for unit in units
         )
 
-    # ------------------------------------------------------ which rows a key stands for
-
-    def _fix_the_row(
-        self, unit: Unit, named: frozenset[int], level: Level, constant: Constant
-    ) -> bool:
-        """Return whether rows with equal values in these columns of the head come all at once."""
-        columns = frozenset(range(len(unit.rule.args)))
-        if named >= columns or self.dependencies.determined(unit.head, named, level) >= columns:
-            return True
-        rivals = [one for one in self.system.producers[unit.head] if one.op != "<-"]
-        names = variables_at(unit.rule.args, named)
-        return (
-            rivals == [unit]
-            and not self.system.has_late_facts(unit.head)
-            and self._fixes_the_rows(unit, names, level, constant)
-        )
-
     def _fixes_the_rows(
         self, unit: Unit, names: Set[str], level: Level, constant: Constant
     ) -> bool:
@@ -236,50 +171,6 @@ class Memory:
         ) and all(
             variables_of(part) <= known or not variables_of(part) & free for part in unit.body
         )
-
-    # --------------------------------------- the memory is filled when the rule may fire
-
-    def _from_the_body(self, unit: Unit, constant: Constant) -> bool:
-        guards = [use for use in unit.negatives if not constant(use.node)]
-        return all(self._is_filled_after(unit, guard, constant) for guard in guards)
-
-    def _is_filled_after(self, unit: Unit, guard: Use, constant: Constant) -> bool:
-        node = self.system.nodes[guard.node]
-        fills = [one for one in self.system.producers[guard.node] if one.op != "<-"]
-        names = variables_of(guard.atom)
-        if not node.persisted or not fills or guard.node in self.system.facts:
-            return False
-        if any(fill.op != "<+" or fill.role != unit.role for fill in fills):
-            return False
-        if any(guard.atom.args[i] != ir.Wild() for i in self.lineage.mixed(guard.node)):
-            return False
-        return self._fixes_the_rows(unit, names, Level.NODE, constant) and all(
-            self._has_fired(unit, guard, fill, constant)
-            for one in fills
-            for fill in self.unfolding.alternatives(one)
-        )
-
-    def _has_fired(self, unit: Unit, guard: Use, fill: Unit, constant: Constant) -> bool:
-        """Return whether a rule has all that it needs whenever the memory gets a row."""
-        args, body = self.unfolding.renamed(fill)
-        binding: dict[str, ir.Expr] = {}
-        for wanted, got in zip(guard.atom.args, args, strict=True):
-            if isinstance(got, ir.Aggregate) or not _match(wanted, got, binding):
-                return False
-        needed = [use.atom for use in unit.positives if not constant(use.node)]
-        read = frozenset[str]().union(*map(variables_of, needed))
-        names = variables_of(guard.atom)
-        fixed = self.dependencies.closure(unit, names, Level.NODE)
-        found = self.dependencies.closure(only_atoms(unit, needed), names, Level.NODE)
-        # Other rows may satisfy these atoms and still fail a test, or a join with a constant.
-        same = (fixed - read) | found
-        return all(
-            variables_of(part) & read <= found
-            if isinstance(part, ir.Atom)
-            else variables_of(part) <= same
-            for part in unit.body
-            if part not in needed
-        ) and any(True for _ in embeddings(needed, body, binding))
 
 
 def only_atoms(unit: Unit, atoms: Sequence[ir.Atom]) -> Unit:

@@ -20,7 +20,6 @@ from bloomish.analysis.rules.completeness import (
     r11_seal,
     r13_assumed,
     r14_contract,
-    r21_per_message,
 )
 from bloomish.analysis.rules.head import (
     t5_irreversible,
@@ -29,6 +28,7 @@ from bloomish.analysis.rules.head import (
     t8_overwrite,
     t11_key_race,
     t14_ordered,
+    t15_proved,
 )
 from bloomish.analysis.rules.refinements import (
     r1_constant,
@@ -38,18 +38,12 @@ from bloomish.analysis.rules.refinements import (
     r5_retry,
     r6_threshold,
     r7_for_all,
-    r8_incumbent,
     r9_cell_export,
-    r10_even,
-    r12_same_message,
 )
 from bloomish.analysis.rules.repetition import (
-    r15_done_before,
     r16_acknowledged,
-    r17_ever_held,
     r18_barrier,
     r19_cursor,
-    r20_summary,
 )
 
 CORE = (r1_constant, r4_once_per_key, r6_threshold, r9_cell_export, r13_assumed, r14_contract)
@@ -62,20 +56,13 @@ REFINEMENTS = (
     r5_retry,
     r6_threshold,
     r7_for_all,
-    r8_incumbent,
     r9_cell_export,
-    r10_even,
     r11_seal,
-    r12_same_message,
     r13_assumed,
     r14_contract,
     r16_acknowledged,
-    r17_ever_held,
-    r15_done_before,
     r18_barrier,
     r19_cursor,
-    r20_summary,
-    r21_per_message,
 )
 
 TRANSFER = (
@@ -96,4 +83,5 @@ TRANSFER = (
     t11_key_race,
     t6_accumulate,
     t14_ordered,
+    t15_proved,
 )

@@ -218,8 +218,6 @@ def t1_join(case: Case) -> None:
     mode = join(modes)
     if case.pulsed:
         mode = {CONST: EVENT, GROW: EVENT, EVENT: PART, FLUX: NONDET}.get(mode, mode)
-    elif case.derives_once and mode in LASTING:
-        mode = EVENT
     names = ", ".join(
         f"{use.atom.collection} {case.effective[use.index].word}" for use in case.unit.positives
     )
@@ -236,11 +234,11 @@ def t1_join(case: Case) -> None:
 
 
 def _joined_modes(case: Case) -> list[Mode]:
-    """Return the modes that the join combines; events of one message count once."""
+    """Return the modes that the join combines."""
     return [
         case.effective[use.index]
         for use in case.unit.positives
-        if not case.system.is_own_row(case.unit, use) and not case.is_excused(("event", use.index))
+        if not case.system.is_own_row(case.unit, use)
     ]
 
 
@@ -430,8 +428,7 @@ def t12_choice(case: Case) -> None:
     """Flag `choose`, `argmax`, `argmin` and `index` over the rows that happen to share a tick.
 
     Over messages these pick a winner from whatever arrived together: `Nondet`. Over tables that
-    still grow a later row may win instead: `Flux`, as with any aggregate. If the current winner
-    takes part in every new choice, see `r8_incumbent`.
+    still grow a later row may win instead: `Flux`, as with any aggregate.
 
         view(item, choose(n)) <= order(_, item, n)                      # Nondet
         view(item, choose(n)) <= orders(item, n)                        # Flux
@@ -443,9 +440,6 @@ def t12_choice(case: Case) -> None:
         return
     name = f"{choices[0].name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
-        return
-    if case.is_excused("incumbent"):
-        case.become(FLUX, "R8", f"{name} also considers the current row")
         return
     circular = any(case.circular(use) for use in case.unit.positives)
     if case.mode in (GROW, FLUX) and not circular:

@@ -23,6 +23,15 @@ from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.analysis.watched import Watched
 
 
+@dataclass(frozen=True, slots=True)
+class Proved:
+    """The mode that a proof gives a collection, if its `sources` are the same in every run."""
+
+    mode: Mode
+    sources: frozenset[str]
+    methods: str
+
+
 class Known:
     """Properties of a system that do not depend on modes, shared by the cases of all rules.
 
@@ -33,6 +42,7 @@ class Known:
     def __init__(self, system: System, whole: Known | None = None) -> None:
         self.system = system
         self.refined = True
+        self.proved: Mapping[str, Proved] = whole.proved if whole else {}
         self.dependencies: Dependencies
         self.lineage: Lineage
         self.pace: Pace
@@ -51,7 +61,7 @@ class Known:
             self.seals = Seals(system, self.dependencies)
             self.contracts = Contracts(system)
             unfolding = Unfolding(system)
-            self.memory = Memory(system, self.dependencies, self.lineage, unfolding)
+            self.memory = Memory(system, self.dependencies, self.lineage)
             self.cursors = Cursors(system, self.dependencies, self.lineage, unfolding)
         self.barriers = Barriers(system)
         self.cell_modes = Watched({})
@@ -143,8 +153,6 @@ class Case:
         """Whether a timer triggers the rule."""
         self.leaves_out = False
         """Whether the rule leaves out rows that would be deleted again."""
-        self.derives_once = False
-        """Whether the rule leaves out rows that it has derived before."""
         self.settled = False
         """Whether the rule reads only complete or growing collections."""
         self.cell_of_parts = False

@@ -6,7 +6,7 @@ from collections.abc import Container, Set
 
 from bloomish import ir
 from bloomish.analysis.graph import Use
-from bloomish.analysis.modes import CONST, EVENT, FLUX, GROW, LASTING, NONDET, Mode
+from bloomish.analysis.modes import CONST, FLUX, GROW, LASTING, NONDET, Mode
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.properties.support import Leaf, Walk
 from bloomish.analysis.rules.case import Case
@@ -177,70 +177,6 @@ def r14_contract(case: Case) -> None:
         case.excuse("settled", "R14", "the rule reads only complete collections")
     if _answers_once(case, frozenset(complete)):
         case.excuse("key", "R14", "complete collections give one answer per key")
-
-
-def r21_per_message(case: Case) -> None:
-    """Accept an aggregate over constants, computed anew for each message.
-
-    Its groups must fix all that the rule reads of the message. Then the same message always gives
-    the same result, whatever else arrives in its tick. The message may come through views. Sums and
-    counts of matches must look at the whole message, because two messages that differ in another
-    column would count twice.
-
-        view(item, max_(n)) <= order(_, item, _) & price(item, n)       # Event
-
-    Source: follows from the definition of `Event`: a message and the constants share every tick.
-    """
-    moving = [use for use in case.unit.positives if not case.reads_constant(use)]
-    if not case.unit.aggregates or len(moving) != 1 or case.modes[moving[0].node] is not EVENT:
-        return
-    if any(not case.reads_constant(use) for use in case.unit.negatives):
-        return
-    aggregates = [aggregate for _, aggregate in case.unit.aggregates]
-    if any(one.name == "index" for one in aggregates):
-        return
-    (use,) = moving
-    known = case.known.dependencies.closure(case.unit, _group(case), Level.NODE)
-    twice = any(_counts_matches(one) for one in aggregates)
-    if _is_one_message(case, use, known, whole=twice):
-        reason = "each group belongs to one message"
-        case.excuse("settled", "R21", reason)
-        case.note("R21", reason)
-        if not case.is_send and _answers_once(case, frozenset(u.index for u in case.unit.uses)):
-            case.excuse("key", "R21", reason)
-            if not case.head.lattices:
-                case.excuse("overwrite", "R21", reason)
-
-
-def _is_one_message(case: Case, use: Use, known: Container[str], whole: bool = False) -> bool:
-    """Return whether the rows of an atom come from one message if these variables are known.
-
-    They do if the variables fix all columns, or if a view joins one such message with constants.
-    Messages that only differ where the atom has `_` count as one, unless `whole` is set.
-    """
-    node = case.system.nodes[use.node]
-    args = list(enumerate(use.atom.args))
-    ignored = {n for n, arg in args if isinstance(arg, ir.Wild)}
-    fixed = {n for n, arg in args if all(name in known for name in variables_of(arg))} - ignored
-    if node.kind == "channel":
-        fixed.add(0)  # all messages that a node reads carry its own address
-    if len(fixed if whole else fixed | ignored) == len(node.columns):
-        return True
-    makers = case.system.producers[use.node]
-    if node.kind != "scratch" or len(makers) != 1 or makers[0].aggregates:
-        return False
-    (maker,) = makers
-    moving = [one for one in maker.uses if not case.reads_constant(one)]
-    if maker.op != "<=" or len(moving) != 1 or moving[0].atom.negated:
-        return False
-    system = case.system
-    if system.component[moving[0].node] == system.component[use.node]:  # a recursive view
-        return False
-    if case.known.lineage.clocks(maker):
-        return False
-    given = {arg.name for n in fixed if isinstance(arg := maker.rule.args[n], ir.Var)}
-    inner = case.known.dependencies.closure(maker, given, Level.NODE)
-    return _is_one_message(case, moving[0], inner)
 
 
 def _mode_once_complete(case: Case, guards: list[Use], use: Use) -> Mode | None:

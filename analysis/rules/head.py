@@ -214,8 +214,8 @@ def t8_overwrite(case: Case) -> None:
     """Flag `<+-` on data from messages, because the last row to arrive wins.
 
     Two replicas that receive two rows for one key in different orders end with different rows:
-    `Nondet`. Overwriting is harmless if all rows of a key are equal (`r4_once_per_key`), or if the
-    current row takes part in a choice of the greatest (`r8_incumbent`).
+    `Nondet`. Overwriting is harmless if all rows of a key are equal (`r4_once_per_key`). Other
+    harmless forms, such as keeping the greatest row, need a proof (`t15_proved`).
 
         stock(item, n) <+- order(_, item, n)                            # Nondet
 
@@ -225,13 +225,6 @@ def t8_overwrite(case: Case) -> None:
         return
     if case.head.id not in case.system.asynchronous:
         case.become(DET, "T8", "overwrites a table that no message reaches")
-        return
-    if case.is_excused("incumbent"):
-        case.findings.clear()
-        case.become(FLUX, "R8", "the greatest of all candidates wins")
-        return
-    if case.is_excused("summary"):
-        case.become(FLUX, "R20", "follows the tables that it sums up")
         return
     if case.is_excused("cursor"):
         case.become(FLUX, "R19", "takes the same steps in every schedule")
@@ -318,3 +311,28 @@ def t14_ordered(case: Case) -> None:
     elif case.known.pace.is_late(case.unit):
         why = "the log may deliver the next command before the last one has taken full effect"
         case.flag(PointKind.LATE_EFFECT, "T14", why)
+
+
+def t15_proved(case: Case) -> None:
+    """Withdraw the points of order of a collection that is proved not to depend on the order.
+
+    `check` asks the prover about each collection with a point of order. If what it ends with is a
+    function of the node's arrivals, it gets the mode that is proved. The rules that read it are
+    then judged again, so that a report names only the rules that are to blame.
+
+        seen = table(item=str)
+        seen(item) <+ order(_, item, _)
+        view(item, 1) <= order(_, item, _) & notin(seen(item))          # Event
+
+    Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020), on confluence.
+    """
+    proved = case.known.proved.get(case.unit.head)
+    if proved is None or any(case.modes[source] not in CERTAIN for source in proved.sources):
+        return
+    if any(finding.kind is PointKind.FORGOTTEN for finding in case.findings):
+        return  # proofs know no crashes
+    if case.mode is not CONST:
+        case.findings.clear()
+        case.settled |= proved.mode is not FLUX
+        case.origins[:] = case.origins if proved.mode is FLUX else ()
+        case.become(proved.mode, "T15", f"proved by {proved.methods}")

@@ -20,7 +20,6 @@ from bloomish.analysis.monotonicity.polarity import Kept
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.rules.case import Case
 from bloomish.ir import transform
-from bloomish.ir.walk import variables_of
 
 
 def r1_constant(case: Case) -> None:
@@ -402,7 +401,7 @@ def r6_threshold(case: Case) -> None:
     if case.is_send:
         return
     for cell in case.cells:
-        if cell.kept is not Kept.PLAIN and not cell.even:
+        if cell.kept is not Kept.PLAIN:
             reason = f"what the rule asks of {cell.name} stays true while {cell.name} grows"
             case.excuse(("cell", cell.name), "R6", reason)
 
@@ -508,94 +507,6 @@ def _names_same_row(case: Case, guard: Use, names: dict[ir.HeadArg, ir.Expr]) ->
     )
 
 
-def r8_incumbent(case: Case) -> None:
-    """Excuse an overwrite in which the current row competes with the new ones.
-
-    Picking the greatest of the current row and the new rows, again and again, ends with the
-    greatest row of all, in any order. One rule must copy the current row among the candidates. The
-    others must derive each candidate from one message and constants, without a clock.
-
-        offer = scratch(item=str, rank=int, n=int)
-        best_offer = table(item=Key(str), rank=int, n=int)
-        offer(item, x, n) <= best_offer(item, x, n)
-        offer(item, n, n) <= order(_, item, n)
-        best_offer(item, max_(x), argmax(n, by=x)) <+- offer(item, x, n)  # Flux
-
-    Source: Johnson and Thomas, "Maintenance of Duplicate Databases" (RFC 677, 1975).
-    """
-    unit = case.unit
-    if unit.op != "<+-" or len(unit.body) != 1 or not unit.aggregates:
-        return
-    (use,) = unit.positives or (None,)
-    if use is None or use.atom.at is not None:
-        return
-    offers = case.system.nodes[use.node]
-    if offers.persisted or offers.plain_values:  # a key rejects candidates before they compete
-        return
-    if not _keeps_the_greatest(case, use):
-        return
-    copies: list[Unit] = []
-    arrivals: list[Unit] = []
-    for producer in case.system.producers[use.node]:
-        copies_the_head = (
-            producer.op == "<="
-            and len(producer.body) == 1
-            and [u.node for u in producer.positives] == [unit.head]
-        )
-        (copies if copies_the_head else arrivals).append(producer)
-    if len(copies) != 1 or not _copies_whole(case, copies[0], use):
-        return
-    if any(u is not unit for u in case.system.producers[unit.head]):
-        return
-    if all(_is_certain(case, producer) for producer in arrivals):
-        case.excuse("incumbent", "R8", "the current row competes with the new ones")
-        case.effective[use.index] = EVENT
-
-
-def _is_certain(case: Case, candidates: Unit) -> bool:
-    """Return whether a rule derives the same candidates in every schedule.
-
-    Each candidate must come from one message and constants, without a clock.
-    """
-    if candidates.op != "<=" or candidates.negatives or candidates.aggregates:
-        return False
-    if case.known.lineage.reads_clock(candidates) or case.known.typing(candidates, case.modes):
-        return False
-    modes = [case.modes[use.node] for use in candidates.positives]
-    return modes.count(EVENT) <= 1 and all(mode in (CONST, EVENT) for mode in modes)
-
-
-def _keeps_the_greatest(case: Case, use: Use) -> bool:
-    """Return whether all value columns come from the row with the greatest (or least) rank."""
-    if case.known.lineage.reads_clock(case.unit):
-        return False
-    by: set[ir.Expr] = set()
-    names: set[str] = set()
-    for _, aggregate in case.unit.aggregates:
-        ranked = aggregate.value if aggregate.name in ("max", "min") else aggregate.by
-        if aggregate.name not in ("max", "min", "argmax", "argmin") or ranked is None:
-            return False
-        by.add(ranked)
-        names.add(aggregate.name[-3:])
-    group = {i for i, a in enumerate(case.unit.rule.args) if not isinstance(a, ir.Aggregate)}
-    # Rows with the same rank may be mixed. Their rank must not change by that.
-    ranking = {name for rank in by for name in variables_of(rank)}
-    return len(by) == 1 and len(names) == 1 and len(ranking) == 1 and group == set(case.head.keys)
-
-
-def _copies_whole(case: Case, copy: Unit, use: Use) -> bool:
-    """Return whether every column of the current row competes in its own column."""
-    (own,) = copy.positives
-    if copy.rule.args != own.atom.args or len(set(own.atom.args)) != len(own.atom.args):
-        return False
-    places = {argument: i for i, argument in enumerate(use.atom.args)}
-    for i, argument in enumerate(case.unit.rule.args):
-        value = argument.value if isinstance(argument, ir.Aggregate) else argument
-        if places.get(value) != i:  # type: ignore[arg-type]  # None is no key, and differs
-            return False
-    return True
-
-
 def r9_cell_export(case: Case) -> None:
     """Excuse sending a lattice value to a column that merges it: its value is not revealed.
 
@@ -608,74 +519,5 @@ def r9_cell_export(case: Case) -> None:
     if not case.is_send:
         return
     for cell in case.cells:
-        if cell.kept is not Kept.PLAIN and not cell.even:
+        if cell.kept is not Kept.PLAIN:
             case.excuse(("cell", cell.name), "R9", f"the receiver merges {cell.name}")
-
-
-def r10_even(case: Case) -> None:
-    """Excuse a test that reverses a lattice value twice.
-
-    `n < 10` becomes false as `n` rises, so `not_(n < 10)` becomes true and stays true.
-
-        view(item, 1) <= most(item, n) & not_(n < 10)                   # Grow
-
-    Source: Arntzenius and Krishnaswami, "Datafun: A Functional Datalog" (ICFP 2016), on tracking
-    monotone and antitone positions.
-    """
-    for cell in case.cells:
-        if cell.kept is not Kept.PLAIN and cell.even:
-            reason = f"{cell.name} is reversed twice, which restores its direction"
-            case.excuse(("cell", cell.name), "R10", reason)
-
-
-def r12_same_message(case: Case) -> None:
-    """Join two views of one message without losing rows, because they share every tick.
-
-    The columns that the join compares must identify the message, or at least cover every column
-    that one of the two views reads.
-
-        large = scratch(item=str, n=int)
-        large(item, n) <= order(_, item, n) & (n >= 10)
-        view(item, n) <= order(_, item, n) & large(item, n)             # Event
-
-    Source: follows from the definition of a tick: views are computed when their message is there.
-    """
-    events = [
-        use
-        for use in case.unit.positives
-        if case.modes[use.node] is EVENT and use.node in case.system.asynchronous
-    ]
-    independent: list[Use] = []
-    for use in events:
-        if not any(_identifies(case, other, use) for other in independent):
-            rest = (other for other in independent if not _identifies(case, use, other))
-            independent = [*rest, use]
-    for use in events:
-        if use not in independent:
-            reason = f"{use.atom.collection} is derived from the same message"
-            case.excuse(("event", use.index), "R12", reason)
-            case.note("R12", reason)
-    if len(independent) == 1:
-        for use in case.unit.negatives:
-            if case.modes[use.node] is EVENT and _identifies(case, independent[0], use):
-                reason = f"{use.atom.collection} is derived from the same message"
-                case.excuse(("negation", use.index), "R12", reason)
-
-
-def _identifies(case: Case, first: Use, second: Use) -> bool:
-    """Return whether the shared columns fix all that `second` reads of the common message."""
-    lineage = case.known.lineage
-    a, b = lineage.stem(first.node), lineage.stem(second.node)
-    if a is None or b is None or a.source != b.source:
-        return False
-    shared = {
-        a.columns[i]
-        for i, x in enumerate(first.atom.args)
-        for j, y in enumerate(second.atom.args)
-        if isinstance(x, ir.Var) and x == y and i in a.columns and a.columns[i] == b.columns.get(j)
-    }
-    if case.system.nodes[a.source].kind == "channel":
-        shared.add(0)  # all messages that a node reads carry its own address
-    known = case.known.dependencies.determined(a.source, shared, Level.NODE)
-    needed = b.used | lineage.looked_at(second, b)
-    return needed <= known

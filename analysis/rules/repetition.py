@@ -4,59 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
-from bloomish.analysis.modes import CERTAIN, CONST, EVENT, GROW, LASTING, NONDET, PART
+from bloomish.analysis.graph import Unit, Use
+from bloomish.analysis.modes import CERTAIN, CONST, EVENT, GROW, LASTING
 from bloomish.analysis.rules.case import Case
-
-
-def r15_done_before(case: Case) -> None:
-    """Excuse `notin(seen(x))` if `seen` only names rows that the rule has derived before.
-
-    The first time that a row can be derived, `seen` does not have it yet. So the rule derives the
-    same rows in every schedule, and only repetitions are left out. What `seen` names must fix the
-    whole row: if two orders shared a number, only the first of them would be handled. A view that
-    is still there at the end shows what `seen` lacks. Then `seen` must end the same in every order.
-
-        done = table(item=str, n=int)
-        new = scratch(item=str, n=int)
-        new(item, n) <= order(_, item, n) & notin(done(item, n))        # Event
-        done(item, n) <+ new(item, n)
-
-    Source: Saltzer, Reed and Clark, "End-to-End Arguments in System Design" (1984), on duplicate
-    message suppression.
-    """
-    unit = case.unit
-    guards = [
-        use
-        for use in unit.negatives
-        if ("negation", use.index) not in case.excuses and not case.is_constant(use.node)
-    ]
-    if not guards or case.local or unit.op in ("<-", "<+-") or unit.aggregates or case.cells:
-        return
-    if any(case.effective[use.index] not in (*CERTAIN, PART) for use in unit.positives):
-        return
-    passing = any(case.effective[use.index] in (EVENT, PART) for use in unit.positives)
-    uncertain = any(case.modes[guard.node] is NONDET for guard in guards)
-    if uncertain and not passing and _shows(case.system, unit.head):
-        return
-    if case.known.memory.only_repeats(unit, guards, case.is_constant):
-        case.derives_once = True
-        for guard in guards:
-            reason = f"{guard.atom.collection} only names rows that the rule has derived before"
-            case.excuse(("negation", guard.index), "R15", reason)
-
-
-def _shows(system: System, view: str) -> bool:
-    """Return whether the rows of a view count at the end, because nothing collects them."""
-    queue = [view]
-    for id in queue:
-        if system.nodes[id].persisted or system.nodes[id].kind == "channel":
-            continue
-        if system.nodes[id].kind == "output" or not system.readers[id]:
-            return True
-        queue += (unit.head for unit in system.readers[id] if unit.head not in queue)
-    return False
 
 
 def r16_acknowledged(case: Case) -> None:
@@ -121,33 +71,6 @@ def _sends_whole(case: Case, table: str) -> Iterator[tuple[Unit, Use]]:
             )
         ):
             yield unit, reads[0]
-
-
-def r17_ever_held(case: Case) -> None:
-    """Store or send all rows that a table ever held, although it loses them later.
-
-    Each row that is inserted is there for a tick at least, whatever deletes it. A rule that stores
-    or sends it right away does so in every schedule. A rule that also waits for something else may
-    miss the row, and is not excused.
-
-        todo = table(item=str, n=int)
-        todo(item, n) <= order(_, item, n)
-        kept(item, n) <= todo(item, n)                                  # Grow
-        todo(item, n) <- todo(item, n)
-
-    Source: follows from the definition of a tick: a row is deleted after it was there.
-    """
-    if case.unit.op not in ("<=", "<+", "<~") or not (case.is_send or case.head.persisted):
-        return
-    if case.unit.aggregates or case.local:
-        return
-    changing = [use for use in case.unit.positives if case.effective[use.index] is not CONST]
-    if len(changing) != 1 or case.effective[changing[0].index] in CERTAIN:
-        return
-    (use,) = changing
-    if _deletions(case, use.node) and case.known.held.get(use.node, CONST) in CERTAIN:
-        case.effective[use.index] = EVENT
-        case.note("R17", f"{use.atom.collection} holds each row for a tick at least")
 
 
 def r18_barrier(case: Case) -> None:
@@ -226,36 +149,3 @@ def _is_steady(case: Case, step: Unit) -> bool:
         )
         for use in waits
     )
-
-
-def r20_summary(case: Case) -> None:
-    """Excuse an overwrite that sums up whole tables in every tick.
-
-    The rule reads only tables that keep their rows. So it replaces each result by a better one
-    until all rows have arrived, and no result is left that should have gone.
-
-        stock(item, max_(n)) <+- orders(item, n)                        # Flux
-
-    Source: Gupta, Mumick and Subrahmanian, "Maintaining Views Incrementally" (SIGMOD 1993).
-    """
-    unit = case.unit
-    if unit.op != "<+-" or not unit.aggregates or unit.negatives or case.local:
-        return
-    group = {
-        i for i, argument in enumerate(unit.rule.args) if not isinstance(argument, ir.Aggregate)
-    }
-    alone = case.system.producers[unit.head] == [unit]
-    if not alone or group != set(case.head.keys) or case.head.lattices:
-        return
-    if case.known.lineage.reads_clock(unit) or any(a.name == "index" for _, a in unit.aggregates):
-        return
-    if any(
-        case.modes[use.node] not in LASTING
-        or case.circular(use)
-        or case.reveals(use)
-        or use.atom.at is not None
-        or use.node in case.known.lineage.logs  # see `t14_ordered`
-        for use in unit.positives
-    ):
-        return
-    case.excuse("summary", "R20", "the rule sums up tables that keep all rows")

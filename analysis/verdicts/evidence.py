@@ -13,12 +13,14 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.graph import System
+from bloomish.analysis.modes import EVENT, FLUX, GROW
 from bloomish.analysis.proofs import words
-from bloomish.analysis.proofs.normal import Place, Promise, upstream
+from bloomish.analysis.proofs.normal import Place, Promise, slice_of, upstream
 from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
+from bloomish.analysis.rules.case import Proved
 from bloomish.ir.walk import atoms_of
 
 FLAGGED: Word = "needs coordination"
@@ -80,6 +82,24 @@ class Evidence:
             del attempts["snapshot"], attempts["local"]
         for attempt in attempts.values():
             yield attempt()
+
+    def mode(self, id: str) -> Proved | None:
+        """Return the mode of a collection, if its rules are proved to be harmless at each node."""
+        prover, places = self.prover, self.places(id)
+        places = [sent for place in places for sent in place.senders or [place]]
+        sources = [one for place in places for one in slice_of(place) if one.arrives]
+        if any(one.guard or (one.sequence and one.promise) for one in (*places, *sources)):
+            return None  # its order is a protocol's
+        proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
+        proof = proof and every([proof, prover.accepts(p for one in sources for p in one.needs)])
+        kept = proof and every(map(prover.keeps, places))
+        passing = any(place.passing for place in places)
+        if not (kept if passing or places[0].collection.final else proof):
+            return None
+        needs = (one for place in sources for one in upstream(place) if one.arrives)
+        read = frozenset(self.id(one) for one in needs if one.promise or not one.needs)
+        mode = EVENT if passing else GROW if kept else FLUX
+        return Proved(mode, read, ", ".join(sorted(proof.methods)))
 
     def is_replicated(self, id: str) -> bool:
         """Return whether several nodes hold a collection."""

@@ -11,17 +11,21 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
+from bloomish.analysis.progress import counted
 from bloomish.analysis.proofs.proof import by, every
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point, Report, Verdict, Word
+from bloomish.analysis.rules.case import Proved
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, assumptions, gap_text
 from bloomish.analysis.verdicts.gaps import Gaps
 from bloomish.analysis.verdicts.verdict import LOSSY, MAY_BE_OWN, Answer, Judge, conclude
 
+ROUNDS = 8
+"""How often the inference is repeated with new proofs.  More would only improve explanations."""
 SPLIT = "the replicas hold different rows: some commands change only one of them"
 
 
@@ -41,10 +45,26 @@ def without_proof(inference: Inference, ids: Iterable[str]) -> list[str]:
     return [id for id in ids if judge._verdict(id, {}).word == FLAGGED]
 
 
+def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
+    """Return the inference without the points of order that are proved to be harmless."""
+    verbose = any(conclusion.steps for conclusion in inference.conclusions)
+    asked: dict[str, Proved | None] = {}
+    for _ in range(ROUNDS):  # a point of order hides those behind it
+        flagged = (one.unit.head for one in inference.conclusions if one.findings)
+        open_ = [id for id in dict.fromkeys(flagged) if id not in asked]
+        new = {id: evidence.mode(id) for id in counted("proving", open_)}
+        if not any(new.values()):
+            break
+        asked |= new
+        proved = {id: found for id, found in asked.items() if found}
+        inference = infer(inference.system, verbose, inference.known, proved=proved)
+    return inference
+
+
 class _Proving(Judge):
     def __init__(self, inference: Inference, replicas: dict[str, int]) -> None:
-        super().__init__(inference, replicas)
-        self.evidence = Evidence(self.system, replicas)
+        self.evidence = Evidence(inference.system, replicas)
+        super().__init__(_with_proofs(inference, self.evidence), replicas)
         self.unguarded: set[Finding] = set()
         """Findings for gaps in a proof that no protocol answers for."""
 

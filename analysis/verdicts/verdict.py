@@ -17,6 +17,7 @@ from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import Node, System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
+from bloomish.analysis.progress import counted
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import (
     Derivation,
@@ -115,7 +116,9 @@ class Judge:
 
     def report(self) -> Report:
         labelled = labels(self.inference, self.replicas)
-        verdicts = tuple(self._verdict(id, labelled) for id in self.system.sinks)
+        verdicts = tuple(
+            self._verdict(id, labelled) for id in counted("judging", self.system.sinks)
+        )
         return Report(
             self.system.name,
             tuple(self.system.roles),

@@ -6,9 +6,14 @@ from pathlib import Path
 
 import click
 
+from bloomish.analysis import checking
 from bloomish.analysis.checking import Checkable
+from bloomish.analysis.logic.solver import solver_version
+from bloomish.analysis.progress import shown_by
+from bloomish.analysis.remembered import remembered_data
 from bloomish.analysis.report import json, sarif, text
 from bloomish.cli.options import TARGET, Number, coordinated
+from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError, where
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.checking import check as checked
@@ -16,6 +21,8 @@ from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
 
 FORMATS = {"text": text.render, "json": json.render, "sarif": sarif.render}
+LARGE = 15
+"""From this many rules on, a report is remembered.  Small ones would crowd out others."""
 
 
 @click.command()
@@ -129,15 +136,34 @@ def check(
 def _print_report(
     program: Checkable, replicas: int, explain: bool, form: str, explore: bool
 ) -> int:
-    if form in FORMATS:
-        report = checked(program, replicas, explain or form == "sarif", explore)
-        click.echo(FORMATS[form](report), nl=False)
-    else:
+    with ProgressLine() as line, shown_by(line):
+        printed, status = report_on(program, replicas, explain, form, explore)
+    click.echo(printed, nl=False)
+    return status
+
+
+def report_on(
+    program: Checkable, replicas: int, explain: bool, form: str, explore: bool
+) -> tuple[str, int]:
+    """Return what `check` prints, and its exit status.  Both are remembered for large programs."""
+
+    def find_out() -> tuple[str, int]:
+        if form in FORMATS:
+            report = checked(program, replicas, explain or form == "sarif", explore)
+            return FORMATS[form](report), report.status
         from bloomish.cli.picture import picture
 
         drawing, report = picture(program, form, replicas, explore)
-        click.echo(drawing, nl=False)
-    return report.status
+        return drawing, report.status
+
+    source = checking.loaded(program)
+    programs = [one for one, _ in source.programs]
+    has_python = any(one.functions or one.lattices or one.service for one in programs)
+    if has_python or form not in FORMATS or sum(len(one.rules) for one in programs) < LARGE:
+        return find_out()
+    options = (replicas, explain, form, explore, Path.cwd(), solver_version())
+    printed, status = remembered_data(repr((source.data, source.warnings, options)), find_out)
+    return printed, status
 
 
 def _coordinated(program: Checkable, target: TargetSpec, replicas: int) -> Checkable:

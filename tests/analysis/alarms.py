@@ -16,8 +16,6 @@ from bloomish.analysis.checking import analyse
 from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.result import Report
-from bloomish.analysis.verdicts.proved import prove
-from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.ir.externals import Externals
 from tests.analysis.mutants import NODES, arrivals, mutant
 from tests.analysis.schedules import NODE, Judge, Run, disturbed, partitions, run
@@ -50,12 +48,12 @@ class Alarms:
         return self.flagged / self.confluent if self.confluent else 0.0
 
 
-def false_alarms(programs: int, first: int = 0, proved: bool = True) -> Alarms:
-    """Count the false alarms among the mutants of some seeds, with proofs or by inference."""
+def false_alarms(programs: int, first: int = 0) -> Alarms:
+    """Count the false alarms among the mutants of some seeds."""
     confluent, wrong = 0, []
     for seed in range(first, first + programs):
         program = mutant(seed)
-        inference, report = analyse(program, judge=prove if proved else conclude)
+        inference, report = analyse(program)
         sets = MORE_SETS if report.needs_coordination else SETS
         if not report.verdicts or not is_confluent(program, inference, report, seed, sets):
             continue

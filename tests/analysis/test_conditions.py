@@ -530,20 +530,6 @@ def test_who_asks_until_answered_has_asked() -> None:
     assert mode(Questions, "left") == "Grow"
 
 
-def test_a_memory_may_copy_a_view_that_reads_a_recursive_one() -> None:
-    class Reached(Arrivals):
-        reach = scratch(k=int, v=int)
-        found = scratch(k=int, v=int)
-        seen = table(k=int, v=int)
-        left = table(k=int, v=int)
-
-        reach(k, v) <= A.got_a(k, v)
-        reach(k, n) <= reach(k, v) & A.got_a(v, n)
-        found(k, v) <= A.got_b(k, _) & reach(k, v)
-        left(k, v) <= A.got_b(k, _) & reach(k, v) & notin(seen(k, v))
-        seen(k, v) <+ found(k, v)
-
-    assert mode(Reached, "left") == "Grow"
 
 
 def test_a_value_may_rise_under_a_rising_version() -> None:

@@ -84,10 +84,7 @@ MODULE = fixable.__name__
         ),
         (
             fixable.Retried,
-            [
-                "let the acknowledgement say who has received the row: add `to` to finished and "
-                "done; and declare `id=Key(int)` in ask, if no two different rows have the same id"
-            ],
+            ["declare `id=Key(int)` in ask, if no two different rows have the same id"],
         ),
         (
             fixable.HeardOnce,

@@ -39,6 +39,8 @@ def test_every_rule_has_an_example_that_it_decides(rule: InferenceRule, tmp_path
     )
     inference, report = analyse(f"{program}:Example", explain=True)
     modes = {c.unit.rule.span.text.strip(): c.mode.word for c in inference.conclusions}
+    if label(rule) == "T15":  # only the report has proofs
+        modes = {one.text.strip(): one.mode for one in report.derivations}
     got = [(line, modes.get(MODE.sub("", line).strip(), "not found")) for line in lines]
     assert [(line, mode) for line, mode in got if MODE.search(line)] == wanted
     steps = {

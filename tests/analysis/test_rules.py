@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -18,7 +17,6 @@ from bloomish import (
     SetUnion,
     _,
     argmax,
-    argmin,
     assume,
     channel,
     choose,
@@ -29,7 +27,6 @@ from bloomish import (
     input,
     max_,
     min_,
-    not_,
     notin,
     now,
     output,
@@ -75,8 +72,8 @@ def used(program: type[Program], rule: str) -> set[str]:
 
 def test_every_rule_stands_in_its_tuple_and_says_where_it_is_from() -> None:
     names = {rule.__name__.split("_")[0] for rule in (*TRANSFER, *REFINEMENTS)}
-    assert {f"t{i}" for i in range(1, 15)} <= names
-    assert {f"r{i}" for i in range(1, 14)} <= names
+    assert {f"t{i}" for i in range(1, 16)} <= names
+    assert {f"r{i}" for i in (1, 2, 3, 4, 5, 6, 7, 9, 11, 13, 14, 16, 18, 19)} <= names
     for rule in (*TRANSFER, *REFINEMENTS):
         assert rule.__doc__ and "\n    Source: " in rule.__doc__
 
@@ -373,14 +370,6 @@ class PollOfAll(Poll):
     full(k) <= Poll.answers(k, s) & (size(s) == size(Poll.peers))
 
 
-def test_r15_a_quorum_of_answers_ends_the_questions() -> None:
-    assert mode(Poll, "done") == "Grow"
-    assert mode(PollOfAll, "full") == "Nondet"
-    # If the answers are on disk, somebody may want to know who has answered.
-    stored = (
-        replace(one, durable=one.name == "answers") for one in Poll.ir.collections
-    )
-    assert analyse(replace(Poll.ir, collections=tuple(stored)))[1].modes["answers"] == "Nondet"
 
 
 class Needs(Program):
@@ -998,33 +987,6 @@ def test_r7_for_all_of_a_constant_domain() -> None:
     assert [mode(p, "done") for p in (Growing, OtherGuard, AnotherTick)] == ["Flux"] * 3
 
 
-def test_r8_the_incumbent_competes() -> None:
-    class Base(Arrivals):
-        put = channel(to=Address, k=int, n=int, v=int)
-        cand = scratch(k=int, n=int, v=int)
-        reg = table(k=Key(int), n=int, v=int)
-        cand(k, n, v) <= put(_, k, n, v)
-
-    class Competes(Base):
-        Base.cand(k, n, v) <= Base.reg(k, n, v)
-        Base.reg(k, max_(n), argmax(v, by=n)) <+- Base.cand(k, n, v)
-
-    class Absent(Base):
-        Base.reg(k, max_(n), argmax(v, by=n)) <+- Base.cand(k, n, v)
-
-    class ByAnotherColumn(Base):
-        Base.cand(k, n, v) <= Base.reg(k, v, n)
-        Base.reg(k, max_(n), argmax(v, by=n)) <+- Base.cand(k, n, v)
-
-    class Copied(Competes):
-        """The copy of the old row conflicts with the new one, so the tick fails."""
-
-        Base.reg(k, n, v) <+ Base.reg(k, n, v)
-
-    assert mode(Competes, "reg") == "Flux"
-    assert mode(Copied, "reg") == "Nondet"
-    assert mode(Absent, "reg") == "Nondet"
-    assert mode(ByAnotherColumn, "reg") == "Nondet"
 
 
 def test_r9_is_t9_seen_from_the_use() -> None:
@@ -1037,20 +999,6 @@ def test_r9_is_t9_seen_from_the_use() -> None:
     assert "R9" in used(Sent, "news_1")
 
 
-def test_r10_turned_round_twice() -> None:
-    class Twice(Cells):
-        C.who(k) <= C.high(k, n) & not_(n < 3)
-
-    class Once(Cells):
-        C.who(k) <= C.high(k, n) & not_(n > 3)
-
-    class Negated(Cells):
-        C.who(k) <= C.low(k, n) & (-n > -3)
-
-    assert mode(Twice, "who") == "Grow"
-    assert "R10" in used(Twice, "who_1")
-    assert mode(Once, "who") == "Flux"
-    assert mode(Negated, "who") == "Grow"
 
 
 def test_r11_is_tried_by_m15_and_m34() -> None:
@@ -1061,47 +1009,6 @@ def test_r11_is_tried_by_m15_and_m34() -> None:
     assert "R11" not in used(M34, "absent_1")
 
 
-def test_r12_two_events_of_one_message() -> None:
-    class Split(Program):
-        msg = channel(to=Address, id=int, p=int, q=int)
-        left = scratch(id=int, p=int)
-        right = scratch(id=int, q=int)
-        both = scratch(id=int, p=int, q=int)
-        left(x, y) <= msg(_, x, y, _)
-        right(x, z) <= msg(_, x, _, z)
-
-    class ById(Split):
-        """Two messages may share an id, and then their halves may meet."""
-
-        Split.both(x, y, z) <= Split.left(x, y) & Split.right(x, z)
-
-    class ByIdThatIdentifies(Split):
-        assume("fd", Split.msg, key="id", value="p q")
-        Split.both(x, y, z) <= Split.left(x, y) & Split.right(x, z)
-
-    class ByAllThatIsLookedAt(Split):
-        Split.both(x, y, y) <= Split.left(x, y) & Split.msg(_, x, y, _)
-
-    class Filtered(Split):
-        """If a message contains the negated row, no other message matters."""
-
-        odd = scratch(id=int, p=int)
-        odd(x, y) <= Split.msg(_, x, y, _) & (y == 1)
-        Split.both(x, y, y) <= Split.left(x, y) & notin(odd(x, y))
-
-    class ByKey(Split):
-        """At each node, the key of a message fixes the rest."""
-
-        letter = channel(to=Key(Address), id=Key(int), p=int)
-        first = scratch(id=int)
-        first(x) <= letter(_, x, y) & (y == 1)
-        Split.both(x, y, y) <= letter(_, x, y) & first(x)
-
-    assert mode(ById, "both") == "Part"
-    assert mode(ByKey, "both") == "Event"
-    assert mode(ByIdThatIdentifies, "both") == "Event"
-    assert mode(ByAllThatIsLookedAt, "both") == "Event"
-    assert mode(Filtered, "both") == "Event"
 
 
 def test_r13_what_the_user_vouches_for() -> None:
@@ -1128,47 +1035,8 @@ def test_r13_what_the_user_vouches_for() -> None:
     assert mode(OtherTotal, "view") == "Flux"
 
 
-class R21:
-    class Routed(Arrivals):
-        """Each message goes to the node that is nearest to its key."""
-
-        distance = scratch(k=int, v=int, n=int)
-        distance(k, v, x) <= A.a(_, k, _) & A.fixed(v, x)
-        A.view(k, argmin(v, by=x)) <= distance(k, v, x)
-
-    class Totalled(Arrivals):
-        """The sum belongs to the whole message."""
-
-        A.view(k, sum_(x)) <= A.a(_, k, k) & A.fixed(k, x)
-
-    class TwoMessagesOfOneKey(Arrivals):
-        """Each of them adds its price again."""
-
-        A.view(k, sum_(x)) <= A.a(_, k, _) & A.fixed(k, x)
-
-    class OneValueOfSeveralMessages(Arrivals):
-        A.view(k, max_(x)) <= A.a(_, k, v) & A.fixed(v, x)
-
-    class WithoutAGroup(Arrivals):
-        A.view(0, max_(x)) <= A.a(_, k, _) & A.fixed(k, x)
-
-    class OverATable(Arrivals):
-        A.view(k, max_(x)) <= A.a(_, k, _) & A.got_b(k, x)
 
 
-@pytest.mark.parametrize(
-    ("name", "wanted"),
-    [
-        ("Routed", "Event"),
-        ("Totalled", "Event"),
-        ("TwoMessagesOfOneKey", "Nondet"),
-        ("OneValueOfSeveralMessages", "Nondet"),
-        ("WithoutAGroup", "Nondet"),
-        ("OverATable", "Nondet"),
-    ],
-)
-def test_r21_constants_are_all_there_for_each_message(name: str, wanted: str) -> None:
-    assert mode(getattr(R21, name), "view") == wanted
 
 
 def test_views_that_only_depend_on_each_other_are_judged() -> None:

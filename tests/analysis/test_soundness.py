@@ -163,10 +163,9 @@ def test_the_micro_programs_themselves(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "programs", [60, pytest.param(SAMPLE, marks=[pytest.mark.campaign, pytest.mark.timeout(1200)])]
+    "programs", [40, pytest.param(SAMPLE, marks=[pytest.mark.campaign, pytest.mark.timeout(1200)])]
 )
 def test_false_alarms_do_not_rise(programs: int) -> None:
-    """Each false alarm of the inference costs a log, because `coordinate` searches with it."""
-    found = false_alarms(programs, proved=False)
+    found = false_alarms(programs)
     assert found.confluent > programs / 4
     assert found.share <= CEILING

@@ -13,7 +13,6 @@ from bloomish import ir
 from bloomish.analysis.checking import analyse
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Report, Verdict
-from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import row_text
@@ -86,7 +85,7 @@ def near_miss(shapes: Sequence[Shape], seed: int, states: int) -> NearMiss:
         text = chance.choice(shapes).text(chance)
         try:
             made = _changed(compiled(text), chance)
-            _, report = analyse(_data(made), explain=True, judge=conclude)
+            _, report = analyse(_data(made), explain=True)
         except (ProgramError, TypeError):
             continue
         if isinstance(made, Compiled):

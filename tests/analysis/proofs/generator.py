@@ -2,12 +2,15 @@
 
 import random
 from dataclasses import replace
+from functools import cache
+from pathlib import Path
 from typing import get_args
 
 from bloomish import Program, compile, function, ir
 from bloomish.ir.walk import variables_of
 from tests.analysis.convergence.programs import idioms, systems
 from tests.analysis.mutants import MORE_CHANGES, mutated
+from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import safe
 
 
@@ -22,6 +25,8 @@ BASES = [
     for value in vars(module).values()
     if isinstance(value, type) and issubclass(value, Program) and value is not Program
 ]
+PARAGRAPHS = Path(__file__).with_name("idioms.txt").read_text().split("\n\n")[1:]
+IDIOMS = dict(paragraph.split("\n", 1) for paragraph in PARAGRAPHS)
 ONE, TWO = ir.Const(1), ir.Const(2)
 TERMS = {
     ir.Var: lambda x, y: y,
@@ -106,10 +111,16 @@ def final(program, rng):
 CHANGES = (*MORE_CHANGES, *[other_term] * 5, *[more_literals] * 3, aggregated, at_a_tick, final)
 
 
+@cache
+def idiom(name):
+    return compiled(f"class Near(Program):\n{IDIOMS[name]}\n")
+
+
 def near_miss(seed):
     """Return a program, its Python functions, and its number of nodes."""
     rng = random.Random(seed)
-    base = compile(rng.choice(BASES))
+    chosen = rng.choice([*BASES, *IDIOMS])
+    base = idiom(chosen) if chosen in IDIOMS else compile(chosen)
     program = mutated(base.program, rng, rng.choice((1, 1, 2)), CHANGES)
     externals = replace(
         base.externals, functions={**base.externals.functions, "is_odd": is_odd.__wrapped__}

@@ -8,40 +8,22 @@ import pytest
 from bloomish import compile, ir
 from bloomish.analysis import check
 from bloomish.analysis.logic.clauses import Encoder
+from bloomish.analysis.logic.expressions import Scope
 from bloomish.analysis.logic.formulas import FALSE, TRUE
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.proofs import core, obligations, prover, rest, ticks
-from bloomish.notation.printer import program_text
 from tests.analysis.mutants import mutated
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import generator, safe
-from tests.analysis.proofs.oracle import World, contradiction
+from tests.analysis.proofs.independent import contradictions, tested
 
 GROUP = 20
 
 
-def tested(program, externals, size, seed, **effort):
-    """Return the contradiction, or "" if runs confirm a green verdict, or else None."""
-    words = {
-        verdict.collection: (verdict.word, verdict.own or verdict.kind == "channel")
-        for verdict in check(program).verdicts
-        if verdict.word in ("monotone", "eventual", "convergent", "snapshot")
-        and not getattr(verdict, "assumes", ())
-    }
-    return contradiction(World(program, externals, size), words, seed, **effort) if words else None
-
-
-tested.__test__ = False
-
-
 def try_near_misses(seeds):
-    confirmed = 0
-    for seed in seeds:
-        program, externals, size = generator.near_miss(seed)
-        found = tested(program, externals, size, seed)
-        assert not found, f"seed {seed}: {found}\n{program_text(program)}"
-        confirmed += found is not None
-    assert confirmed, "no program had a green verdict and a run that came to rest"
+    found = [*contradictions(seeds)]
+    assert not any(found), next(filter(None, found))
+    assert found, "no program had a green verdict and a run that came to rest"
 
 
 @pytest.mark.slow
@@ -110,6 +92,19 @@ FAULTS = {
         (Encoder, "_best", lambda self, *args, **named: BEST(self, *args[:3], False)),
         "low = scratch(v=int); low(min_(v)) <= puts(_, v); left = table(k=int);"
         "left(0) <= low(v) & (v >= 1)",
+    ),
+    "a negation always holds": (
+        (Encoder, "_found", lambda *args: FALSE),
+        "left = table(k=int); left(k) <= puts(k, _) & notin(stops(k))",
+    ),
+    "a condition always holds": (
+        (Scope, "truth", lambda *args: TRUE),
+        "total = scratch(n=int); total(count(k)) <= stops(k); left = table(k=int);"
+        "left(0) <= total(n) & (n < 2)",
+    ),
+    "a row has no origin": (
+        (ticks.Question, "_origin", lambda *args, **named: FALSE),
+        "left = table(k=Key(int), v=int); left(k, v) <+- put(k, v)",
     ),
     "no key has a conflict": (
         (obligations, "_conflict", lambda *args: FALSE),

@@ -8,7 +8,7 @@ k, n, s, t, to, v, who, x, y, z = variables("k n s t to v who x y z")
 
 
 class Incumbent(Program):
-    """R8: the greatest of the arriving rows and the stored one."""
+    """The greatest of the arriving rows and the stored one."""
 
     put = channel(to=Address, key=int, stamp=int, value=int)
     cand = scratch(key=int, stamp=int, value=int)
@@ -16,11 +16,11 @@ class Incumbent(Program):
 
     cand(k, n, v) <= put(_, k, n, v)
     cand(k, n, v) <= register(k, n, v)
-    register(k, max_(n), argmax(v, by=n)) <+- cand(k, n, v)
+    register(k, max_(n), argmax(v, by=n)) < +-cand(k, n, v)
 
 
 class Halves(Program):
-    """R12: the two halves of one message meet again."""
+    """The two halves of one message meet again."""
 
     msg = channel(to=Address, id=int, p=int, q=int)
     left = scratch(id=int, p=int)
@@ -45,12 +45,12 @@ class Tombstones(Program):
 
     store(x, v) <= add(_, x, v)
     gone(x) <= remove(_, x)
-    store(x, v) <- store(x, v) & gone(x)
+    store(x, v) < -store(x, v) & gone(x)
     view(x) <= store(x, _)
 
 
 class Cells(Program):
-    """T4, R6, R10: thresholds on several kinds of cells, persistent or not."""
+    """T4, R6: thresholds on several kinds of cells, persistent or not."""
 
     put = channel(to=Address, key=int, value=int)
     high = table(key=Key(int), value=Max(int))
@@ -100,7 +100,7 @@ class PerSender(Program):
     many = output(n=int)
 
     mine(k, v) <= given(k, v)
-    put(to, here, k, v) <~ mine(k, v) & peers(to)
+    put(to, here, k, v) < ~mine(k, v) & peers(to)
     known(who, k, v) <= put(_, who, k, v)
     total(count(k)) <= known(_, k, _)
     many(1) <= total(n) & (n > 1)
@@ -118,8 +118,8 @@ class Hops(Program):
 
     road <= [(0, 1), (1, 2), (2, 2)]
     blocked(x) <= block(_, x)
-    walker(x) <+ go(_, x)
-    walker(y) <+ walker(x) & road(x, y)
+    walker(x) < +go(_, x)
+    walker(y) < +walker(x) & road(x, y)
     been(x) <= walker(x)
 
 
@@ -132,7 +132,7 @@ class Vouched(Program):
 
     assume("fd", put, key="key", value="value")
     register(k, v) <= put(_, k, v)
-    copy(k, v) <+- register(k, v)
+    copy(k, v) < +-register(k, v)
 
 
 SHAPES = (Incumbent, Halves, Tombstones, Cells, Shortest, PerSender, Hops, Vouched)

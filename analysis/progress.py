@@ -1,0 +1,26 @@
+"""Tells whoever waits for a long check how far it is."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+_SHOW: ContextVar[Callable[[str], None]] = ContextVar("show", default=lambda text: None)
+
+
+@contextmanager
+def shown_by(show: Callable[[str], None]) -> Iterator[None]:
+    """Hand the progress of the checks in a block to a function."""
+    before = _SHOW.set(show)
+    try:
+        yield
+    finally:
+        _SHOW.reset(before)
+
+
+def counted(doing: str, names: Sequence[str]) -> Iterator[str]:
+    """Yield each name, and say that work on it begins."""
+    for number, name in enumerate(names, 1):
+        _SHOW.get()(f"{doing} {name} ({number:,} of {len(names):,})")
+        yield name

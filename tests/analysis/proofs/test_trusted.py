@@ -1,0 +1,19 @@
+"""The part that a verdict trusts is the one that the documentation names, and it does not grow."""
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parents[3]
+PAGE = (ROOT / "docs/explanation/proofs.md").read_text()
+ROWS = "".join(line.split("|")[1] for line in PAGE.splitlines() if line.startswith("| `"))
+TRUSTED = {ROOT / "analysis" / name for name in re.findall(r"`(\w+/\w+\.py)`", ROWS)}
+
+
+def test_the_page_names_every_file_of_the_prover():
+    files = {*ROOT.glob("analysis/proofs/*.py"), *ROOT.glob("analysis/logic/*.py")}
+    assert {file.name for file in files ^ TRUSTED} == {"__init__.py", "search.py", "failures.py"}
+
+
+def test_the_trusted_part_is_no_longer_than_the_page_says():
+    most = int(re.search(r"at most ([\d,]+) lines", PAGE)[1].replace(",", ""))
+    assert sum(len(file.read_text().splitlines()) for file in TRUSTED) <= most
