@@ -111,7 +111,8 @@ def _settles(system: System, report: Report, proved: bool, point: Point, fix: Fi
     inferred = _kinds(conclude(after, report.replicas))
     if settled in inferred:  # this saves most questions to the solver
         head = next(u.head for u in after.system.units if (u.role, u.rule.name) == settled[:2])
-        if not (proved and fix.promises and Evidence(after.system, report.replicas).mode(head)):
+        only_promises = fix.promises and len(fix.edits) == 1
+        if not (proved and only_promises and Evidence(after.system, report.replicas).mode(head)):
             return False
     left = _kinds(prove(after, report.replicas)) if proved else inferred
     return left <= _kinds(report) - {settled}

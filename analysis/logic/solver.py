@@ -34,6 +34,10 @@ class Answer(NamedTuple):
     steps: int = 0
 
 
+STUCK = Answer("unknown", 10_000_000)
+"""Rarely, z3 works on without counting steps.  It is stopped after some 50 times the usual time."""
+
+
 def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> Answer:
     """Return whether the axioms and the goal can hold together, within `rlimit` steps."""
     if goal == FALSE:
@@ -50,6 +54,8 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
     known = _answers(file)
     if digest not in known:
         known[digest] = answer = _run(script, rlimit, search)[0]
+        if answer == STUCK:
+            return answer
         with suppress(OSError):
             file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             with file.open("a") as lines:
@@ -111,11 +117,14 @@ def _run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, An
         steps = ["simplify", "qe-light"]
         steps += ["nnf", *steps] if search == "narrow" else []
         solver = z3.Then(*steps, smt, ctx=context).solver()
+        solver.set(timeout=10_000 + rlimit // 30)
     solver.set(rlimit=rlimit)
     solver.from_string(script)
     result = str(solver.check())
     if result == "unknown" and "keyboard" in solver.reason_unknown():
         raise KeyboardInterrupt
+    if result == "unknown" and "timeout" in solver.reason_unknown():
+        return STUCK, solver
     statistics = solver.statistics()
     steps = dict(iter(statistics)).get("rlimit count", 0)
     return Answer(cast(Result, result), int(steps)), solver
