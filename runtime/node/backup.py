@@ -27,13 +27,14 @@ from zipfile import BadZipFile, ZipFile
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.groups import cuts
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.founding import DISKS, IDENTITY
 from bloomish.runtime.node.membership import log_prefixes
-from bloomish.runtime.node.restoring import Tables, restored
+from bloomish.runtime.node.restoring import restored
 from bloomish.runtime.node.versions import Version, version_of
 from bloomish.runtime.selection import Selection
 from bloomish.runtime.store.disk import make_private, sync_folder

@@ -116,7 +116,7 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
                 == [(WILD,)]
                 and not (isinstance(old.args[0], ir.Aggregate) or is_volatile(old))
             ):
-                body = (source(table, args), *tests)
+                body: tuple[ir.Literal, ...] = (source(table, args), *tests)
                 rules.append(replace(old, head=log + MADE, args=(number, *old.args), body=body))
             case _ if (old.head.removeprefix(log), old.op) not in _REPLACED or (
                 not old.head.startswith(log)

@@ -120,7 +120,7 @@ def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     if not found:
         return program, SuspendedViews()
     brief = {view for view in found if all(map(graph.is_passing, failing[view]))}
-    rules = (*_guarded(program, found), *_holding(graph, sorted(needed), sorted(brief)))
+    guarded = (*_guarded(program, found), *_holding(graph, sorted(needed), sorted(brief)))
     refusals = (
         graph.refusal(rule, view) for view in found for rule in found[view].refusing.values()
     )
@@ -135,7 +135,7 @@ def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     changed = replace(
         program,
         collections=(*program.collections, *added),
-        rules=(*rules, *refusals),
+        rules=(*guarded, *refusals),
         guards=(*program.guards, ir.Guard(SCOPE, ())),  # it wakes itself, so no tick looks at it
     )
     readers = {view: frozenset(one.views) for view, one in found.items()}
@@ -203,7 +203,8 @@ class _Graph:
         """Return how to suspend any other view, if that is possible."""
         if self._protocol_of(view) is not None:
             return None
-        found, paused, work = _Suspension(), set(), list(own)
+        found, work = _Suspension(), list(own)
+        paused: set[str] = set()
         while work:
             rule = work.pop()
             head, protocol = rule.head, self._protocol_of(rule.head)
