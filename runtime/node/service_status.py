@@ -39,8 +39,8 @@ def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
     debts: list[Any] = evaluator.contents(f"{SERVING}.debts")
     roles = dict(groups)
     return {
-        "locked": evaluator.count(f"{SERVING}.locks"),
-        "queued": evaluator.count(f"{SERVING}.parked"),
+        "locked": len(evaluator.contents(f"{SERVING}.locks")),
+        "queued": len(evaluator.contents(f"{SERVING}.parked")),
         "owed": dict(Counter(roles[group] for group, *_ in debts)),
     }
 

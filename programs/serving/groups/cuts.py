@@ -4,17 +4,16 @@ They do if no group has a lock, and each has logged exactly the debts that the o
 A commit that some of these states have, and others lack, would leave a lock or a debt in between.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from itertools import permutations
-from typing import Any
+
+from bloomish.programs.log.restoring import Tables
 
 PAUSE = "serving.pause"
 """The input that closes a group for some seconds: see `closing.py`."""
 CLOSINGS, LOCKS, QUEUE = "serving.closings", "serving.locks", "serving.queue"
 INCURRED, SEEN, LOWS = "serving.debt_numbers", "serving.order.seen", "serving.order.lows"
 TABLES = (CLOSINGS, LOCKS, QUEUE, INCURRED, SEEN, LOWS)
-
-Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 
 
 def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
@@ -29,8 +28,8 @@ def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
         if tables.get(LOCKS) or tables.get(QUEUE):
             return f"{role} has a commit under way"
     for (_, debtor), (number, creditor) in permutations(enumerate(groups), 2):
-        incurred = dict(groups[debtor].get(INCURRED, ())).get(number, 0)
-        low = dict(groups[creditor].get(LOWS, ())).get(debtor, 0)
+        incurred = sum(n for one, n in groups[debtor].get(INCURRED, ()) if one == number)
+        low = sum(n for one, n in groups[creditor].get(LOWS, ()) if one == debtor)
         seen = {n for one, n in groups[creditor].get(SEEN, ()) if one == debtor and n >= low}
         if low + len(seen) != incurred or max(seen, default=-1) >= incurred:
             return f"a commit is on its way between {debtor} and {creditor}"
