@@ -4,7 +4,7 @@ from bloomish import Cluster, compile
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import plan_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
-from bloomish.runtime.simulation.random.runs import SimulationSettings
+from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.simulated_cluster import (
     ClusterMember,
     SimulatedCluster,
@@ -35,3 +35,15 @@ def groups_of(service):
 
 def under_all_faults(cluster):
     return SimulationSettings(cluster, parse_rates("all"))
+
+
+def fire_without_violations(cluster, rules, fewest):
+    """Run under all faults, until each of these rules of the protocol has fired."""
+    settings, missing = under_all_faults(cluster), {f"serving.{name}" for name in rules.split()}
+    for seed in range(40):
+        result = run_seed(settings, seed)
+        assert not result.violations and result.services[0].decided, f"seed {seed}"
+        missing -= {rule for _, rule in result.fired}
+        if not missing and seed + 1 >= fewest:
+            break
+    assert not missing

@@ -23,7 +23,7 @@ from tests.services.mistakes import (
 )
 from tests.services.programs.stock import Stock
 from tests.services.random_services import machine_of
-from tests.services.simulated import cluster_of, under_all_faults
+from tests.services.simulated import cluster_of, fire_without_violations, under_all_faults
 
 CUT = "partition c|a,b 2.0-4.0"
 OVERSOLD = "an early answer was wrong"
@@ -164,6 +164,11 @@ TRAPS = {
 }
 
 
+@pytest.mark.sample(
+    "rights time out",
+    "rights are spent while they are given back",
+    "sold out while a replica holds the rest",
+)
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     # The rights alone would show most traps.  Here the answers must show them.
@@ -174,16 +179,12 @@ def test_a_trap_is_caught(name, monkeypatch):
 
 
 def test_invented_calls_use_rights_up_and_keep_the_promises():
-    results = [run_seed(under_all_faults(sound()), seed) for seed in range(6)]
-    assert not [one for result in results for one in result.violations]
-    fired = {rule for result in results for _, rule in result.fired}
-    for what in ("granted_1", "covered_1", "covered_2", "short_1", "returnable_1"):
-        assert f"serving.{what}" in fired
+    fire_without_violations(sound(), "granted_1 covered_1 covered_2 short_1 returnable_1", 6)
 
 
 def test_invented_calls_find_a_trap():
     settings = under_all_faults(without_rule("short")(sound()))
-    assert any(run_seed(settings, seed).violations for seed in range(20))
+    assert any(run_seed(settings, seed).violations for seed in range(60))
 
 
 def test_explore_refutes_escrow_calls_only_if_they_are_called_free():

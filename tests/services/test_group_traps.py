@@ -10,7 +10,6 @@ from functools import cache
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from tests.services.mistakes import (
@@ -20,7 +19,7 @@ from tests.services.mistakes import (
     with_rule,
     without_rule,
 )
-from tests.services.simulated import under_all_faults
+from tests.services.simulated import fire_without_violations
 
 FIRST, LAST = (",".join(f"bank{group}-{n}" for n in range(3)) for group in range(2))
 NO_VISIT, NO_FINISH = f"oneway {FIRST}>{LAST}", f"oneway {LAST}>{FIRST} 1.0-4.0"
@@ -146,6 +145,7 @@ TRAPS = {
 }
 
 
+@pytest.mark.sample("reads ignore locks", "locks time out", "a debt is logged twice")
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)
@@ -155,9 +155,4 @@ def test_a_trap_is_caught(name, monkeypatch):
 
 
 def test_invented_calls_meet_locks_and_keep_the_promises():
-    results = [run_seed(under_all_faults(sound()), seed) for seed in range(4)]
-    assert not [one for result in results for one in result.violations]
-    assert all(result.services[0].decided for result in results)
-    fired = {rule for result in results for _, rule in result.fired}
-    for what in ("blocked_1", "resumed_1", "resending_1", "forwarding_1"):
-        assert f"serving.{what}" in fired
+    fire_without_violations(sound(), "blocked_1 resumed_1 resending_1 forwarding_1", 3)

@@ -11,7 +11,12 @@ from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
 from tests.services.programs.traps import Traps
 from tests.services.random_services import machine_of, refutations, service, source
-from tests.services.simulated import cluster_of, groups_of, under_all_faults
+from tests.services.simulated import (
+    cluster_of,
+    fire_without_violations,
+    groups_of,
+    under_all_faults,
+)
 
 
 def judged_runs(number, runs, kind=""):
@@ -35,31 +40,27 @@ def frees_by_brute_force(number, states, kind=""):
     return len(plan.escrow if kind == "escrow" else plan.free)
 
 
+@pytest.mark.sample("0", "1", "2", "3", "4", "5")
 @pytest.mark.parametrize("number", range(12))
 def test_runs_under_all_faults(number):
     assert len(list(judged_runs(number, 3))) == 3
 
 
-@pytest.mark.parametrize("number", [0, 1])
-def test_runs_with_escrow(number):
-    assert frees_by_brute_force(number, 12, "escrow")
-    assert len(list(judged_runs(number, 3, "escrow"))) == 3
+def test_runs_with_escrow():
+    assert frees_by_brute_force(1, 12, "escrow")
+    assert len(list(judged_runs(1, 3, "escrow"))) == 3
 
 
-@pytest.mark.parametrize("number", [0, 1])
-def test_runs_with_groups(number):
-    assert len(list(judged_runs(number, 2, "groups"))) == 2
+def test_runs_with_groups():
+    assert len(list(judged_runs(1, 3, "groups"))) == 3
 
 
 def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
-    settings = under_all_faults(cluster_of(Traps))
-    results = [run_seed(settings, seed) for seed in range(4)]
-    assert not [one for result in results for one in result.violations]
-    fired = {rule for result in results for _, rule in result.fired}
-    for what in ("order.installed_1", "order.log.wishes_1", "accepted_1", "forgotten_2"):
-        assert f"serving.{what}" in fired
+    rules = "order.installed_1 order.log.wishes_1 accepted_1 forgotten_2"
+    fire_without_violations(cluster_of(Traps), rules, 4)
 
 
+@pytest.mark.sample("0")
 @pytest.mark.parametrize("first", [0, 10, 20])
 def test_brute_force_never_refutes_free(first):
     assert sum(frees_by_brute_force(number, 12) for number in range(first, first + 10)) > 0

@@ -1,0 +1,57 @@
+"""What the runs with escrow and with groups share: writes as calls, and a campaign."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from bloomish.analysis.load import load_target
+from bloomish.programs.serving import records
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.node.versions import Version, version_of
+from bloomish.runtime.service.tokens import NEW
+from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.targets.roles import roles
+from bloomish.targets.spec import TargetSpec
+from tests.operations.workloads import Write
+
+
+def versions_in(file: str) -> dict[str, Version]:
+    """Return what each role of a cluster in this folder runs."""
+    declared = roles(load_target(TargetSpec(str(Path(__file__).with_name(file)))))
+    return {role.name: version_of(role.program, role.externals) for role in declared.roles}
+
+
+def call_of(
+    version: Version,
+    name: str,
+    table: str,
+    keys: Callable[[str], tuple[int, ...]] = lambda word: (),
+) -> Write:
+    """Return a call whose arguments are some keys and the word, which ends a row of the table."""
+    program = version.program
+    signature = Signature(
+        name, {c.name: CollectionInfo(c.kind, c.columns) for c in program.collections}
+    )
+
+    def row(word: str) -> Any:
+        arguments = (*keys(word), word)
+        return Attempts(signature, arguments, NEW, signature.id_of(word, arguments)).row(word)
+
+    is_early = name in program.service.free
+    return Write(name, row, table, -1, is_early, lambda answer: answer[1][0] == records.OK)
+
+
+def campaign(play: Callable[[int], Counter[str]], seeds: range, *more: str) -> None:
+    """Play these seeds, and then further ones until the operator has done everything."""
+    wanted, happened = {"replace", "add", "remove", "restore", "switch", *more}, Counter[str]()
+    for seed in range(seeds.start, seeds.stop + 30):
+        try:
+            happened += play(seed)
+        except AssertionError as failure:
+            raise AssertionError(f"seed {seed}: {failure}") from failure
+        if seed + 1 >= seeds.stop and wanted <= happened.keys():
+            break
+    assert wanted <= happened.keys()
