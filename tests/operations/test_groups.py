@@ -181,5 +181,7 @@ def test_a_backup_of_two_moments_is_found(monkeypatch) -> None:
         return all(run.backup for run in operator.runs)
 
     monkeypatch.setattr(Operator, "_backed_up", one_after_the_other)
-    with pytest.raises(AssertionError, match="one group only|twice|no end of all|no acknowledged"):
+    with pytest.raises(
+        AssertionError, match="one group only|twice|no (answer|end of all|acknowledged)"
+    ):
         campaign(play, range(100))
