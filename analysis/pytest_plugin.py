@@ -43,7 +43,7 @@ def assert_monotone(target: Any, collection: str) -> None:
 def assert_coordination_free(target: Any, collection: str | None = None) -> None:
     """Fail if the collection needs coordination; without a name, judge the whole program.
 
-    An operation of a service needs coordination if it is ordered.
+    An operation of a service needs coordination if it is ordered, or a commit.
     """
     from bloomish.analysis.report.text import render_verdict
 
@@ -53,7 +53,8 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
     failed = [
         one
         for one in judged
-        if one.word == "needs coordination" or (one.kind, one.word) == ("input", "ordered")
+        if one.word in ("needs coordination", "commit")
+        or (one.kind, one.word) == ("input", "ordered")
     ]
     if failed:
         pytest.fail("\n".join(map(render_verdict, failed)), pytrace=False)

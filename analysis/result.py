@@ -12,7 +12,7 @@ from bloomish.ir.text import collection_text, rule_text
 
 Word = OneOf[
     "monotone", "snapshot", "eventual", "convergent", "ordered", "local", "protocol",
-    "needs coordination", "free", "escrow", "query",
+    "needs coordination", "free", "escrow", "commit", "query",
 ]  # fmt: skip
 Evidence = OneOf["proved", "assumed", "witness", "not proved"]
 Cost = OneOf["nothing", "persist", "rewrite", "delivery", "seal", "consensus", "atomic commit"]

@@ -185,7 +185,7 @@ class Partitioning:
         for rule in self._service.views.get(name, ()):
             self._check_local(rule, whose, seen)
             for _, key in self._sources(rule)[:1]:
-                if self._path(name) not in self._exposed(rule, key):
+                if self._path(name) not in [*self._exposed(rule, key)]:
                     raise self._spans(
                         rule,
                         whose,

@@ -276,7 +276,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 "inherit from the service, or give it a role of its own in the cluster",
                 code="SRV08",
             )
-    split, span = getattr(cls, _PARTITION, (None, None))
+    split, span = getattr(cls, _PARTITION, (None, ir.Span()))
     if split is not None and not is_service:
         what = f"`partition` belongs in a service, but {cls.__name__} is a Program"
         fix = f"write `class {cls.__name__}(Service):`; a Program is split with `--shards`"

@@ -9,8 +9,8 @@ here, because an order and its lines share one row of `delivered`. Conditions 11
 the benchmark's first rows, and about a column that is left out. Nothing proves that `payment` keeps
 the sums equal, so it is ordered, and each check adds up the rows of its group.
 
-It can be split with `partition(by="warehouse", groups=n)`. For that, a warehouse keeps the prices
-of its stock, so that no order needs the common table of items.
+It can be split with `partition(by="warehouse", groups=n)`. Each order then takes the one key of the
+table `items`. To avoid that, `benchmarks/programs/tpcc.py` gives each warehouse a copy of it.
 
 Source: Transaction Processing Performance Council, "TPC Benchmark C", revision 5.11, clauses 2.4 to
 2.8 and 3.3.2.
@@ -42,7 +42,6 @@ class Wholesale(Service):
 
     items = table(item=Key(int), price=int)
     stock = table(warehouse=Key(int), item=Key(int), qty=int)
-    prices = table(warehouse=Key(int), item=Key(int), price=int)
     customers = table(warehouse=int, district=int, customer=int)
     last_order = counter(warehouse=int, district=int)
     orders = table(
@@ -68,7 +67,6 @@ class Wholesale(Service):
     items(i, price) <+ add_item(i, price)
     add_stock.refuse("no such item") <= add_stock(_, i, _) & notin(items(i, _))
     stock(w, i, qty) <+ add_stock(w, i, qty)
-    prices(w, i, price) <+ add_stock(w, i, _) & items(i, price)
     customers(w, d, c) <+ add_customer(w, d, c)
     last_order.add(w, d, 0) <+ add_customer(w, d, _)
 
@@ -86,18 +84,16 @@ class Wholesale(Service):
     new_order.refuse("no such customer") <= new_order(w, d, c, _) & notin(customers(w, d, c))
     new_order.refuse("empty") <= new_order(lines=lines) & (size(lines) == 0)
     new_order.refuse("bad quantity") <= wanted(_, _, qty) & either(qty < 1, qty > 10)
-    new_order.refuse("no such item") <= wanted(i, s, _) & notin(prices(s, i, _))
+    new_order.refuse("no such item") <= wanted(i, s, _) & notin(stock(s, i, _))
     last_order.add(w, d, 1) <+ number(w, d, _)
     orders(w, d, o, c, size(lines), now()) <+ new_order(w, d, c, lines) & number(w, d, o)
     new_orders(w, d, o) <+ number(w, d, o)
     order_lines(w, d, o, Supply(i, s), qty, qty * price) <+ (
-        number(w, d, o) & wanted(i, s, qty) & prices(s, i, price)
+        number(w, d, o) & wanted(i, s, qty) & items(i, price)
     )
     stock(s, i, n - qty) <+- wanted(i, s, qty) & stock(s, i, n) & (n - qty >= 10)
     stock(s, i, n - qty + 91) <+- wanted(i, s, qty) & stock(s, i, n) & (n - qty < 10)
-    new_order.answer(o, sum_(qty * price)) <= (
-        number(_, _, o) & wanted(i, s, qty) & prices(s, i, price)
-    )
+    new_order.answer(o, sum_(qty * price)) <= number(_, _, o) & wanted(i, _, qty) & items(i, price)
 
     # --- payment
 

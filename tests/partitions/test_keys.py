@@ -5,14 +5,17 @@ from dataclasses import replace
 
 import pytest
 
-from bloomish import ProgramError, compile, partition
+from bloomish import Key, ProgramError, compile, partition
 from bloomish.analysis.report.service import text
 from bloomish.analysis.services.partitioned import explained
 from bloomish.cli.main import run
 from bloomish.ir.service import Written, moved_rows
+from bloomish.lattices.values import Values
 from bloomish.programs.services.tpcc import Wholesale
+from bloomish.runtime.store.upgrade import check_upgrade, open_store
 from bloomish.targets.load import load as load_target
 from tests.partitions.library import Library
+from tests.runtime.nodes.test_upgraded_tables import version, write
 
 HEAD = """
 from bloomish import *
@@ -92,18 +95,30 @@ def test_the_class_follows_from_the_keys(rules, word, tmp_path):
     assert explained(Written(service.program)).operations[0].word == word
 
 
-def test_tpcc_is_split_by_warehouse_and_orders_need_no_common_key():
+def test_tpcc_is_split_by_warehouse():
     class ByWarehouse(Wholesale):
         partition(by="warehouse", groups=4)
 
-    plan = {
-        o.operation.name: o for o in explained(Written(compile(ByWarehouse).program)).operations
-    }
-    assert [name for name, one in plan.items() if one.word == "commit"] == [
-        "add_stock",
-        "new_order",
-    ]
-    assert [name for name, one in plan.items() if one.notes] == ["add_item", "add_stock"]
+    plan = explained(Written(compile(ByWarehouse).program)).operations
+    assert [o.operation.name for o in plan if o.word == "commit"] == ["add_stock", "new_order"]
+    assert not [note for one in plan for note in one.notes if "all rows" in note]
+
+
+def test_the_history_of_tpcc_from_release_0_2_is_migrated(tmp_path):
+    columns = {"payment": Key(str)} | dict.fromkeys(
+        "warehouse district customer amount".split(), int
+    )
+    stored = version(history=columns)
+    write(tmp_path, stored, history=[("id", 1, 2, 3, 40)])
+    old, history = (
+        compile(stored).program,
+        Written(compile(Wholesale).program).collections["history"],
+    )
+    new = replace(old, collections=(replace(history, durable=True),))
+    check_upgrade(old, new, tmp_path)
+    store = open_store(tmp_path / "x.sqlite", "x", new, Values())
+    assert list(store.tables()["history"]) == [(1, "id", 2, 3, 40)]
+    store.close()
 
 
 def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():

@@ -84,6 +84,7 @@ class Closings(Debts):
 
     pause = input(request=str, name=str, seconds=float)
 
-    wished(Closing(name, epoch, when(seconds > 0.0, now() + offset + seconds, 0.0))) <= (
+    wished(Closing(name, epoch, until)) <= (
         pause(_, name, seconds) & (name != UPGRADE) & Clocks.correction(offset) & this_epoch(epoch)
+        & (until == when(seconds > 0.0, now() + offset + seconds, 0.0))
     )

@@ -38,6 +38,7 @@ number, other, rank, request, result, row, rows, runs, sender, since, write, wri
     "number other rank request result row rows runs sender since write writes"
 )
 
+NONE: Any = ()
 TOO_LARGE = "a call may carry 1 MiB from group to group, and this one needs more"
 
 
@@ -63,10 +64,10 @@ class Commits(Locks):
     executing = scratch(id=str, commit=Commit, runs=bool)
     locking = scratch(id=str, commit=Commit)
 
-    Debts.owing(first, VISIT, Commit(call, command.sender, command.clock, (), ())) <= (
+    Debts.owing(first, VISIT, Commit(call, command.sender, command.clock, NONE, NONE)) <= (
         Locks.going(id_) & Locks.astray(id_, first) & Locks.callers(id_, command, call)
     )
-    proceeding(id_, Commit(call, command.sender, command.clock, (), ()), True) <= (
+    proceeding(id_, Commit(call, command.sender, command.clock, NONE, NONE), True) <= (
         Locks.going(id_) & notin(Locks.astray(id_, _)) & Locks.callers(id_, command, call)
     )
     proceeding(id_, commit, runs) <= Locks.going(id_) & Locks.visitors(id_, _, commit, runs)

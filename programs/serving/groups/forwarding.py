@@ -17,8 +17,8 @@ from bloomish.programs.serving.reads import LatestReads
 from bloomish.programs.serving.records import RETRY, UNKNOWN, Call, Result, Token
 from bloomish.programs.serving.requests import PATIENCE, Requests
 
-call, guest, key, name, node, number, other, request, result, time = variables(
-    "call guest key name node number other request result time"
+call, guest, key, name, node, number, other, reason, request, result, time = variables(
+    "call guest key name node number other reason request result time"
 )
 
 NO_TOKEN = Token("", 0, ())
@@ -91,8 +91,8 @@ class Forwarding(Contacts):
         Base.order.log.detector.beat(_) & forwarded(request, node, time)
         & (abs(now() - time) > SILENT) & notin(working(_, request)) & notin(relayed(_, request, _))
     )
-    Requests.reply(request, Result(UNKNOWN, formatted("{} is silent", node), ()), NO_TOKEN) <= (
-        given_up(request, node)
+    Requests.reply(request, Result(UNKNOWN, reason, ()), NO_TOKEN) <= (
+        given_up(request, node) & (reason == formatted("{} does not answer", node))
     )
     forwarded(request, node, time) <- given_up(request, _) & forwarded(request, node, time)
     Contacts.missed(node) <= given_up(_, node)
