@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from itertools import chain
 
 import msgpack
 
@@ -22,9 +24,15 @@ def pack_changes(changes: Changes) -> dict[str, bytes]:
     return {name: _pack(rows) for name, rows in changes.items()}
 
 
-def join_changes(packed: Mapping[str, bytes]) -> bytes:
+def join_changes(*packed: Mapping[str, bytes]) -> bytes:
     """Return the packed changes of several tables as one text: each name, and then its changes."""
-    return b"".join([part for name, rows in packed.items() for part in (_pack(name), rows)])
+    tables = chain.from_iterable(one.items() for one in packed)
+    return b"".join([part for name, rows in tables for part in (_packed_name(name), rows)])
+
+
+@lru_cache(1024)
+def _packed_name(name: str) -> bytes:
+    return _pack(name)
 
 
 def unpack_changes(joined: bytes) -> list[tuple[str, tuple[Sequence[Row], Sequence[Row]]]]:

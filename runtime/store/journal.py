@@ -74,12 +74,15 @@ class Journal:
 
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `synced`."""
-        record = _HEADER.pack(len(content), commit.checksum) + content
-        end = self._end + len(record)
+        parts = [_HEADER.pack(len(content), commit.checksum), content]
+        end = self._end + _HEADER.size + len(content)
         if end > self._size:
             self._size = -(-end // STEP) * STEP
-            record = record.ljust(self._size - self._end, b"\0")
-        _write(self.file, record, self._end)
+            parts.append(bytes(self._size - end))
+        place = self._end
+        for part in parts if len(content) > STEP else [b"".join(parts)]:  # a copy or more calls
+            _write(self.file, part, place)
+            place += len(part)
 
     def synced(self, content: bytes) -> None:
         """Note that the disk has the commit that was written last."""

@@ -79,7 +79,7 @@ class Store:
         self.marker_path = self.path.with_suffix(".mark")
         self._journal_paths = [self.path.with_suffix(f".{n}.journal") for n in (1, 2)]
         self._database = Database(self.path, address, program, values, own)
-        self._pending: list[bytes] = []
+        self._pending: list[Mapping[str, bytes]] = []
         """The changes since the last commit."""
         self._syncer: Syncer | None = None
         self._syncing: tuple[CommitId, bytes, float] | None = None
@@ -193,7 +193,7 @@ class Store:
     def apply(self, packed: Mapping[str, bytes]) -> None:
         """Take changes along with the next commit.  `pack_changes` explains their form."""
         if packed or not self._last.number:
-            self._pending.append(join_changes(packed))
+            self._pending.append(packed)
 
     @property
     def uncommitted(self) -> bool:
@@ -237,7 +237,7 @@ class Store:
 
     def _write(self) -> tuple[CommitId, bytes, float]:
         """Write the applied changes to the journal.  Return their commit, them, and the time."""
-        content, self._pending = b"".join(self._pending), []
+        content, self._pending = join_changes(*self._pending), []
         commit = next_commit(self._last, content)
         try:
             self._journal.write(commit, content)

@@ -5,9 +5,10 @@
 //! that changed are committed.
 
 use crate::execution::batch::Column;
-use crate::plan::program::{Plan, RulePlan, StratumPlan};
+use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
+use std::ops::Range;
 
 /// Buffers up to this many words are kept for reuse, and at most `KEPT_BUFFERS` of them.
 const KEPT_ROOM: usize = 1 << 13;
@@ -22,6 +23,17 @@ pub struct Agenda {
     undriven: Vec<(u32, Vec<usize>)>,
     /// For each relation, the tables that it is staged for, by number of their plan.
     tables: Vec<Box<[u32]>>,
+    /// For each stratum that only derives events, without recursion: its part of `prompted`.
+    simple: Vec<Option<Range<u32>>>,
+    prompted: Vec<Prompted>,
+}
+
+/// A rule that derives nothing unless two relations have got rows in this tick.
+///
+/// Most rules on the agenda lack one. This small record shows that without a look at the rule.
+pub struct Prompted {
+    pub rule: u32,
+    needs: [Option<u32>; 2],
 }
 
 impl Agenda {
@@ -43,8 +55,36 @@ impl Agenda {
             }
         }
         let boxed = |lists: Vec<Vec<u32>>| lists.into_iter().map(Vec::into_boxed_slice).collect();
-        Agenda { watchers: boxed(watchers), undriven, tables: boxed(tables) }
+        let mut prompted = Vec::new();
+        let simple = plan.strata.iter().map(|stratum| {
+            let start = prompted.len() as u32;
+            is_simple(plan, stratum).then(|| {
+                prompted.extend(stratum.rules.iter().map(|&rule| {
+                    let events = drivers(plan, &plan.rules[rule]);
+                    let mut fresh = events.filter(|&read| !plan.relations[read].tracked);
+                    let needs = [fresh.next(), fresh.last()].map(|read| read.map(|at| at as u32));
+                    Prompted { rule: rule as u32, needs }
+                }));
+                start..prompted.len() as u32
+            })
+        });
+        let simple = simple.collect();
+        Agenda { watchers: boxed(watchers), undriven, tables: boxed(tables), simple, prompted }
     }
+
+    /// Return the rules of a stratum if it needs no more than one run of each.
+    pub fn simple_rules(&self, stratum: usize) -> Option<&[Prompted]> {
+        let Range { start, end } = self.simple[stratum].clone()?;
+        Some(&self.prompted[start as usize..end as usize])
+    }
+}
+
+fn is_simple(plan: &Plan, stratum: &StratumPlan) -> bool {
+    let is_simple = |rule: &RulePlan| {
+        let head = &plan.relations[rule.head];
+        rule.each_tick && rule.aggregate.is_none() && head.kind == Kind::Event && !head.tracked
+    };
+    !stratum.recursive && stratum.rules.iter().all(|&rule| is_simple(&plan.rules[rule]))
 }
 
 /// Return the relations whose changes can mean work for a stratum.
@@ -140,6 +180,11 @@ impl Work {
 
     pub fn has_changed(&self, relation: usize) -> bool {
         self.known[relation]
+    }
+
+    /// Has this tick brought the events that a rule needs?
+    pub fn prompts(&self, rule: &Prompted) -> bool {
+        rule.needs.iter().flatten().all(|&read| self.known[read as usize])
     }
 
     /// Have the events or the view of a collection changed?

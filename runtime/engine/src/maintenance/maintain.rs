@@ -21,7 +21,7 @@
 
 use crate::execution::env::Env;
 use crate::execution::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
-use crate::maintenance::agenda::{Agenda, Work};
+use crate::maintenance::agenda::{Agenda, Prompted, Work};
 use crate::plan::program::{
     origin_name, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
@@ -72,13 +72,36 @@ impl Fixpoint<'_, '_> {
         let plan = self.plan;
         let mut from = 0;
         while let Some(place) = self.due(from) {
+            from = place + 1;
+            if let Some(rules) = self.agenda.simple_rules(place) {
+                self.events(rules)?;
+                continue;
+            }
             let stratum = &plan.strata[place];
             self.stratum(stratum)?;
             for &relation in &stratum.relations {
                 self.note(relation);
             }
-            from = place + 1;
         }
+        Ok(())
+    }
+
+    /// Run the rules of a stratum whose relation is empty at the start of each tick.
+    fn events(&mut self, rules: &[Prompted]) -> Run<()> {
+        let (plan, mut head) = (self.plan, None);
+        for prompted in rules {
+            let rule = prompted.rule as usize;
+            if !self.work.prompts(prompted) {
+                debug_assert!(!self.has_all(&plan.rules[rule], None));
+            } else if self.has_all(&plan.rules[rule], None) {
+                let spec = &plan.rules[rule];
+                if head.replace(spec.head).is_none() {
+                    self.work.hi[spec.head] = self.relations[spec.head].len();
+                }
+                self.derive(rule, &spec.full, None, Source::All, Caps::Before)?;
+            }
+        }
+        head.inspect(|&head| self.note(head));
         Ok(())
     }
 

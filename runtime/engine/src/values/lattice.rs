@@ -76,7 +76,23 @@ pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
         Type::Any => true,
         Type::Int => word & TAG == INT,
         Type::Str => word & TAG == SHORT || matches!(interner.value(word), Value::Str(_)),
+        Type::Bool => word == TRUE || word == FALSE,
         Type::Scalar(code) => scalar::is_small(word, *code),
+        _ => false,
+    }
+}
+
+/// The same with a look at the parts of tuples. Rules take records apart again and again.
+fn fits_as_it_is(interner: &Interner, word: Word, type_: &Type) -> bool {
+    let fits =
+        |item, type_| fits_at_sight(interner, item, type_) || fits_as_it_is(interner, item, type_);
+    match (type_, interner.value(word)) {
+        (Type::Float, Value::Float(_)) => true,
+        (Type::Tuple(types), Value::Tuple(items)) => {
+            types.len() == items.len()
+                && items.iter().zip(types).all(|(&item, type_)| fits(item, type_))
+        }
+        (Type::List(inner), Value::Tuple(items)) => items.iter().all(|&item| fits(item, inner)),
         _ => false,
     }
 }
@@ -88,19 +104,13 @@ pub fn conform(
     word: Word,
     type_: &Type,
 ) -> Result<Word, Misfit> {
-    if fits_at_sight(interner, word, type_) {
+    if fits_at_sight(interner, word, type_) || fits_as_it_is(interner, word, type_) {
         return Ok(word);
     }
     let fits = match (type_, interner.value(word)) {
-        (Type::Int, Value::Int(_))
-        | (Type::Float, Value::Float(_))
-        | (Type::Bytes, Value::Bytes(_))
-        | (Type::Bool, Value::Bool(_)) => true,
+        (Type::Int, Value::Int(_)) | (Type::Bytes, Value::Bytes(_)) => true,
         (Type::Float, Value::Int(int)) => return Ok(interner.float(int as f64)),
         (Type::Tuple(types), Value::Tuple(items)) if types.len() == items.len() => {
-            if items.iter().zip(types).all(|(&item, type_)| fits_at_sight(interner, item, type_)) {
-                return Ok(word);
-            }
             let items = items.to_vec();
             let mut row = Vec::with_capacity(items.len());
             for (item, type_) in items.into_iter().zip(types) {
@@ -116,9 +126,6 @@ pub fn conform(
         (Type::Optional(_), Value::None) => true,
         (Type::Optional(inner), _) => return conform(interner, calls, word, inner),
         (Type::List(inner), Value::Tuple(items)) => {
-            if items.iter().all(|&item| fits_at_sight(interner, item, inner)) {
-                return Ok(word);
-            }
             let mut items = items.to_vec();
             for item in &mut items {
                 *item = conform(interner, calls, *item, inner)?;
