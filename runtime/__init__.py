@@ -6,7 +6,7 @@ The way of a row from one node to another:
 2. `Node.rows_arrived` in `node/node.py` lets the evaluator check each row against its channel,
    and keeps the valid rows for the next tick.
 3. `Core.tick` in `node/core.py` runs the rules, and says what must be on disk.
-   `Node._take_tick` lets `store/store.py` commit that.
+   `Node._take_tick` lets `node/commits.py` commit that to `store/store.py`.
 4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients.py` answers
    clients and sends them new outputs.
 """

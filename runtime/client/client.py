@@ -36,7 +36,6 @@ from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.node.questions import REQUEST
 from bloomish.runtime.node.rejected_rows import RejectedRow
 from bloomish.runtime.selection import LIMIT, Comparison, Selection, in_order
 from bloomish.runtime.state.objects import SharedState
@@ -174,8 +173,12 @@ class RemoteNode(SharedState):
         """
         if REPLY in self.collections:
             return await self.calls.ask(question, values, named, timeout)
-        given = self._question_row(question, values, named)
-        (row,) = self.collections[question].sendable([given])
+        asked = self.collections.get(question, UNKNOWN)
+        if len(values) == asked.arguments and not named:
+            given: list[object] = ["", *values]
+        else:
+            given = self._question_row(question, values, named)
+        (row,) = asked.sendable((given,))
         output, answer = await self._session.ask(question, row, timeout, repeatable, read_only)
         answering = self.collections[output]
         result = Answer(answering.received([answer])[0][1:])
@@ -189,12 +192,8 @@ class RemoteNode(SharedState):
         """Return the row of a question, without the name of its request."""
         declared = self._known(question)
         columns = declared.names
-        if declared.kind != "input" or columns[:1] != (REQUEST,):
-            known = [
-                name
-                for name, other in self.collections.items()
-                if other.kind == "input" and other.names[:1] == (REQUEST,)
-            ]
+        if declared.arguments is None:
+            known = [name for name, one in self.collections.items() if one.arguments is not None]
             raise RequestFailed(
                 f"{question!r} is not a question, because it is no input whose first column is "
                 f"`request`; {self.program} has: {', '.join(known) or 'none'}"

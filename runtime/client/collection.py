@@ -15,6 +15,7 @@ from bloomish.lattices.records import naming
 from bloomish.lattices.structure import structure
 from bloomish.lattices.values import Conform, Values
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.node.questions import REQUEST
 
 
 @dataclass(frozen=True)
@@ -33,6 +34,12 @@ class CollectionInfo:
     def names(self) -> tuple[str, ...]:
         """The names of the columns."""
         return tuple(column.name for column in self.columns)
+
+    @cached_property
+    def arguments(self) -> int | None:
+        """How many values a question to this collection has, or None if it takes no questions."""
+        takes_questions = self.kind == "input" and self.names[:1] == (REQUEST,)
+        return len(self.names) - 1 if takes_questions else None
 
     @cached_property
     def _may_hold_dicts(self) -> tuple[bool, ...]:

@@ -86,6 +86,7 @@ class Session:
     def _begin(self) -> None:
         self.name = token_hex(8)
         self._process = os.getpid()
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._nodes: list[str] = []
         """The nodes that know this name, the current one last."""
         self._watching: asyncio.Task[None] | None = None
@@ -131,6 +132,7 @@ class Session:
     def _connected(self, connection: NodeConnection) -> None:
         """Use a new connection.  It may have failed already."""
         self._connection, self._problem, self._reconnecting = connection, "", None
+        self._loop = asyncio.get_running_loop()
         self._welcomed(connection.welcome.result())
         connection.gathers = True
         self._ready = connection.open
@@ -257,7 +259,7 @@ class Session:
         repeatable: bool = False,
         read_only: bool = False,
     ) -> _Request:
-        answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[Any] = asyncio.Future(loop=self._loop)
         request = _Request(verb, arguments, answer, repeatable or read_only, read_only)
         if self._problem:
             _fail(request, self._problem)

@@ -161,7 +161,7 @@ def rows_in_frame(body: bytes) -> dict[str, tuple[tuple[object, ...], ...]]:
 
 def channels_in_frame(body: bytes) -> list[str]:
     """Return the names of the channels in a ROWS message, without looking at the rows."""
-    unpacker = msgpack.Unpacker(max_buffer_size=0)
+    unpacker = msgpack.Unpacker(max_buffer_size=0, read_size=len(body))
     unpacker.feed(body)
     unpacker.read_array_header()
     unpacker.skip()  # the kind
@@ -275,7 +275,7 @@ class FramedConnection(asyncio.BufferedProtocol):
                 self.transport.write(framed(body))
             return
         if not self._gathered:
-            asyncio.get_running_loop().call_soon(self._write_gathered)
+            self._loop.call_soon(self._write_gathered)
         self._gathered += (LENGTH.pack(len(body)), body)
         self._gathered_bytes += len(body)
         if self._gathered_bytes > BUFFER:
@@ -315,6 +315,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.transport = cast(asyncio.Transport, transport)
         # asyncio's TLS transport does not report that the connection below it has failed.
         below = getattr(getattr(transport, "_ssl_protocol", None), "_transport", None)
+        self._loop = asyncio.get_running_loop()  # each such call is a system call
         self._socket_transport = below or self.transport
         self.open = True
 

@@ -33,15 +33,17 @@ class Commits:
         latency: Histogram,
         on_synced: Callable[[], None],
     ) -> None:
-        self._core, self.store, self._on_synced = core, store, on_synced
+        self._core, self._store, self._on_synced = core, store, on_synced
         self._counters, self._latency = counters, latency
         self.is_holding = False
         """Whether what leaves now depends on a commit that the disk lacks."""
         self._needed = 0
         """The number of that commit."""
         self._held: deque[tuple[int, Callable[[], None]]] = deque()
-        self._syncing: tuple[int, float] | None = None
-        """The file that shows the end of the other thread's sync, and when that began."""
+        self._syncing: float | None = None
+        """When the sync of the other thread began."""
+        self._watched: int | None = None
+        """The file that shows the end of such a sync."""
         self._is_due = False
         """Whether another commit must follow this sync."""
 
@@ -53,15 +55,15 @@ class Commits:
     def write(self, syncing: bool = False) -> None:
         """Hand the writes of the core to the store."""
         for packed in self._core.writes(syncing):
-            if self.store is not None:
-                self.store.apply(packed)
+            if self._store is not None:
+                self._store.apply(packed)
 
     def commit(self, wait: bool) -> Frames:
         """Commit all ticks so far.  Return the acknowledgements, which must pass `leave`.
 
         With `wait`, the disk has everything afterwards, and nothing is held any more.
         """
-        core, store = self._core, self.store
+        core, store = self._core, self._store
         is_needed = core.must_sync or core.delivery.unfinished
         if wait:
             self._finish()
@@ -90,11 +92,13 @@ class Commits:
         else:
             send()
 
-    def abandon(self) -> None:
-        """Send nothing of what waits, because the node has failed."""
+    def close(self) -> None:
+        """Do nothing more, because the node has failed or its store will be closed."""
         self._held.clear()
-        if self._syncing is not None:
-            asyncio.get_running_loop().remove_reader(self._syncing[0])
+        self._store, self._syncing = None, None
+        if self._watched is not None:
+            asyncio.get_running_loop().remove_reader(self._watched)
+            self._watched = None
 
     def _start(self, store: Store, wait: bool) -> None:
         began = time.monotonic()
@@ -102,14 +106,15 @@ class Commits:
             store.commit()
             self._count(began)
         else:
-            self._syncing = store.start_commit(), began
-            asyncio.get_running_loop().add_reader(self._syncing[0], self._on_synced)
+            file, self._syncing = store.start_commit(), began
+            if self._watched is None:
+                self._watched = file
+                asyncio.get_running_loop().add_reader(file, self._on_synced)
 
     def _finish(self) -> None:
-        if self._syncing is not None and self.store is not None:
-            (file, began), self._syncing = self._syncing, None
-            asyncio.get_running_loop().remove_reader(file)
-            self.store.finish_commit()
+        if self._syncing is not None and self._store is not None:
+            began, self._syncing = self._syncing, None
+            self._store.finish_commit()
             self._count(began)
 
     def _count(self, began: float) -> None:
@@ -118,7 +123,7 @@ class Commits:
 
     def _release(self) -> None:
         """Send what the disk has caught up with."""
-        synced = self._needed if self.store is None else self.store.number
+        synced = self._needed if self._store is None else self._store.number
         while self._held and self._held[0][0] <= synced:
             self._held.popleft()[1]()
         self.is_holding = synced < self._needed

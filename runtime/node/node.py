@@ -224,7 +224,7 @@ class Node:
             if self.stopped is not None:
                 return
         if reason:
-            self._commits.abandon()
+            self._commits.close()
         self.stopped = reason
         for periodic in self._periodics:
             periodic.stop()
@@ -242,7 +242,8 @@ class Node:
         self.stop()
         await self.transport.close(patience)
         self._commit_or_stop()
-        store, self._store, self._commits.store = self._store, None, None
+        self._commits.close()
+        store, self._store = self._store, None
         if store is not None:
             store.close()
         if self._trace is not None:

@@ -54,6 +54,8 @@ class SqlColumn:
     from_sql: Callable[[Any], Any]
     as_written: Callable[[Any], Any]
     """Turns a value that SQL returns into the value that was written.  SQL returns 1 for True."""
+    shape: tuple[object] | None = None
+    """For JSON: see `_shape`."""
 
 
 @dataclass(frozen=True)
@@ -99,6 +101,7 @@ class StoredTable:
                 one.sql_type == "REAL",
                 one.as_written is _as_bool,
                 None if one.from_sql in (_unchanged, _as_bool) else one.from_sql,
+                one.shape,
             )
             for one in self.columns
         ]
@@ -230,12 +233,13 @@ def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
 
     if not ENGINE:
         return SqlColumn("TEXT", _json, read, _unchanged)
-    quickly = partial(_engine.from_json, _shape(type_), read)
-    return SqlColumn("TEXT", partial(_engine.to_json, _json), quickly, _unchanged)
+    shape = _shape(type_)
+    quickly = partial(_engine.from_json, shape, read)
+    return SqlColumn("TEXT", partial(_engine.to_json, _json), quickly, _unchanged, (shape,))
 
 
 def _shape(type_: ir.Type) -> object:
-    """Return which values a type takes as they are: see `from_json` in the engine."""
+    """Return which values a type takes as they are: see `shaped` in the engine."""
     if isinstance(type_, ir.TupleOf):
         return tuple(map(_shape, type_.items))
     if isinstance(type_, ir.Plain) and type_.of is None and not type_.choices:

@@ -8,8 +8,10 @@ use crate::execution::exec::Fail;
 use crate::execution::limits::Limits;
 use crate::maintenance::engine::{fault, Engine};
 use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
+use crate::plan::program::TABLE;
 use crate::plan::read::read_plan;
 use crate::python::questions::Taker;
+use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::relations::select::{Selection, Test};
 use crate::values::convert::{from_python, quick, row_to_python, to_python};
@@ -691,15 +693,20 @@ impl Node {
             let table = plan.tables.iter().find(|table| table.name == name);
             let place = table.ok_or_else(|| PyKeyError::new_err(name.clone()))?.relation;
             let types = &plan.relations[place].types;
-            let mut words = Vec::with_capacity(types.len());
-            for row in rows.try_iter()? {
-                let row = row?;
+            let (mut rows, mut words) = (rows.try_iter()?, Vec::new());
+            loop {
                 words.clear();
-                if !quick_row(&mut self.engine.interner, &row, types, &mut words) {
-                    words = self.words_of(&convert.call1((&name, (row,)))?, types.len())?;
+                for row in rows.by_ref().take(LANES) {
+                    let (row, start) = (row?, words.len());
+                    if !quick_row(&mut self.engine.interner, &row, types, &mut words) {
+                        words.truncate(start);
+                        words.extend(self.words_of(&convert.call1((&name, (row,)))?, types.len())?);
+                    }
                 }
-                let relation = &mut self.engine.relations[place];
-                if relation.insert(&words, 0).is_err_and(|there| relation.row(there) != words) {
+                if words.is_empty() {
+                    break;
+                }
+                if !self.engine.relations[place].insert_all(&words, 0, TABLE).is_empty() {
                     return Err(PyValueError::new_err(format!("two rows of {name} have one key")));
                 }
             }

@@ -138,6 +138,12 @@ pub fn put_bytes(text: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 pub fn put_str(text: &mut Vec<u8>, mut rest: &str) -> PyResult<()> {
+    if usual(rest.as_bytes(), |byte| is_special(byte, b'\'')) == rest.len() {
+        text.push(b'\'');
+        text.extend_from_slice(rest.as_bytes());
+        text.push(b'\'');
+        return Ok(());
+    }
     let quote = quote_for(rest.as_bytes());
     text.push(quote);
     loop {

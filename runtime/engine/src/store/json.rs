@@ -81,18 +81,23 @@ fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
     }
 }
 
-/// Return the value of a text, if it has this shape: a class, a tuple of shapes, or None for any.
+/// Return the value of a text. `otherwise` decides unless it has this shape.
 #[pyfunction]
 pub fn from_json<'py>(
     shape: &Any<'py>,
     otherwise: &Any<'py>,
     text: &Any<'py>,
 ) -> PyResult<Any<'py>> {
-    let whole = |mut rest: &str| read(text.py(), &mut rest, DEEPEST).filter(|_| rest.is_empty());
-    match text.extract::<&str>().ok().and_then(whole).filter(|value| has_shape(value, shape)) {
+    match text.extract().ok().and_then(|text| shaped(text, shape)) {
         Some(value) => Ok(value),
         None => otherwise.call1((text,)),
     }
+}
+
+/// Return the value of a text, if it has this shape: a class, a tuple of shapes, or None for any.
+pub fn shaped<'py>(mut text: &str, shape: &Any<'py>) -> Option<Any<'py>> {
+    let value = read(shape.py(), &mut text, DEEPEST)?;
+    (text.is_empty() && (shape.is_none() || has_shape(&value, shape))).then_some(value)
 }
 
 fn has_shape(value: &Any, shape: &Any) -> bool {

@@ -4,6 +4,7 @@
 //! compares the digest of what it finds. The format is at <https://sqlite.org/fileformat2.html>.
 
 use crate::store::digest::{put_bytes, put_str, put_value, Sum};
+use crate::store::json::shaped;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
@@ -17,9 +18,24 @@ const LEAF: u8 = 10;
 /// SQLite's trees are less deep. A damaged one may have a circle.
 const DEEPEST: usize = 32;
 
-/// Whether a column has floats, whether it has bools, and what translates its values.
+/// Whether a column has floats, whether it has bools, what translates its values, and their shape
+/// if they are JSON.
 #[derive(FromPyObject)]
-struct Column(bool, bool, Option<Py<PyAny>>);
+struct Column(bool, bool, Option<Py<PyAny>>, Option<(Py<PyAny>,)>);
+
+impl Column {
+    fn value<'py>(&self, py: Python<'py>, cell: Cell) -> PyResult<Bound<'py, PyAny>> {
+        if let (Cell::Text(text), Some((shape,))) = (cell, &self.3) {
+            if let Some(value) = shaped(text, shape.bind(py)) {
+                return Ok(value);
+            }
+        }
+        match &self.2 {
+            Some(translate) => translate.bind(py).call1((cell.value(py),)),
+            None => Ok(cell.value(py)),
+        }
+    }
+}
 
 #[derive(Clone, Copy)]
 enum Cell<'b> {
@@ -66,10 +82,7 @@ impl Pages {
             count += 1;
             if wanted {
                 let values =
-                    cells.iter().zip(&self.columns).map(|(cell, column)| match &column.2 {
-                        Some(translate) => translate.bind(py).call1((cell.value(py),)),
-                        None => Ok(cell.value(py)),
-                    });
+                    cells.iter().zip(&self.columns).map(|(&cell, column)| column.value(py, cell));
                 rows.push(PyTuple::new(py, values.collect::<PyResult<Vec<_>>>()?)?);
             }
         }
@@ -176,7 +189,7 @@ fn cells<'b>(record: &'b [u8], columns: &[Column]) -> Option<Vec<Cell<'b>>> {
     let (mut header, mut body) = record.split_at_checked(varint(&mut { record })?)?;
     varint(&mut header)?;
     let mut found = Vec::with_capacity(columns.len());
-    for &Column(has_floats, has_bools, _) in columns {
+    for &Column(has_floats, has_bools, ..) in columns {
         let kind = varint(&mut header)?;
         let size = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0].get(kind).copied();
         let bytes;

@@ -168,6 +168,9 @@ pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) ->
             let text = value.cast_exact::<PyString>().ok()?;
             text.to_str().ok().map(|text| interner.str(text))
         }
+        Type::Any if value.is_exact_instance_of::<PyString>() => {
+            quick_inside(interner, value, &Type::Str)
+        }
         Type::Scalar(code) if !value.is_exact_instance_of::<PyInt>() => {
             let scalar = scalar_from_python(value).filter(|scalar| scalar.code == *code)?;
             Some(interner.scalar_word(scalar))

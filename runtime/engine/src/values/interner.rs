@@ -139,6 +139,9 @@ impl Interner {
         }) {
             return handle_word(handle);
         }
+        if self.table.len() == self.table.capacity() {
+            self.grow();
+        }
         let handle = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry { obj: Obj::Free, hash });
             (self.entries.len() - 1) as u32
@@ -155,6 +158,18 @@ impl Interner {
             *marks |= 1 << (handle % 64);
         }
         handle_word(handle)
+    }
+
+    /// Make room in the table. It would do that itself, but wait for memory at each entry.
+    #[cold]
+    fn grow(&mut self) {
+        let Interner { entries, table, .. } = self;
+        let mut known = vec![0_u64; entries.len().div_ceil(64)];
+        table.iter().for_each(|&handle| known[handle as usize / 64] |= 1 << (handle % 64));
+        *table = HashTable::with_capacity(2 * table.len() + 16);
+        for (handle, entry) in entries.iter().enumerate().filter(|one| has_bit(&known, one.0)) {
+            table.insert_unique(entry.hash, handle as u32, |&other| entries[other as usize].hash);
+        }
     }
 
     #[inline(always)]
