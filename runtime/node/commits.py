@@ -18,6 +18,9 @@ from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.latencies import Histogram
 from bloomish.runtime.store.store import Store
 
+AHEAD = 1.0
+"""For so many seconds a node may go on during one sync.  Then it waits, to bound its memory."""
+
 
 class Commits:
     """The commits of one node.  All methods that write raise StoreError.
@@ -65,7 +68,7 @@ class Commits:
         """
         core, store = self._core, self._store
         is_needed = core.must_sync or core.delivery.unfinished
-        if wait:
+        if wait or (self._syncing is not None and time.monotonic() - self._syncing > AHEAD):
             self._finish()
         self.write(syncing=True)
         self._is_due = False

@@ -14,6 +14,7 @@ import pytest
 import uvloop
 
 from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.node import commits
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store import store, syncer
 from bloomish.runtime.store.store import Store
@@ -62,6 +63,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
     monkeypatch.setattr(disk, "strerror", os.strerror, raising=False)
     monkeypatch.setattr(Store, "is_slow", True)
     monkeypatch.setattr("bloomish.runtime.node.node.COMMIT_DELAY", 60)
+    monkeypatch.setattr(commits, "AHEAD", 1e6)
     yield disk
     disk.may.release(100)
 
@@ -86,6 +88,21 @@ async def test_ticks_go_on_and_each_vote_waits_for_its_own_sync(tmp_path: Path, 
     disk.may.release()
     await node.close()
     assert heard == [1, 2, 3, 4] and len(on_disk(Voter, tmp_path)["voted"]) == 4
+
+
+@async_test
+async def test_a_node_does_not_run_far_ahead_of_its_disk(
+    tmp_path: Path, disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(commits, "AHEAD", 0.0)
+    node, heard = started(Voter, tmp_path), list[bytes]()
+    let_hear(heard.append, node)
+    await ask_for_vote(node, 1)
+    Timer(0.05, disk.may.release).start()
+    await ask_for_vote(node, 2)
+    assert len(heard) == 1
+    disk.may.release()
+    await node.close()
 
 
 @async_test
