@@ -205,7 +205,7 @@ class Replica(Reads, Store):
     swept = scratch(client=Address, session=int)
     refused_call = scratch(client=Address, session=int, number=int)
 
-    sweeping(True) <= Log.current_round(number, _) & (number % SWEEP == 0)
+    sweeping(True) <= Log.apply(number, _) & (number % SWEEP == 0)
     sessions_of(client, count()) <= sweeping(_) & sessions(client, _, _, _, _)
     too_many(client, collect(session)) <= (
         sessions_of(client, number) & (number > SESSIONS) & sessions(client, session, _, _, _)

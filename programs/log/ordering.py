@@ -98,7 +98,7 @@ def node_of(session: Address) -> Address:
 
 @function
 def oldest_kept(sessions: Any) -> str:
-    """Return the least session that has not expired, given those of one node in their order."""
+    """Return the least session that stays, given those of a node in order; "" if all stay."""
     dated = [session for session in sessions if DATED in session]
     return str(dated[-SESSIONS]) if len(dated) >= SESSIONS else ""
 
@@ -218,13 +218,15 @@ class Remembering(Program):
     expired = scratch(session=Address)
     remembered = scratch(session=Address)
     of_node = scratch(node=Address, sessions=Any)
-    horizon = scratch(node=Address, least=Address)
+    horizon = scratch(node=Address, least=Address)      # empty in most logs
     ended = scratch(session=Address)            # remembered, and expired
     stranger = scratch(session=Address)
 
     remembered(session) <= lows(session, _)
     of_node(node_of(session), collect(session)) <= remembered(session)
-    horizon(node, oldest_kept(sessions)) <= of_node(node, sessions)
+    horizon(node, least) <= (
+        of_node(node, sessions) & (least == oldest_kept(sessions)) & (least != "")
+    )
     ended(session) <= remembered(session) & horizon(node_of(session), least) & (session < least)
     stranger(session) <= speaking(session) & notin(remembered(session))
     expired(session) <= stranger(session) & horizon(node_of(session), least) & (session < least)
@@ -463,7 +465,7 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
         slot, as_record(entry, Entry).session, as_record(entry, Entry).number,
         as_record(entry, Entry).low, as_record(entry, Entry).command,
     ) <= log.apply(slot, entry)
-    Remembering.speaking(session) <= applying(_, session, _, _, _)
+    Remembering.speaking(session) <= applying(_, session, _, _, _) & Remembering.horizon(_, _)
     repeated(session, number) <= (
         applying(_, session, number, _, _) & Remembering.seen(session, number)
     )
