@@ -21,7 +21,7 @@ deadline, end, key, limit, node, number, request, seconds, time = variables(
 
 class Limiter(Program):
     replicas = roster("replica")
-    clock = use(Clock)
+    clock: Any = use(Clock)
     take = input(request=str, key=Any, limit=int, seconds=float)
     allowed = output(request=str)
     denied = output(request=str, seconds=float)     # how long until the next permit

@@ -35,7 +35,7 @@ NEVER = 0.0
 class Map(Program):
     replicas = roster("replica")
     reads = use(Barrier)
-    clock = use(Clock)
+    clock: Any = use(Clock)
     change = input(request=str, map=str, expected=Items, changes=Items)
     change_for = input(request=str, map=str, ttl=float, expected=Items, changes=Items)
     read = input(request=str, map=str, keys=Any)                        # () for all keys

@@ -35,7 +35,7 @@ UNCOUNTED = -1
 class Queue(Program):
     replicas = roster("replica")
     leases = use(Leases)
-    alarms = use(Alarms)
+    alarms: Any = use(Alarms)
     put = input(request=str, queue=str, job=Any)
     put_later = input(request=str, queue=str, job=Any, delay=float)
     take = input(request=str, queue=str, worker=str, ttl=float)     # also renews

@@ -170,6 +170,10 @@ class Ranges:
         except Misfit as misfit:
             raise RequestError(f"{view}: {misfit}") from None
 
+    def _has_values(self, asked: Range) -> bool:
+        """Return whether a row can be told from a key that is gone."""
+        return len(self._clients.find(asked.view).columns) > 2
+
     # -- reading a range
 
     def read(
@@ -223,7 +227,7 @@ class Ranges:
             yield from (found[at : at + STEP] for at in range(0, len(found), STEP))
             return
         took, count = yield from self._searched(asked, limit if least else None)
-        if took > SLOW and count <= LIMIT:
+        if took > SLOW and count <= LIMIT and self._has_values(asked):
             self._slow[asked[:2]] += 1
             if self._slow[asked[:2]] > 1 and not self._follow(asked).sorting:
                 self._sort(asked._replace(start=None, end=None))
@@ -278,6 +282,8 @@ class Ranges:
 
     def _follow(self, asked: Range) -> _Followed:
         """Keep the changes of an object from now on, or for longer."""
+        if not self._has_values(asked):
+            raise RequestError(f"{asked.view} cannot be followed: it has no column after its key")
         objects = self.followed.setdefault(asked.view, {})
         if asked.name not in objects:
             objects[asked.name] = _Followed()

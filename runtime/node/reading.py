@@ -129,5 +129,5 @@ def as_written(program: ir.Program) -> ir.Program:
     if program.service is None or (source := program.service.source) is None:
         return program
     assert source.service is not None
-    classes = {"free": program.service.free, "escrow": program.service.escrow}
-    return replace(source, service=replace(source.service, **classes))
+    service = replace(source.service, free=program.service.free, escrow=program.service.escrow)
+    return replace(source, service=service)

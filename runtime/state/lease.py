@@ -45,6 +45,10 @@ class Leased:
         """Whether the lease has ended before its block.  Any thread can ask, at any time."""
         return self._clock() >= self._until
 
+    def __getstate__(self) -> dict[str, object]:
+        """Leave out the lease, so that a job can be sent to another process."""
+        return {name: value for name, value in vars(self).items() if not name.startswith("_")}
+
 
 @asynccontextmanager
 async def leased(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 import random
 import time
 from collections.abc import Callable, Iterator
@@ -193,6 +194,7 @@ def test_jobs_are_counted_delayed_and_given_up(state: Any) -> None:
             raise ZeroDivisionError
     with mails.dead_letters().take() as job:
         assert (job.value, job.attempts, job.lost) == ({"to": "ada"}, 1, False)
+        assert pickle.loads(pickle.dumps(job)) == job
         assert mails.dead_letters().counts() == (0, 1, 0)
     for number in range(3):
         mails.put(number, delay=0.1)
