@@ -174,8 +174,8 @@ def test_a_lock_can_be_tried_and_lost(state: Any) -> None:
     with state.lock("nightly", timeout=0) as again:  # nobody is left in line
         assert again.token > held.token
     assert not held.lost
-    with pytest.raises(LeaseLost), state.lock("nightly", ttl=1) as held:
-        state._background.loop.call_soon_threadsafe(time.sleep, 1.1)  # nobody renews it
+    with pytest.raises(LeaseLost), state.lock("nightly", ttl=2) as held:
+        state._background.loop.call_soon_threadsafe(time.sleep, 2.1)  # nobody renews it
         until(lambda: held.lost)
     assert held.lost
 
@@ -189,9 +189,9 @@ def test_jobs_are_counted_delayed_and_given_up(state: Any) -> None:
     mails.put({"to": "ada"})
     assert len(mails) == 1
     for attempt in (1, 2):
-        with pytest.raises(ZeroDivisionError), mails.take(ttl=1, max_attempts=2) as job:
-            assert (job.value, job.attempts) == ({"to": "ada"}, attempt)
+        with pytest.raises(ZeroDivisionError), mails.take(ttl=3, max_attempts=2) as job:
             raise ZeroDivisionError
+        assert (job.value, job.attempts) == ({"to": "ada"}, attempt)
     with mails.dead_letters().take() as job:
         assert (job.value, job.attempts, job.lost) == ({"to": "ada"}, 1, False)
         assert pickle.loads(pickle.dumps(job)) == job
