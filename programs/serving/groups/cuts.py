@@ -4,16 +4,17 @@ They do if no group has a lock, and each has logged exactly the debts that the o
 A commit that some of these states have, and others lack, would leave a lock or a debt in between.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import permutations
-
-from bloomish.programs.log.restoring import Tables
+from typing import Any
 
 PAUSE = "serving.pause"
 """The input that closes a group for some seconds: see `closing.py`."""
 CLOSINGS, LOCKS, QUEUE = "serving.closings", "serving.locks", "serving.queue"
 INCURRED, SEEN, LOWS = "serving.debt_numbers", "serving.order.seen", "serving.order.lows"
 TABLES = (CLOSINGS, LOCKS, QUEUE, INCURRED, SEEN, LOWS)
+
+Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 
 
 def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
