@@ -32,8 +32,18 @@ from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import variables_of, walk
-from bloomish.programs.log.interface import BUSY, DELIVER, DUE, ENTRANCES, INSTALLED, KEEP, SKIP
+from bloomish.programs.log.interface import (
+    BUSY,
+    DELIVER,
+    DUE,
+    ENTRANCES,
+    INSTALLED,
+    KEEP,
+    PART,
+    SKIP,
+)
 from bloomish.runtime.evaluator import Arrival, Evaluator, TickFailed
+from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.rejected_rows import NEEDS, is_too_large, skip_inputs
 from bloomish.runtime.node.sessions import senders
 
@@ -158,6 +168,7 @@ class _Graph:
         keeping = [path for guard, path in paths.items() if guard.ordered or guard.regained]
         self._has_log = bool(keeping)
         self._logs = (*keeping, *senders(program))
+        self._parts = {log + PART for log in log_prefixes(program)}
         self._ephemeral = ephemeral_collections(program)
         self._delivered = self._same_tick(n for guard in program.guards for n in guard.ordered)
         skipping = [name.removesuffix(SKIP) for name in skip_inputs(program)]
@@ -190,6 +201,8 @@ class _Graph:
             rule = work.pop()
             if _reads(rule) & self._delivered and _may_fail(rule, self.declared):
                 return None  # it decides whether a log skips a command
+            if rule.head in self._parts:
+                return None  # a snapshot would lack rows
             found.stopped[rule.name] = rule
             if not self.is_view(rule.head):
                 if self._has_log or self._protocol_of(rule.head) is not None:
@@ -220,7 +233,7 @@ class _Graph:
                         forgetting = (one for one in self.reading[head] if one.op == "<-")
                         found.stopped |= {one.name: one for one in forgetting}
                     continue
-                if not self.is_view(head):
+                if not self.is_view(head) or head in self._parts:
                     return None
             elif protocol is not None and protocol not in paused:
                 paused.add(protocol)

@@ -23,13 +23,14 @@ from bloomish import (
 )
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.programs.log.ordering import SequencedPeer
+from bloomish.programs.log.ordering import Replicated, SequencedPeer
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.start import rules_of_node
 from bloomish.runtime.node.suspended import suspendable
 from tests.runtime.nodes.support import in_virtual_time
 from tests.runtime.nodes.test_requests import Caller
@@ -187,6 +188,20 @@ def test_a_replica_skips_the_whole_command_that_needs_a_failing_view_and_no_othe
     assert node.node.contents("notes") == [("late",)]
     assert node.node.contents("totals") == [("late", HUGE + 1)]
     assert node.node.contents("told") == [(-HUGE,)]
+
+
+def test_no_view_is_suspended_that_a_snapshot_needs() -> None:
+    class Saving(Program):
+        log = use(Replicated)
+        amounts = table(amount=int)
+        total = scratch(amount=int)
+        shown = output(amount=int)
+
+        total(sum_(amount)) <= amounts(amount)
+        shown(sum_(amount)) <= amounts(amount)
+        log.part(("total", amount)) <= log.copying(_) & total(amount)
+
+    assert set(rules_of_node(compile(Saving).program)[1].readers) == {"shown"}
 
 
 class Vote(Program):
