@@ -154,7 +154,7 @@ def _binds(body: tuple[ir.Literal, ...], args: tuple[ir.HeadArg, ...]) -> bool:
 
 def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield why an upgrade would look for stored rows in the wrong group."""
-    sources = [one.service and one.service.source for one in (old, new)]
+    sources = [one.service.source if one.service else None for one in (old, new)]
     if sources[0] is None or sources[1] is None:
         return
     before, after = Written(sources[0]), Written(sources[1])

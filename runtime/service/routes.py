@@ -21,7 +21,7 @@ class Routes:
     """The rows of `ROUTES`, and the role of each group."""
 
     def __init__(self, routes: Iterable[Sequence[Any]], groups: Iterable[Sequence[Any]]) -> None:
-        self.roles: list[str] = [role for _, role in sorted(groups)]
+        self.roles: list[str] = [role for _, role in sorted(map(tuple, groups))]
         self._routes: dict[str, list[Sequence[Any]]] = {}
         for operation, route in routes:
             self._routes.setdefault(operation, []).append(route)
