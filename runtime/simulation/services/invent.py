@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from functools import cache, partial
 
@@ -82,7 +82,7 @@ class Inventor:
             after = outcome.state
         return self._machine.lowers(state, after)
 
-    def value(self, type_: ir.Type, known: Iterable[object] = ()) -> object:
+    def value(self, type_: ir.Type, known: Collection[object] = ()) -> object:
         """Return a value of any type, from `known` values or small ones.  Raise Misfit."""
         fitting = cache(lambda name: sorted(constants_of_type(name, known), key=order_key))
         small = drawn_values(("somebody",), (), self._chance, 3)
