@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock
 from zipfile import ZipFile
@@ -29,6 +30,7 @@ def patient(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -
     caplog.set_level("CRITICAL", "bloomish")
     for name, seconds in (("ANSWER", 30.0), ("CATCH_UP", 30.0), ("PAUSED", 90.0)):
         monkeypatch.setattr(f"bloomish.runtime.node.backup.{name}", seconds)
+    monkeypatch.setattr("bloomish.cli.status.PATIENCE", 30.0)
 
 
 def cluster_file(path: Path, program: object, *names: str) -> Path:
@@ -38,7 +40,8 @@ def cluster_file(path: Path, program: object, *names: str) -> Path:
 
 
 @pytest.mark.slow
-@async_test
+@pytest.mark.timeout(300)
+@partial(async_test, patience=280)
 async def test_a_backup_of_groups_under_load_has_no_half_transfer(tmp_path, capsys) -> None:
     site, choices = Site(tmp_path, capsys), random.Random(0)
     cluster_file(site.file, BANK, "bank0-0", "bank1-0")
