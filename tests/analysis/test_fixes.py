@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import cast
 
 import pytest
@@ -190,28 +189,25 @@ def test_a_channel_that_only_passes_on_its_own_rows_is_no_endless_search() -> No
     assert check(Typo, explore=False).modes
 
 
-def test_every_point_of_order_has_a_fix() -> None:
-    for program in programs():
-        assert all(point.fixes for point in check(program, explore=False).unguarded)
-
-
 def programs() -> list[type[Program]]:
     own = [one for one in vars(fixable).values() if getattr(one, "__module__", "") == MODULE]
     return [*dict.fromkeys([*own, *(expected.program for expected in EXPECTED)])]
 
 
-def suggested() -> Iterator[tuple[type[Program], Fix]]:
-    """Yield every fix with edits, with the program that it is suggested for."""
-    for program in programs():
-        for point in check(program, explore=False).unguarded:
-            yield from ((program, fix) for fix in point.fixes if fix.edits)
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("program", "fix"), [pytest.param(p, f, id=f"{p.__name__}: {f.text}") for p, f in suggested()]
-)
-def test_a_fixed_program_ends_as_the_original_can(program: type[Program], fix: Fix) -> None:
+@pytest.mark.sample("HighScore", "Claimed", "HandledOnce", "Retried", "Second", "Removed", "M13")
+@pytest.mark.parametrize("program", programs(), ids=lambda program: program.__name__)
+def test_each_point_has_a_fix_and_a_fixed_program_ends_as_the_original_can(
+    program: type[Program],
+) -> None:
+    for point in check(program, explore=False).unguarded:
+        assert point.fixes
+        for fix in point.fixes:
+            if fix.edits:
+                _try(program, fix)
+
+
+def _try(program: type[Program], fix: Fix) -> None:
     before = cast(ir.Program, loaded(program).data)
     after = cast(ir.Program, apply(before, fix.edits))
     old = {collection.name: len(collection.columns) for collection in before.collections}

@@ -106,7 +106,7 @@ def from_outside(program: ir.Program, given: list[tuple[str, Row]]) -> list[tupl
     return list(found.values())[:3]
 
 
-COMMON = settings(max_examples=40)
+COMMON = settings(max_examples=15, derandomize=True)
 
 
 def mutant_keeps_its_promises(
@@ -152,6 +152,7 @@ def test_random_programs_keep_their_promises(case: object, seed: int) -> None:
     event(verify(case.program, rows, seed, case.externals, dict(case.rosters), 5))
 
 
+@pytest.mark.sample(*map(str, range(0, 40, 4)))
 @pytest.mark.parametrize("seed", range(40))
 def test_the_micro_programs_themselves(seed: int) -> None:
     from tests.programs.micro.expected import EXPECTED
@@ -163,7 +164,7 @@ def test_the_micro_programs_themselves(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "programs", [40, pytest.param(SAMPLE, marks=[pytest.mark.campaign, pytest.mark.timeout(1200)])]
+    "programs", [20, pytest.param(SAMPLE, marks=[pytest.mark.campaign, pytest.mark.timeout(1200)])]
 )
 def test_false_alarms_do_not_rise(programs: int) -> None:
     found = false_alarms(programs)

@@ -87,9 +87,11 @@ def test_what_a_rule_keeps_from_tick_to_tick_is_no_view() -> None:
 
 
 @pytest.mark.slow
-def test_random_programs_derive_the_same_rows() -> None:
+@pytest.mark.sample("50")
+@pytest.mark.parametrize("programs", [50, 200])
+def test_random_programs_derive_the_same_rows(programs: int) -> None:
     changed = 0
-    for seed in range(200):
+    for seed in range(programs):
         one = case(seed, Features(views=seed % 2 == 0))
         kept = [rule for rule in one.program.rules if rule.op != "<~"]  # may send rows again
         one = replace(one, program=replace(one.program, rules=tuple(kept)))
@@ -97,4 +99,4 @@ def test_random_programs_derive_the_same_rows() -> None:
         if other.program.rules != one.program.rules:
             changed += 1
             assert contents(other) == contents(one), f"seed {seed}"
-    assert changed > 30
+    assert changed > programs / 7

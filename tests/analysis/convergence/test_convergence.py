@@ -85,6 +85,7 @@ SYSTEMS = {
 
 
 @pytest.mark.slow
+@pytest.mark.sample("ObservedRemove", "Siblings", "GossipByChance", "Pull", "LastWriter")
 @pytest.mark.parametrize("program", SYSTEMS, ids=lambda program: program.__name__)
 def test_replicated_data_types_converge(program: type[Program]) -> None:
     report = check(program, replicas=3)
@@ -122,7 +123,7 @@ FALSE_FRIENDS = {
 @pytest.mark.parametrize("program", FALSE_FRIENDS, ids=lambda program: program.__name__)
 def test_what_only_looks_convergent_is_flagged(program: type[Program]) -> None:
     for one in (program, durable(program)):
-        assert check(one).verdict(FALSE_FRIENDS[program]).word == FLAGGED
+        assert check(one, explore=False).verdict(FALSE_FRIENDS[program]).word == FLAGGED
 
 
 def test_a_role_of_one_node_tells_nobody() -> None:

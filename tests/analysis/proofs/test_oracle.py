@@ -58,6 +58,7 @@ def test_each_mutation_makes_valid_programs(kind):
     assert any(mutated(base.ir, rng, 3, kinds) != base.ir for base in generator.BASES)
 
 
+@pytest.mark.sample("LowestPrice", "AllPages", "Scores", "Tags", "Visitors", "TwoThirds")
 @pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
 def test_the_axioms_alone_prove_nothing(program, monkeypatch):
     def checked(theory, goal, rlimit, search):
