@@ -28,6 +28,7 @@ from bloomish.analysis.coordination.search import (
     analysed,
     best_attempt,
 )
+from bloomish.analysis.findings import PointKind
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report
@@ -116,6 +117,8 @@ def _inferred(start: Analysed, request: Request, unproved: Attempt | None) -> At
 
 def _is_racy(result: Analysed) -> bool:
     """Return whether more is wrong with a deployment than that a proof is missing."""
+    if any(point.kind == PointKind.FORGOTTEN.value for point in result.report.unguarded):
+        return False  # the fix is a durable table
     return bool(judged(result.inference, False).status)
 
 
