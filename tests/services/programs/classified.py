@@ -184,7 +184,7 @@ def confirm(key: str, order: str) -> str:
 class Shop(Service):
     """free: restock review"""
 
-    stock = counter(item=str, escrow=True)
+    stock = counter(item=str)
     orders = table(order=Key(str), item=Key(str), qty=int, at=float)
     reviews = table(review=Key(str), text=str)
     mailed = table(order=Key(str), receipt=str)
