@@ -811,10 +811,13 @@ class Node:
 def _may_show_changes(request: tuple[Any, ...]) -> bool:
     """Return whether the answer to a request may show changes that are not committed yet.
 
-    That of a repeated question may, because a view may have it already.
+    That of a repeated question may, because a view may have it already.  Ranges commit by
+    themselves when they must.
     """
     match request:
-        case (_, _, "insert" | "confirm", _) | (_, _, "ask", (_, _, False)):
+        case (_, _, "insert" | "confirm" | "range" | "range_changes", _):
+            return False
+        case (_, _, "ask", (_, _, False)):
             return False
     return True
 
