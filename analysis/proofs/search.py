@@ -98,10 +98,10 @@ def shows_a_total(place: Place) -> bool:
     """Return whether a plain column has a count or sum of rows that nothing completes."""
     promised = place.role.seals or place.role.program.assumptions
     return not promised and any(
-        {*_aggregates(rule, "count", "sum", "avg")} & {*map(rule.args.__getitem__, plain)}
-        for plain in [plain_places(place.collection)]
+        rule.args[i] in _aggregates(rule, "count", "sum", "avg")
         for rule in place.rules
         if not all(read.constant for read in place.role.read(rule))
+        for i in plain_places(place.collection)
     )
 
 
