@@ -19,6 +19,8 @@ from tests.programs.decisions import decisions, golden, target, targets
 
 TEXTS = {Finding: "why", Origin: "why", Fix: "text", Refusal: "why"}
 GOLDEN = golden()
+CLUSTERS = [n for n in GOLDEN if n.startswith("programs.") and n.partition(":")[2].islower()]
+"""The names of the shipped clusters."""
 
 
 @pytest.fixture
@@ -32,8 +34,7 @@ def seen(monkeypatch: pytest.MonkeyPatch) -> dict[type, int]:
 
 
 def is_shipped_with_a_plan(name: str) -> bool:
-    is_cluster = name.startswith("programs.") and name.partition(":")[2].islower()
-    return is_cluster and len(GOLDEN[name]) > 1
+    return name in CLUSTERS and len(GOLDEN[name]) > 1
 
 
 @pytest.mark.slow
@@ -49,6 +50,12 @@ def test_a_node_finds_the_plan_of_a_shipped_cluster_without_proofs(name: str) ->
     deployed = deployed_of(target(name))
     proved, inferred = (planned(deployed, "", "sequencer", 1, proved) for proved in (True, False))
     assert proved.deployed.deployment == inferred.deployed.deployment
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [n for n in CLUSTERS if not is_shipped_with_a_plan(n)])
+def test_nor_does_it_insert_anything_into_the_others(name: str) -> None:
+    assert not planned(deployed_of(target(name)), "", "paxos", 1, proved=False).before.status
 
 
 @pytest.mark.campaign
