@@ -108,7 +108,7 @@ EXPLORED = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", sampled(EXPLORED, 25, name=lambda case: f"{case[0]}-{case[1]}"))
+@pytest.mark.parametrize("case", sampled(EXPLORED, 50, name=lambda case: f"{case[0]}-{case[1]}"))
 def test_schedules_that_decide_alike_end_alike(case: tuple[str, int]) -> None:
     """Insert two rows into every input, and explore as many schedules as the bounds allow."""
     name, nodes = case

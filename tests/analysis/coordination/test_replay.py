@@ -35,7 +35,7 @@ def check_runs(target: type[Program] | Cluster, nodes: int, seeds: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sampled((n for n, lines in golden().items() if lines[1:]), 16))
+@pytest.mark.parametrize("name", sampled((n for n, lines in golden().items() if lines[1:]), 32))
 def test_every_program_does_what_it_could_have_done(name: str) -> None:
     check_runs(target(name), nodes=2, seeds=2)
 

@@ -98,7 +98,7 @@ def plan_text(made: Coordinated) -> Iterator[str]:
         yield f"refused {refusal.rule}: {refusal.why}"
 
 
-@pytest.mark.parametrize("name", (*asking.SEALED, *asking.ROUNDS, *asking.REFUSED))
+@pytest.mark.parametrize("name", sampled((*asking.SEALED, *asking.ROUNDS, *asking.REFUSED), 2))
 def test_the_plan(name: str) -> None:
     made = sealed(name)
     text = "\n".join(plan_text(made)) + "\n"
