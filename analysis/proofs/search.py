@@ -98,7 +98,7 @@ def shows_a_total(place: Place) -> bool:
     """Return whether a plain column has a count or sum of rows that nothing completes."""
     promised = place.role.seals or place.role.program.assumptions
     return not promised and any(
-        rule.args[i] in _aggregates(rule, "count", "sum", "avg")
+        rule.args[i] in [*_aggregates(rule, "count", "sum", "avg")]
         for rule in place.rules
         if not all(read.constant for read in place.role.read(rule))
         for i in plain_places(place.collection)
