@@ -18,6 +18,10 @@ if TYPE_CHECKING:
     from bloomish.analysis.coordination.plan import LogKind, Plan
 
 
+class CannotBeCoordinated(BloomishError):
+    """No plan gives a program the coordination that it needs."""
+
+
 def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     """Load a target and insert the coordination that its spec asks for.
 
@@ -62,7 +66,7 @@ def _coordinated(
     found = planned(deployed_of(program, nodes), spec.mechanism, log, spec.shards, proved=not known)
     plan = found.plan
     if not found.runs:
-        raise BloomishError(f"{spec.text} cannot be coordinated: {_reasons(plan)}")
+        raise CannotBeCoordinated(f"{spec.text} cannot be coordinated: {_reasons(plan)}")
     warnings = [
         f"WARNING: {one.role} has one log, not {spec.shards}: {one.why_whole}"
         for one in plan.insertions

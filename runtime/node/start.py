@@ -18,7 +18,7 @@ from pathlib import Path
 from secrets import token_hex
 
 from bloomish import ir
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import NEW_DISK, OFFERS, RUNS, session_of
 from bloomish.runtime.evaluators import make_evaluator
@@ -39,6 +39,7 @@ from bloomish.runtime.node.versions import Version, open_version, version_of
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
+from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
 DESCRIPTORS = 1 << 15
@@ -130,13 +131,21 @@ def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Loaded:
     """Load the program of a node.  `data` is the folder of its store."""
-    declared = roles(load_target(file.spec), tuple(file.nodes))
+    refusal = None
+    try:
+        target = load_target(file.spec)
+    except CannotBeCoordinated as error:  # an earlier release may have found a plan
+        target, refusal = load(file.spec.text), error
+    declared = roles(target, tuple(file.nodes))
     role = declared.of(name)
     newest = version_of(role.program, role.externals)
     try:
-        return dict(declared.rosters), with_kept_plan(newest, file, name, data)
+        version = with_kept_plan(newest, file, name, data)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
+    if refusal is not None and version is newest:
+        raise refusal
+    return dict(declared.rosters), version
 
 
 def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Version, Store | None]:

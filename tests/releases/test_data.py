@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack, ExitStack
 import pytest
 
 from bloomish import BloomishError, join
+from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.targets.load import load
 from tests.releases.record import HERE, RELEASES
 from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS
@@ -82,7 +83,14 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
 @pytest.mark.parametrize(
     ("release", "name", "end"),
     [
-        pytest.param(release, name, end, id=f"{release.name}-{name}-{end}")
+        pytest.param(
+            release,
+            name,
+            end,
+            id=f"{release.name}-{name}-{end}",
+            # A store that was killed has all that a stopped one has, and a journal.
+            marks=[pytest.mark.campaign] * (end == "stopped" and name not in ("tables", "seats")),
+        )
         for release in RELEASES
         for name, scenario in SCENARIOS.items()
         for end in ENDS
@@ -122,3 +130,15 @@ def test_a_store_keeps_coordination_that_is_no_longer_inserted(tmp_path, monkeyp
         scenario = type("Changed", (SCENARIOS["one_desk"],), {"target": f"{changed}:one_desk"})
         with pytest.raises(BloomishError, match="the table order.* is gone"):
             asyncio.run(open_and_write(scenario, folder, **writes))
+
+
+def test_a_store_keeps_coordination_that_is_now_refused(tmp_path, monkeypatch):
+    def refuse(spec):
+        raise CannotBeCoordinated("a log would silence a rule")
+
+    monkeypatch.setattr("bloomish.runtime.node.start.load_target", refuse)
+    folder = unpacked(HERE / "0.2.0", "one_desk-killed", tmp_path)
+    writes = json.loads((folder / "writes.json").read_text())
+    asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))
+    with pytest.raises(CannotBeCoordinated):
+        asyncio.run(open_and_write(SCENARIOS["one_desk"], tmp_path, [], []))
