@@ -157,15 +157,14 @@ def test_what_operators_see_of_a_log() -> None:
         "members": [("c",), ("a",), ("b",)],
         "detector.suspect": [("c",), ("gone",)],
         "detector.leader": [("a",)],
-        "leading": [("ballot",)],
-        "established": [("ballot",)],
+        "ready": [("ballot",)],
         "running": [(0, "v1")],
         "newest": [(0, "v3")],
         "demanded": [("v2",)],
     }
     led = LogState("", 9, 3, "a", True, ("a", "b", "c"), True, ("c",), "v1", "v3", "v2")
     assert list(log_states(program, evaluator)) == [led]
-    held |= {"heard": [("a", 7)], "established": [("older",)]}
+    held |= {"heard": [("a", 7)], "ready": []}
     assert list(log_states(program, evaluator)) == [replace(led, behind=0, leads=False)]
 
 

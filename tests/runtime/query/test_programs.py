@@ -205,7 +205,9 @@ def test_mistakes_are_explained(command, at, arguments, error):
 
 def test_a_store_stays_as_it_is_and_lacks_what_is_not_durable(command, stopped):
     def files():
-        return {file.name: file.read_bytes() for file in stopped[1].parent.iterdir()}
+        """Leave out what SQLite makes for any reader: an index of its log, and an empty log."""
+        found = {file.name: file.read_bytes() for file in stopped[1].parent.iterdir()}
+        return {name: data for name, data in found.items() if data and name[-4:] != "-shm"}
 
     before = files()
     assert "not durable" in command("query", *stopped, "recent")[1]
