@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -355,10 +356,11 @@ def test_the_file_says_what_it_is_of(tmp_path: Path) -> None:
 
 
 def test_a_model_that_there_is_not_is_named_with_the_file(tmp_path: Path) -> None:
+    deep = sys.getrecursionlimit() - 10
     said = {
         '{"type": "history", "model": "queue"}\n': ":1: no model 'queue'; there are register, once",
         '{"type": "history", "model": "counter", "initial": "x"}\n': 'counter cannot start as "x"',
-        f'{{"process": 1, "type": "invoke", "f": "write", "value": {"[" * 990 + "]" * 990}}}\n': (
+        f'{{"process": 1, "type": "invoke", "f": "write", "value": {"[" * deep + "]" * deep}}}\n': (
             "nested too deep"
         ),
     }

@@ -1,6 +1,18 @@
 """A program that applies one entry of a log per tick, so that each tick wants the next one."""
 
-from bloomish import Cluster, Key, Max, Program, _, input, output, scratch, table, variables
+from bloomish import (
+    Cluster,
+    Key,
+    Max,
+    Program,
+    _,
+    input,
+    output,
+    protocol,
+    scratch,
+    table,
+    variables,
+)
 
 # fmt: off
 slot, what = variables("slot what")
@@ -13,7 +25,8 @@ class Applying(Program):
     state = table(key=Key(str), slot=int, durable=True)
     now = scratch(slot=int, what=str)
     current = output(slot=int)
-    divided = table(by=int)  # a view that fails would only be suspended
+    divided = table(by=int)
+    protocol(by="the log")  # any other rule that fails would only be suspended
 
     applied <= [(1,)]
     log <= append

@@ -91,13 +91,14 @@ async def test_a_node_that_is_told_to_stop_does_not_start_another_version() -> N
 
 
 FAILS = """
-from bloomish import Program, table, variables
+from bloomish import Program, protocol, table, variables
 
 number = variables("number")
 
 class Fails(Program):
     numbers = table(number=int)
     shares = table(number=int)
+    protocol(by="nothing")  # any other rule that fails would only be suspended
 
     numbers <= [(0,)]
     shares(1 // number) <= numbers(number)
