@@ -82,9 +82,9 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
     clients.request(client, (7, 1, "decided", ()))
     node.insert("say", [("later",)])
     for first in range(0, 5 * WINDOW, 100):
-        clients.after_ticks([], [])
+        clients.after_ticks([], [])()
         assert not client.send.called, f"{first} of {5 * WINDOW} commands are in the log"
         accept(node, first, first + 100)
-    clients.after_ticks([], [])
+    clients.after_ticks([], [])()
     assert client.send.called and max(read) <= 1
     assert node.contents("order.outstanding") == [(5 * WINDOW, 0, "later")]
