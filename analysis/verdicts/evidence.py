@@ -6,6 +6,7 @@ questions to the solver.  It never makes a verdict green.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
@@ -52,7 +53,10 @@ class Evidence:
 
     def id(self, place: Place) -> str:
         """Return the collection of the system that a place stands for."""
-        return self.system.id(place.role.name, place.name.rstrip("~").partition("@")[0])
+        # `@async` ends a channel of Dedalus.  The prover has added all other suffixes.
+        return self.system.id(
+            place.role.name, re.sub(r"@(?!async\b).*", "", place.name.rstrip("~"))
+        )
 
     def judge(self, id: str, proposed: Word) -> Judgement:
         """Return the word for a collection."""
