@@ -97,10 +97,10 @@ def node_of(session: Address) -> Address:
 
 
 @function
-def oldest_kept(sessions: Any) -> str:
-    """Return the least session that stays, given those of a node in order; "" if all stay."""
+def oldest_kept(sessions: Any) -> list[str]:
+    """Return the least session that stays, given those of a node in order; none if all stay."""
     dated = [session for session in sessions if DATED in session]
-    return str(dated[-SESSIONS]) if len(dated) >= SESSIONS else ""
+    return [dated[-SESSIONS]] if len(dated) >= SESSIONS else []
 
 
 class Ordering(Program):
@@ -224,9 +224,7 @@ class Remembering(Program):
 
     remembered(session) <= lows(session, _)
     of_node(node_of(session), collect(session)) <= remembered(session)
-    horizon(node, least) <= (
-        of_node(node, sessions) & (least == oldest_kept(sessions)) & (least != "")
-    )
+    horizon(node, least) <= of_node(node, sessions) & each(least, oldest_kept(sessions))
     ended(session) <= remembered(session) & horizon(node_of(session), least) & (session < least)
     stranger(session) <= speaking(session) & notin(remembered(session))
     expired(session) <= stranger(session) & horizon(node_of(session), least) & (session < least)
