@@ -252,6 +252,14 @@ async def _add(file: ClusterFile, log: _Log, name: str, replaces: bool) -> None:
         await _wait(waits_for)
 
 
+async def _may_spend_old_rights(node: RemoteNode) -> bool:
+    """Return whether a replica of a service with escrow has not drained."""
+    escrowed, *signs = (f"{SERVING}.{name}" for name in ("escrowed", "early_allowed", "ahead"))
+    if escrowed not in node.collections or not await node.contents(escrowed):
+        return False
+    return any([await node.contents(sign) for sign in signs])
+
+
 async def _check_newcomer(file: ClusterFile, log: _Log, name: str, members: set[str]) -> None:
     """Refuse a node that would be a member without ever voting."""
     async with connect(name, cluster=file.path) as node:  # anew: by now it knows its identity
@@ -259,6 +267,11 @@ async def _check_newcomer(file: ClusterFile, log: _Log, name: str, members: set[
             raise BloomishError(
                 f"{name} has a disk of another cluster, from before or after a restore\n"
                 "  help: stop the old cluster, and start this node with an empty disk"
+            )
+        if await _may_spend_old_rights(node):
+            raise BloomishError(
+                f"{name} was removed by force, and may spend escrow rights that others have now\n"
+                "  help: start it with an empty disk"
             )
     for member in sorted(members):
         why = ""

@@ -1,6 +1,7 @@
 """Replicas spend their rights without the log, and never more than there is."""
 
 import asyncio
+from contextlib import AsyncExitStack
 from functools import cache
 
 import pytest
@@ -23,6 +24,7 @@ from bloomish import (
 from bloomish.analysis.report.service import text
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import plan_of
+from bloomish.cli.main import run as command
 from bloomish.cli.status import status
 from bloomish.runtime.simulation.explain.explain import explain
 from bloomish.runtime.simulation.random.testing import SimulatedRun
@@ -193,28 +195,37 @@ def test_the_rights_of_a_removed_replica_return():
 
 
 @pytest.mark.slow
-def test_status_names_the_holder(tmp_path):
+def test_a_dead_holder_is_named_and_cannot_return_after_its_removal(tmp_path, capsys):
     file = tmp_path / "cluster.toml"
     nodes = "".join(f'shop-{n} = "127.0.0.1:{port}"\n' for n, port in enumerate(free_ports(3)))
     file.write_text(f'program = "bloomish.programs.services.shop"\n[nodes]\n{nodes}')
 
-    async def main(first, second, third):
-        await third.ask("restock", "tea", 601, timeout=60)
-        await third.ask("buy", "ada", {"tea": 1}, timeout=60)
-        await third.close()
-        await first.ask("buy", "bo", {"tea": 500}, timeout=60)
-        with pytest.raises(NodeUnavailable):
-            await second.ask("buy", "cy", {"tea": 1}, timeout=2)
-        shown = await asyncio.to_thread(CliRunner().invoke, status, ["--cluster", str(file)])
-        assert 'rights: shop-2 holds 100 of stock("tea")' in shown.output
-        assert "nobody can spend 100 of stock until shop-2 is back" in shown.output
+    async def members(*arguments):
+        return await asyncio.to_thread(command, ["members", *arguments, "--cluster", str(file)])
 
-    async def running():
-        opening = [join(file, name=f"shop-{n}", data=tmp_path) for n in range(3)]
-        replicas = await asyncio.gather(*opening)
-        try:
-            await main(*replicas)
-        finally:
-            await asyncio.gather(*(one.close() for one in replicas))
+    async def started(stack, *numbers):
+        opening = (join(file, name=f"shop-{n}", data=tmp_path) for n in numbers)
+        return await asyncio.gather(*map(stack.enter_async_context, opening))
 
-    asyncio.run(running())
+    async def main():
+        async with AsyncExitStack() as stack:
+            first, second, third = await started(stack, 0, 1, 2)
+            await third.ask("restock", "tea", 601, timeout=60)
+            await third.ask("buy", "ada", {"tea": 1}, timeout=60)
+            await asyncio.gather(first.close(), second.close())
+            await third.ask("buy", "di", {"tea": 100})  # only its disk has this call
+        async with AsyncExitStack() as stack:
+            first, second = await started(stack, 0, 1)
+            await first.ask("buy", "bo", {"tea": 500}, timeout=60)
+            with pytest.raises(NodeUnavailable):
+                await second.ask("buy", "cy", {"tea": 1}, timeout=2)
+            shown = await asyncio.to_thread(CliRunner().invoke, status, ["--cluster", str(file)])
+            assert 'rights: shop-2 holds 100 of stock("tea")' in shown.output
+            assert "nobody can spend 100 of stock until shop-2 is back" in shown.output
+            assert await members("remove", "shop-2", "--force") == 0
+            await second.ask("buy", "cy", {"tea": 100}, timeout=60)
+            await started(stack, 2)
+            assert await members("add", "shop-2") == 2
+            assert "may spend escrow rights" in capsys.readouterr().err
+
+    asyncio.run(main())
