@@ -41,6 +41,7 @@ class Page:
         assert role.program.service is not None and role.program.service.source is not None
         self._cluster, self._role = cluster, role
         self._service = Written(role.program.service.source)
+        self._following: set[asyncio.Task[None]] = set()
         self._decisions = plan_of(Compiled(self._service.program, role.externals)).decisions
 
     def reply(
@@ -82,6 +83,11 @@ class Page:
         """Yield the tables of a replica whenever they have changed."""
         changes: asyncio.Queue[bytes] = asyncio.Queue(1)
         tasks = [asyncio.create_task(self._follow(name, changes)) for name in self._role.nodes]
+        # A server may drop this generator without closing it.  Its tasks must outlive it, or the
+        # garbage collector ends them before they can close their connections.
+        self._following.update(tasks)
+        for task in tasks:
+            task.add_done_callback(self._following.discard)
         try:
             while True:
                 yield await changes.get()
