@@ -250,6 +250,56 @@ class Kiosk(Scenario):
         return set(stock.values())
 
 
+class Wallets(Scenario):
+    """A partitioned service.  When it is killed, some commits hold locks."""
+
+    target = str(PROGRAMS / "wallets.py")
+    since = "0.3.0"
+    nodes = ("wallets1-1", "wallets0-1", "wallets1-0", "wallets0-0")
+
+    async def write(self, n):
+        await self.at["wallets0-0"].ask("transfer", "ada", ("eve", "bob")[n % 2], n, timeout=60)
+
+    async def found(self):
+        async def rows(table):
+            return [*await self.agreed("wallets0", table), *await self.agreed("wallets1", table)]
+
+        balance, received = dict(await rows("balance")), await rows("received")
+        assert sum(balance.values()) == 0, "half of a transfer is missing"
+        assert -balance["ada"] == sum(n for _, n in received)
+        return {n for _, n in received}
+
+
+class TimedState(Scenario):
+    """What `join` keeps for later: deadlines, delays and limits.  Also JSON values and deletions."""
+
+    target = "bloomish.programs.state"
+    coordinate = True
+    since = "0.3.0"
+    nodes = ("replica-2", "replica-1", "replica-0")
+    CENTURY = 100 * 365 * 86400
+
+    async def write(self, n):
+        state = self.at["replica-0"]
+        await state.set("set").add(n)
+        await state.set("set").remove(n)
+        await state.map("brief").put(n, "gone", ttl=0.1)
+        await state.queue(f"later {n}").put(n, delay=self.CENTURY)
+        assert await state.limiter("once", 1, per=self.CENTURY).allow(n)
+        await state.map("map").put(n, {"numbers": [n]}, ttl=self.CENTURY)
+
+    async def found(self):
+        entries = await self.at["replica-0"].map("map").items()
+        for state in self.at.values():
+            assert await state.map("map").items() == {n: {"numbers": [n]} for n in entries}
+            assert not await state.map("brief").items()
+            assert not await state.set("set").items() & entries.keys()
+        for n in entries:
+            assert (await state.queue(f"later {n}").counts()).delayed == 1
+            assert not await state.limiter("once", 1, per=self.CENTURY).allow(n)
+        return set(entries)
+
+
 SCENARIOS = {
     "tables": Tables,
     "seats": Seats,
@@ -259,5 +309,7 @@ SCENARIOS = {
     "key_values": KeyValues,
     "shared_state": SharedState,
     "kiosk": Kiosk,
+    "wallets": Wallets,
+    "timed_state": TimedState,
 }
 ENDS = ("stopped", "killed")
