@@ -36,6 +36,7 @@ def durable(program: type[Program]) -> ir.Program:
         (cases.AlwaysNow, "got", FLAGGED),
         (cases.DeletionRaces, "gone", FLAGGED),
         (cases.FirstValue, "reg", FLAGGED),
+        (cases.FirstValue, "have", "convergent"),
     ],
 )
 def test_only_what_all_nodes_are_told_may_depend_on_the_order(
@@ -74,6 +75,7 @@ SYSTEMS = {
     systems.Deltas: "shown",
     systems.OneWire: "removed",
     systems.PairOfSets: "removed",
+    systems.Text: "visible",
     systems.Siblings: "current",
     systems.SiblingsInALattice: "register",
     systems.Gossip: "known",
@@ -85,7 +87,7 @@ SYSTEMS = {
 
 
 @pytest.mark.slow
-@pytest.mark.sample("ObservedRemove", "Siblings", "GossipByChance", "Pull", "LastWriter")
+@pytest.mark.sample("ObservedRemove", "Text", "Siblings", "GossipByChance", "Pull", "LastWriter")
 @pytest.mark.parametrize("program", SYSTEMS, ids=lambda program: program.__name__)
 def test_replicated_data_types_converge(program: type[Program]) -> None:
     report = check(program, replicas=3)
@@ -95,7 +97,7 @@ def test_replicated_data_types_converge(program: type[Program]) -> None:
 
 
 def test_a_key_that_only_a_counter_makes_unique_is_not_proved() -> None:
-    verdict = check(systems.Text, replicas=3, explore=False).verdict("visible")
+    verdict = check(cases.Numbered, replicas=3, explore=False).verdict("rows")
     assert (verdict.word, verdict.evidence) == (FLAGGED, "not proved")
 
 

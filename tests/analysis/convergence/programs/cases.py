@@ -1,7 +1,7 @@
 """Small programs on the border between replicas that agree and replicas that do not."""
 
 from bloomish import Address, Key, Program, _, argmin, channel, here, input, notin, now, random
-from bloomish import roster, scratch, table, variables
+from bloomish import Max, min_, roster, scratch, table, variables
 
 to, v, who, x = variables("to v who x")
 
@@ -107,7 +107,21 @@ class FirstValue(Start):
 
     reg = table(k=Key(int), x=int)
 
-    reg(0, x) <+ Start.have(x) & notin(reg(0, _))
+    reg(0, min_(x)) <+ Start.have(x) & notin(reg(0, _))
+
+
+class Numbered(Start):
+    """Each node numbers its rows with a counter, and declares that number a key."""
+
+    rows = table(id=Key(int), by=Key(Address), x=int, durable=True)
+    tell = channel(to=Address, id=int, by=Address, x=int)
+    last = scratch(id=Max(int))
+
+    last(0) <= Start.peers(_)
+    last(v) <= rows(v, _, _)
+    rows(v + 1, here, x) <+ Start.put(x) & last(v)
+    tell(to, v, who, x) <~ rows(v, who, x) & Start.peers(to)
+    rows(v, who, x) <= tell(_, v, who, x)
 
 
 class OnlyForMe(Start):

@@ -2,7 +2,7 @@
 
 from bloomish import Address, Key, LWWRegister, Max, MVRegister, Program, SetUnion, VectorClock, _
 from bloomish import argmin, channel, count, each, here, input, max_, notin, now, periodic, random
-from bloomish import roster, scratch, sum_, table, tick_number, variables
+from bloomish import index, roster, scratch, sum_, table, tick_number, variables
 
 after, at, c, i, k, n, peer, s, t, tag, text, to, v, who, x = variables(
     "after at c i k n peer s t tag text to v who x"
@@ -115,16 +115,18 @@ class Text(Program):
     editors = roster("editor")
     type_ = input(text=str, after=int)
     erase = input(id=int)
-    letters = table(id=Key(int), by=Key(Address), text=str, after=int, durable=True)
+    letters = table(id=int, by=Address, text=str, after=int, durable=True)
     erased = table(id=int, by=Address, durable=True)
     edits = channel(to=Address, id=int, by=Address, text=str, after=int)
     erasures = channel(to=Address, id=int, by=Address)
     last = scratch(id=Max(int))
+    typed = scratch(rank=int, text=str, after=int)
     visible = scratch(id=int, by=Address, text=str, after=int)
 
     last(0) <= editors(_)
     last(max_(i)) <= letters(i, _, _, _)
-    letters(i + 1, here, text, after) <+ type_(text, after) & last(i)
+    typed(index((after, text)), text, after) <= type_(text, after)
+    letters(i + 1 + n, here, text, after) <+ typed(n, text, after) & last(i)
     erased(i, who) <+ erase(i) & letters(i, who, _, _)
     edits(to, i, who, text, after) <~ beat(_) & letters(i, who, text, after) & editors(to)
     erasures(to, i, who) <~ beat(_) & erased(i, who) & editors(to)
