@@ -1,6 +1,6 @@
 """Heartbeats and timeouts: an eventually perfect failure detector, and a leader.
 
-**This is the only program here that uses time**, as beats of a local timer. Silence proves nothing:
+It knows time only as the beats of a local timer, and never reads a clock. Silence proves nothing:
 a suspected node may be slow, paused or cut off. So a suspicion is only a hint. Protocols that embed
 this program ask it when to retry, and who should. They stay safe even if every suspicion is wrong.
 

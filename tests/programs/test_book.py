@@ -22,9 +22,10 @@ from bloomish.runtime.simulation.story.play import play
 from tests.pages import blocks, matches
 
 SYSTEMS = systems()
+STORIES = sorted(Path(__file__).with_name("stories").glob("*/*.txt"))
 LINES = 68
 """The most lines of code of a system, without imports."""
-LONGER = {"raft": 130, "zab": 95}
+LONGER = {"raft": 130, "zab": 98, "three_phase_commit": 78}
 SYNCHRONOUS = {"three_phase_commit"}
 """The systems that take a node which pauses for dead."""
 OF_THE_STORE = {"catching_up", "membership_change"}
@@ -103,6 +104,14 @@ def test_the_broken_program_violates_the_claim(system: System) -> None:
         for failure in play(replace(story, steps=steps), cluster).failures
     )
     assert system.module("broken").BREAKS in failures
+
+
+@pytest.mark.parametrize("path", STORIES, ids=lambda path: f"{path.parent.name}-{path.stem}")
+def test_a_story_that_once_went_wrong_goes_as_told(path: Path) -> None:
+    system = replace(find_system(path.parent.name), story=path)
+    cluster = cluster_of(system.target())
+    (story,) = system.stories(cluster)
+    assert not play(story, cluster).failures
 
 
 def test_the_systems_stand_in_the_order_in_which_they_are_taught() -> None:

@@ -46,6 +46,11 @@ class Lock(Messages):
     )
     waiting(client) <- beat(_) & notin(held(_)) & first(client)
 
+    # After a restart, the beats count from 1 again.  So the lease of the holder begins again, too.
+    lease(1, client, token, now_ + LEASE) <+- (
+        clock(now_) & lease(1, client, token, until) & (until > now_ + LEASE)
+    )
+
 
 class File(Messages):
     protocol(by="tokens only grow")

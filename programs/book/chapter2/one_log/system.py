@@ -7,8 +7,8 @@ Source: Schneider, "Implementing Fault-Tolerant Services Using the State Machine
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Cluster, _, argmin, converged, count, here, input, max_, min_, notin, now, output,
-    scratch, size, variables,
+    Address, Cluster, _, argmin, converged, count, ghost, here, input, max_, min_, notin, now,
+    output, scratch, size, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 
@@ -55,7 +55,13 @@ class Member(Zab):
     )
     aborts(name) <= lost_patience(name, _) & notin(commits(name))
 
-    converged(leads, holds, aborts)
+    # The claim: all nodes draw the same conclusions.
+    outcomes = scratch(name=str, commit=bool)
+    ghost(outcomes)
+    converged(leads, holds, outcomes)
+
+    outcomes(name, True) <= commits(name)
+    outcomes(name, False) <= aborts(name)
 
 
 cluster = Cluster(node=Member * 3)

@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "wrong_length"
 DIFFERENCE = """
-- clock(1, max_(beats * 0.1)) <+- beat(beats)     # after a pause, several beats share a tick
-+ clock(1, now()) <+- beat(_)
+- clock(1, beats * 0.1) <= beat(beats)
++ clock(1, now()) <= beat(_)
 """
 cluster = changed(__file__, DIFFERENCE)

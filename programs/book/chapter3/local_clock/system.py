@@ -4,8 +4,7 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 3.
 """
 
 from bloomish import (
-    Cluster, Key, Max, Program, ghost, input, invariant, max_, notin, output, periodic, table,
-    variables,
+    Cluster, Key, Max, Program, ghost, input, invariant, notin, output, periodic, table, variables,
 )
 
 beats, began, time, user = variables("beats began time user")
@@ -14,12 +13,12 @@ beats, began, time, user = variables("beats began time user")
 class Server(Program):
     login = input(user=str)
     beat = periodic(0.1)
-    clock = table(one=Key(int), time=float)
+    clock = table(one=Key(int), time=Max(float))
     sessions = table(user=Key(str), began=float)
     online = output(user=str)
 
     clock <= [(1, 0.0)]
-    clock(1, max_(beats * 0.1)) <+- beat(beats)     # after a pause, several beats share a tick
+    clock(1, beats * 0.1) <= beat(beats)
     sessions(user, time) <+- login(user) & clock(1, time)
     online(user) <= sessions(user, began) & clock(1, time) & (time - began < 1.0)
 
@@ -30,7 +29,7 @@ class Server(Program):
     ghost(age, logins, wrong_length)
 
     age <= [(0,)]
-    age(beats) <+ beat(beats)
+    age(beats) <= beat(beats)
     logins(user, beats) <+- login(user) & age(beats)
     wrong_length(user) <= (
         logins(user, began) & age(beats) & (beats < began + 9) & notin(online(user))

@@ -25,8 +25,9 @@ class Client(Messages):
 
 
 class Sequencer(Messages):
+    protocol(by="one node numbers all messages")
     replicas = roster("replica")
-    next = table(number=Max(int))
+    next = table(number=Max(int), durable=True)
     ranked = scratch(rank=int, text=str)
 
     next <= [(0,)]

@@ -57,7 +57,7 @@ class Node(Messages):
 class Observer(Messages):
     """Compares the stamps of all events."""
 
-    events = table(event=Key(str), stamp=VectorClock)
+    events = table(event=Key(str), stamp=VectorClock, durable=True)
     before = output(first=str, second=str)
     unrelated = output(one=str, other=str)
 

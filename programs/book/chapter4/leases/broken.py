@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "stale_read"
 DIFFERENCE = """
-- written(max_(value)) <= beat(_) & waiting(value) & notin(lent(_))
-+ written(max_(value)) <= beat(_) & waiting(value)
+- written(argmin(value, by=asked)) <= beat(_) & waiting(value, asked) & notin(lent(_))
++ written(argmin(value, by=asked)) <= beat(_) & waiting(value, asked)
 """
 cluster = changed(__file__, DIFFERENCE)

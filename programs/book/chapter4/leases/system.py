@@ -5,8 +5,8 @@ Consistency" (SOSP 1989).
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, argmax, channel, ghost, here, input, invariant, max_, notin,
-    now, output, periodic, protocol, roster, scratch, table, use, variables,
+    Address, Cluster, Key, Max, Program, _, argmax, argmin, channel, ghost, here, input, invariant,
+    max_, notin, now, output, periodic, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.programs.book.lib.fresh import Fresh
 
@@ -28,23 +28,23 @@ class Server(Messages):
     beat = periodic(0.05)
     write = input(value=str)
     current = table(one=Key(int), version=int, value=str, durable=True)
-    waiting = table(value=str)
+    waiting = table(value=Key(str), asked=Max(float))
     leases = table(cache=Key(Address), until=float, durable=True)
     lent = scratch(cache=Address)
     written = output(value=str)
 
     current <= [(1, 0, "old")]
-    waiting <= write
+    waiting(value, now()) <= write(value)
 
     # While a write waits, there are no new leases.  It waits until the others have run out.
     Messages.lend(cache, n, value, asked + LEASE) <~ (
-        Messages.ask(_, cache, asked) & current(1, n, value) & notin(waiting(_))
+        Messages.ask(_, cache, asked) & current(1, n, value) & notin(waiting(_, _))
     )
-    leases(cache, now() + LEASE) <+- Messages.ask(_, cache, _) & notin(waiting(_))
+    leases(cache, now() + LEASE) <+- Messages.ask(_, cache, _) & notin(waiting(_, _))
     lent(cache) <= leases(cache, until) & (now() <= until)
-    written(max_(value)) <= beat(_) & waiting(value) & notin(lent(_))
+    written(argmin(value, by=asked)) <= beat(_) & waiting(value, asked) & notin(lent(_))
     current(1, n + 1, value) <+- written(value) & current(1, n, _)
-    waiting(value) <- written(value)
+    waiting(value, asked) <- written(value) & waiting(value, asked)
 
     Messages.fresh.finished(n) <= current(1, n, _)
 

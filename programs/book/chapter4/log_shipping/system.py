@@ -39,8 +39,8 @@ class Backup(Messages):
     protocol(by="the numbers of the primary")
 
     waiting = table(n=Key(int), text=str)
-    next = table(one=Key(int), n=int)
-    log = table(n=Key(int), text=str)
+    next = table(one=Key(int), n=int, durable=True)
+    log = table(n=Key(int), text=str, durable=True)
     hole = invariant(n=int)
 
     next <= [(1, 1)]

@@ -82,7 +82,7 @@ class Node(Audit):
     votes(n, {voter}) <= vote(_, n, voter)
     leads(n) <= votes(n, voters) & (size(voters) > size(members) / 2)
 
-    # The leader appends what users want, and repeats each entry until it is confirmed.
+    # The leader appends what users want, and repeats its entries as long as it leads.
     propose = input(text=str)
     wish = channel(to=Address, text=str)
     wishes = table(text=str, durable=True)

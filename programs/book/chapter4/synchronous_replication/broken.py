@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "write_lost"
 DIFFERENCE = """
--     writes(client, number, _) & copies(number, backups) & (size(backups) == size(members))
-+     writes(client, number, _)
+      writes(client, number, value)
+-     & copies(number, value, backups) & (size(backups) == size(members))
 """
 cluster = changed(__file__, DIFFERENCE)

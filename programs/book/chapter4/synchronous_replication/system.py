@@ -18,22 +18,23 @@ class Store(Program):
 
     write = channel(to=Address, client=Address, number=int, value=str)
     copy = channel(to=Address, primary=Address, number=int, value=str)
-    copied = channel(to=Address, backup=Address, number=int)
-    written = channel(to=Address, number=int)
-    inspect = channel(to=Address, number=int)
+    copied = channel(to=Address, backup=Address, number=int, value=str)
+    written = channel(to=Address, number=int, value=str)
+    inspect = channel(to=Address, number=int, value=str)
     ghost(inspect)
 
 
 class Primary(Store):
     members = roster("backup")
     writes = table(client=Address, number=int, value=str, durable=True)
-    copies = table(number=Key(int), backups=SetUnion(Address))
+    copies = table(number=Key(int), value=Key(str), backups=SetUnion(Address))
 
     writes(client, number, value) <= Store.write(_, client, number, value)
     Store.copy(backup, here, number, value) <~ writes(_, number, value) & members(backup)
-    copies(number, {backup}) <= Store.copied(_, backup, number)
-    Store.written(client, number) <~ (
-        writes(client, number, _) & copies(number, backups) & (size(backups) == size(members))
+    copies(number, value, {backup}) <= Store.copied(_, backup, number, value)
+    Store.written(client, number, value) <~ (
+        writes(client, number, value)
+        & copies(number, value, backups) & (size(backups) == size(members))
     )
 
 
@@ -41,13 +42,13 @@ class Backup(Store):
     store = table(number=int, value=str, durable=True)
 
     store(number, value) <= Store.copy(_, _, number, value)
-    Store.copied(server, here, number) <~ Store.copy(_, server, number, _)
+    Store.copied(server, here, number, value) <~ Store.copy(_, server, number, value)
 
     # The claim: whoever was told that a write is done finds it at every backup.
     write_lost = invariant(number=int)
     ghost(write_lost)
 
-    write_lost(number) <= Store.inspect(_, number) & notin(store(number, _))
+    write_lost(number) <= Store.inspect(_, number, value) & notin(store(number, value))
 
 
 class Client(Store):
@@ -57,8 +58,8 @@ class Client(Store):
     done = table(number=int)
 
     Store.write(server, here, number, value) <~ put(number, value) & primaries(server)
-    done(number) <= Store.written(_, number)
-    Store.inspect(backup, number) <~ Store.written(_, number) & members(backup)
+    done(number) <= Store.written(_, number, _)
+    Store.inspect(backup, number, value) <~ Store.written(_, number, value) & members(backup)
 
 
 cluster = Cluster(primary=Primary, backup=Backup * 2, client=Client)

@@ -4,8 +4,6 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "post"
 DIFFERENCE = """
-- done(tx, False) <+ (
--     voted(tx, node) & Messages.detector.suspect(node) & notin(knows(tx)) & notin(done(tx, _))
-- )
+- done(tx, verdict) <+ says(tx, _, verdict) & notin(awaited(tx)) & notin(done(tx, _))
 """
 cluster = changed(__file__, DIFFERENCE)

@@ -9,7 +9,7 @@ from bloomish import (
 )
 from bloomish.programs.failure_detector import FailureDetector
 
-node, nodes, tx = variables("node nodes tx")
+node, nodes, other, tx, verdict = variables("node nodes other tx verdict")
 
 
 class Messages(Program):
@@ -20,7 +20,7 @@ class Messages(Program):
     detector = use(FailureDetector)
     detector.told(node) <= coordinators(node)
     detector.told(node) <= participants(node)
-    detector.watched(node) <= coordinators(node)
+    detector.watched(node) <= detector.told(node)
 
     ask = channel(to=Address, tx=str, coordinator=Address)
     yes = channel(to=Address, tx=str, node=Address)
@@ -41,7 +41,6 @@ class Coordinator(Messages):
     awaited = scratch(tx=str)
     finished = table(tx=str, node=Address)  # the coordinator need not tell these nodes any more
 
-    Messages.detector.watched(node) <= Messages.participants(node)
     begun <= begin
     Messages.ask(node, tx, here) <~ begin(tx) & Messages.participants(node)
     voters(tx, {node}) <= Messages.yes(_, tx, node) & notin(aborted(tx))
@@ -76,13 +75,24 @@ class Participant(Messages):
     done(tx, False) <+ Messages.abort(_, tx) & notin(done(tx, _))
     Messages.committed(node, tx, here) <~ Messages.commit(_, tx, node)
 
-    # If the coordinator is dead, what the participant knows decides.
-    done(tx, True) <+ (
-        knows(tx) & voted(tx, node) & Messages.detector.suspect(node) & notin(done(tx, _))
+    # If the coordinator is dead, the participants tell each other whether they know that all have
+    # voted yes.  They finish when all that live say the same.
+    says = scratch(tx=str, coordinator=Address, knows=bool)
+    tell = channel(to=Address, tx=str, coordinator=Address, node=Address, knows=bool)
+    said = table(tx=str, node=Address, knows=bool)
+    awaited = scratch(tx=str)
+
+    says(tx, node, True) <= voted(tx, node) & Messages.detector.suspect(node) & knows(tx)
+    says(tx, node, False) <= voted(tx, node) & Messages.detector.suspect(node) & notin(knows(tx))
+    tell(other, tx, node, here, verdict) <~ says(tx, node, verdict) & Messages.participants(other)
+    voted(tx, node) <= tell(_, tx, node, _, _)
+    said(tx, node, verdict) <= tell(_, tx, _, node, verdict)
+    knows(tx) <= said(tx, _, True) & notin(done(tx, False))
+    awaited(tx) <= (
+        says(tx, _, verdict) & Messages.participants(node)
+        & notin(said(tx, node, verdict)) & notin(Messages.detector.suspect(node))
     )
-    done(tx, False) <+ (
-        voted(tx, node) & Messages.detector.suspect(node) & notin(knows(tx)) & notin(done(tx, _))
-    )
+    done(tx, verdict) <+ says(tx, _, verdict) & notin(awaited(tx)) & notin(done(tx, _))
     outcome <= done
 
     # The claim: all participants reach the same outcome, and none waits for ever.

@@ -6,8 +6,8 @@ Source: Junqueira, Reed, Serafini, "Zab: High-Performance Broadcast for Primary-
 
 from bloomish import (
     Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, converged, count, each, either,
-    field, function, here, index, input, not_, notin, protocol, roster, scratch, size, table, use,
-    variables,
+    field, function, greatest, here, index, input, max_, not_, notin, protocol, roster, scratch,
+    size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
@@ -50,16 +50,19 @@ class Zab(Program):
     invite = channel(to=Address, epoch=int, leader=Address)
     join = channel(to=Address, epoch=int, node=Address, history=(int, Any))
     epoch = table(number=Max(int))
+    used = table(number=Max(int), durable=True)     # after a restart, it needs a new epoch
     joined = table(epoch=Key(int), nodes=SetUnion(Address), best=Max((int, Any)))
     follow(leader, here, e, old) <~ (
         detector.beat(_) & detector.leader(leader) & promise(1, e, old)
     )
     epoch <= [(0,)]
-    epoch(e + 1) <+ (
-        follow(_, _, e, leader) & epoch(mine) & (e >= mine) & either(e > mine, leader != here)
+    used <= epoch
+    epoch(greatest(e, old) + 1) <+ (
+        follow(_, _, e, leader) & epoch(mine) & used(old)
+        & (e >= mine) & either(e > mine, leader != here)
     )
     invite(node, mine, here) <~ follow(_, node, e, _) & epoch(mine) & (e < mine)
-    promise(1, e, leader) <+- (
+    promise(1, max_(e), leader) <+- (
         invite(_, e, leader) & detector.leader(leader) & promise(1, old, _) & (e > old)
     )
     join(leader, e, here, (of, changes)) <~ (

@@ -20,7 +20,7 @@ class Messages(Program):
 class Airline(Messages):
     agents = roster("agent")
     publish = input(flights=SetUnion((str, str)))
-    published = table(flights=SetUnion((str, str)))
+    published = table(flights=SetUnion((str, str)), durable=True)
 
     published <= publish
     Messages.timetable(agent, here, flights) <~ published(flights) & agents(agent)

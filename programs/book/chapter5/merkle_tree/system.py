@@ -55,7 +55,7 @@ class Replica(Program):
         & (key >= start) & (key < start + size)
     )
     compare(node, here, size, start, b"") <~ (     # this replica has no key in that range
-        compare(_, node, size, start, _) & notin(digests(size, start, _))
+        compare(_, node, size, start, theirs) & notin(digests(size, start, _)) & (theirs != b"")
     )
     send(node, key, version) <~ differs(node, 1, key) & store(key, version)
 

@@ -23,7 +23,7 @@ class Messages(Program):
 
 class Replica(Messages):
     replicas = roster("replica")
-    pages = table(one=Key(int), page=Lex(Max(int), Max(str)))
+    pages = table(one=Key(int), page=Lex(Max(int), Max(str)), durable=True)
     questions = table(client=Address, number=int)
 
     pages <= [(1, (0, ""))]

@@ -28,7 +28,7 @@ class Replica(Messages):
 
     replicas = roster("replica")
     hand_back = channel(to=Address, page=Max((int, str)))
-    pages = table(home=Key(Address), page=Max((int, str)))
+    pages = table(home=Key(Address), page=Max((int, str)), durable=True)
 
     pages(home, (0, "")) <= replicas(home)
     pages(home, (version, text)) <= Messages.write(_, _, home, version, text)
@@ -46,19 +46,19 @@ class Client(Messages):
     homes = const(home=Address, stand_in=Address)
     homes <= [("replica-0", "replica-2"), ("replica-1", "replica-3")]
     clock = periodic(0.2)
-    late = table(number=int)
+    late = table(what=str, number=int)
 
     put = input(version=int, text=str)
     puts = table(version=int, text=str)
     stored = table(version=int, home=Address)
     done = table(version=int)
     puts <= put
-    late(version) <+ clock(_) & puts(version, _)
+    late("put", version) <+ clock(_) & puts(version, _)
     Messages.write(home, here, home, version, text) <~ (
         puts(version, text) & homes(home, _) & notin(stored(version, home))
     )
     Messages.write(stand_in, here, home, version, text) <~ (
-        clock(_) & late(version) & puts(version, text) & homes(home, stand_in)
+        clock(_) & late("put", version) & puts(version, text) & homes(home, stand_in)
         & notin(stored(version, home))
     )
     stored(version, home) <= Messages.written(_, home, version)
@@ -69,12 +69,12 @@ class Client(Messages):
     answers = table(number=int, home=Address, page=Max((int, str)))
     got = table(number=Key(int), page=Max((int, str)))
     gets <= get
-    late(number) <+ clock(_) & gets(number)
+    late("get", number) <+ clock(_) & gets(number)
     Messages.read(home, here, home, number) <~ (
         gets(number) & homes(home, _) & notin(answers(number, home, _))
     )
     Messages.read(stand_in, here, home, number) <~ (
-        clock(_) & late(number) & gets(number) & homes(home, stand_in)
+        clock(_) & late("get", number) & gets(number) & homes(home, stand_in)
         & notin(answers(number, home, _))
     )
     answers(number, home, page) <= Messages.answer(_, home, number, page)
