@@ -4,8 +4,8 @@ Most rules derive no more without a message than with it.  This one does:
 
     late(k) <= seen(k) & notin(put(_, k))
 
-So a node that had a row in `put` takes another tick.  A node sleeps only if an empty tick would do
-nothing.
+So a node that had a row in `put` takes another tick.  That also holds if `seen` has only what `<+`
+has left for the next tick.  A node sleeps only if an empty tick would do nothing.
 """
 
 from __future__ import annotations
@@ -28,14 +28,21 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
     for rule in program.rules:
         if rule.head in ephemeral and rule.op != "<~":
             makers[rule.head].append(rule)
-    events: set[str] = set()  # collections that are empty a few ticks after the last arrival
-
-    def is_prompted(rule: ir.Rule) -> bool:
-        return any(is_positive(atom) and atom.collection in events for atom in rule.body)
-
     unsure = ephemeral.difference(facts.collection for facts in program.facts)
-    while found := {name for name in unsure - events if all(map(is_prompted, makers[name]))}:
-        events |= found
+
+    def ending(*ops: str) -> set[str]:
+        """Return the collections that get rows only from arrivals, by rules with these operators."""
+        names: set[str] = set()
+        while found := {
+            name
+            for name in unsure - names
+            if all(rule.op in ops and _needs(rule, names) for rule in makers[name])
+        }:
+            names |= found
+        return names
+
+    sudden = ending("<=")  # empty in each tick without arrivals
+    events = ending("<=", "<+")  # empty a few ticks after the last arrival
 
     def behind(names: list[str]) -> frozenset[str] | None:
         for name in names:
@@ -57,7 +64,7 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
             if isinstance(atom, ir.Atom) and atom.collection in ephemeral
             if atom.negated or totals or _has_cells(collections[atom.collection])
         ]
-        if missed and not is_prompted(rule):
+        if missed and not _needs(rule, sudden):
             waiting[rule.name] = None if rule.head.startswith(scopes) else behind(missed)
     return waiting
 
@@ -67,6 +74,10 @@ def waking_events(program: ir.Program) -> tuple[str, ...]:
     return tuple(
         sorted({name for names in waiting_rules(program).values() for name in names or ()})
     )
+
+
+def _needs(rule: ir.Rule, names: set[str]) -> bool:
+    return any(is_positive(atom) and atom.collection in names for atom in rule.body)
 
 
 def _has_cells(collection: ir.Collection) -> bool:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish import Program, _, count, input, notin, scratch, table, variables
+from bloomish import Key, Max, Program, _, count, input, notin, scratch, table, variables
 from bloomish.checks.waking import waiting_rules
 from bloomish.runtime.evaluators import make_evaluator
 
@@ -61,3 +61,40 @@ def test_a_rule_that_needs_a_message_costs_no_tick():
     node = make_evaluator(Prompted.ir)
     node.insert("other", [(1,)])
     assert not node.tick(0.0).again
+
+
+class Debounce(Program):
+    put = input(k=int)
+    step = scratch(k=int)
+    late = table(k=int)
+    step(k) < +put(k)
+    late(k) <= step(k) & notin(put(k))
+
+
+class TwoSteps(Program):
+    put = input(k=int)
+    step, later = scratch(k=int), scratch(k=int)
+    late = table(k=int)
+    step(k) < +put(k)
+    later(k) < +step(k)
+    late(k) <= later(k) & notin(step(k))
+
+
+class Lowered(Program):
+    put = input(k=int)
+    step = scratch(k=Key(int), n=Max(int))
+    late = table(k=int)
+    step(k, 0) < +put(k)
+    step(k, 1) <= put(k)
+    late(k) <= step(k, n) & (n < 1)
+
+
+@pytest.mark.parametrize("which", ["auto", "reference"])
+@pytest.mark.parametrize("program", [Debounce, TwoSteps, Lowered])
+def test_a_row_that_comes_in_every_tick_does_not_hide_the_tick_without_it(program, which):
+    node = make_evaluator(program.ir, which=which)
+    for _tick in range(3):
+        node.insert("put", [(1,)])
+        again = node.tick(0.0).again
+    assert again and not node.series(0.0, 10, 60.0).again
+    assert node.contents("late") == [(1,)]
