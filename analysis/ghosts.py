@@ -2,11 +2,14 @@
 
 A ghost may read everything, but nothing except other ghosts may read it.  So the other collections
 have the same rows with and without the ghosts, and their verdicts hold for the whole program.
+
+A key conflict in a ghost would reject rows for all.  So if a ghost can have one, all ghosts stay.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from operator import or_
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
@@ -24,15 +27,29 @@ def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deploy
         for one in program.collections
         if one.kind == "channel" and one.name in ghosts(program)
     }
+    bare = [_without(program, wires) for program in programs]
+    if any(
+        _can_conflict(one)
+        for program, rest in zip(programs, bare, strict=True)
+        for one in {*program.collections}.difference(rest.collections)
+    ):
+        return target
     if isinstance(target, ir.Program):
-        return _without(target, wires)
-    roles = (replace(role, program=_without(role.program, wires)) for role in target.roles)
+        return bare[0]
+    roles = (replace(role, program=one) for role, one in zip(target.roles, bare, strict=True))
     return replace(target, roles=tuple(roles))
 
 
 def ghosts(program: ir.Program) -> set[str]:
     """Return the collections that a program names in `ghost(...)`."""
     return {one.collection for one in program.assumptions if one.kind == "ghost"}
+
+
+def _can_conflict(collection: ir.Collection) -> bool:
+    """Return whether two rows can have one key, and differ in a column that does not merge."""
+    merging = [isinstance(one.type, ir.Lattice) for one in collection.columns]
+    keys = [one.key for one in collection.columns]
+    return any(keys + merging) and not all(map(or_, keys, merging))
 
 
 def _without(program: ir.Program, wires: set[str]) -> ir.Program:

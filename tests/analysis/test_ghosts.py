@@ -5,6 +5,7 @@ import pytest
 import bloomish
 from bloomish import BloomishError
 from bloomish.cli.main import run
+from tests.analysis.nearmiss.shape import compiled
 
 PROGRAM = """
 from bloomish import *
@@ -64,3 +65,18 @@ def test_check_leaves_ghosts_out_and_sim_tests_them(tmp_path, capsys):
 def test_nothing_else_may_depend_on_a_ghost(tmp_path, line, error):
     with pytest.raises(BloomishError, match=error):
         bloomish.check(target(tmp_path, line))
+
+
+def test_a_ghost_that_can_reject_rows_is_judged():
+    made = compiled(
+        """class Near(Program):
+    put = input(k=int, v=int)
+    first, rows = table(k=Key(int), v=int), table(k=int, v=int)
+    shown = output(k=int, v=int)
+    first <= put
+    rows <= put
+    shown <= rows
+    ghost(first)"""
+    )
+    words = {one.collection: one.word for one in bloomish.check(made.program).verdicts}
+    assert words["shown"] == "needs coordination"
