@@ -31,7 +31,7 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
     unsure = ephemeral.difference(facts.collection for facts in program.facts)
 
     def ending(*ops: str) -> set[str]:
-        """Return the collections that get rows only from arrivals, by rules with these operators."""
+        """Return the collections that only arrivals fill, by rules with these operators."""
         names: set[str] = set()
         while found := {
             name

@@ -271,7 +271,7 @@ class Wallets(Scenario):
 
 
 class TimedState(Scenario):
-    """What `join` keeps for later: deadlines, delays and limits.  Also JSON values and deletions."""
+    """What `join` keeps for later: deadlines, delays and limits.  Also JSON and deletions."""
 
     target = "bloomish.programs.state"
     coordinate = True

@@ -12,6 +12,7 @@ from tests.analysis.convergence.programs import idioms, systems
 from tests.analysis.mutants import MORE_CHANGES, mutated
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import safe
+from tests.analysis.proofs.tangles import tangle
 
 
 @function
@@ -108,7 +109,57 @@ def final(program, rng):
     return replace(program, collections=tuple(outputs))
 
 
-CHANGES = (*MORE_CHANGES, *[other_term] * 5, *[more_literals] * 3, aggregated, at_a_tick, final)
+def a_step_later(program, rng):
+    """Let an atom read a copy that `<+` or `<=` fills, perhaps only while the original is gone."""
+    rule = rng.choice(program.rules)
+    atom = rng.choice([one for one in rule.body if isinstance(one, ir.Atom)] or [None])
+    if atom is None:
+        return program
+    old = next(c for c in program.collections if c.name == atom.collection)
+    copy = ir.Collection(f"copy{len(program.collections)}", "scratch", old.columns)
+    row = tuple(ir.Var(f"x{i}") for i in range(len(old.columns)))
+    filling = ir.Rule(
+        copy.name, copy.name, row, rng.choice(("<+", "<+", "<=")), (ir.Atom(old.name, row),)
+    )
+    body = [replace(one, collection=copy.name) if one is atom else one for one in rule.body]
+    body += [replace(atom, negated=True)] * (rng.random() < 0.3)
+    program = _with(program, rule, replace(rule, body=tuple(body)))
+    return replace(
+        program, collections=(*program.collections, copy), rules=(*program.rules, filling)
+    )
+
+
+def other_type(program, rng):
+    """Give one column name another type than int, in all collections."""
+    name = rng.choice([column.name for c in program.collections for column in c.columns])
+    new = ir.Plain(rng.choice(("float", "Any", "Decimal")))
+
+    def changed(type_):
+        if isinstance(type_, ir.Lattice):
+            return replace(type_, args=tuple(map(changed, type_.args)))
+        return new if type_ == ir.Plain("int") else type_
+
+    collections = (
+        replace(
+            c,
+            columns=tuple(
+                replace(x, type=changed(x.type)) if x.name == name else x for x in c.columns
+            ),
+        )
+        for c in program.collections
+    )
+    return replace(program, collections=tuple(collections))
+
+
+CHANGES = (
+    *MORE_CHANGES,
+    *[other_term] * 5,
+    *[more_literals] * 3,
+    *[a_step_later, other_type] * 3,
+    aggregated,
+    at_a_tick,
+    final,
+)
 
 
 @cache
@@ -117,11 +168,14 @@ def idiom(name):
 
 
 def near_miss(seed):
-    """Return a program, its Python functions, and its number of nodes."""
+    """Return a program, its Python functions, and its number of nodes.  Odd seeds give tangles."""
     rng = random.Random(seed)
-    chosen = rng.choice([*BASES, *IDIOMS])
-    base = idiom(chosen) if chosen in IDIOMS else compile(chosen)
-    program = mutated(base.program, rng, rng.choice((1, 1, 2)), CHANGES)
+    if seed % 2:
+        base = tangle(rng)
+    else:
+        chosen = rng.choice([*BASES, *IDIOMS])
+        base = idiom(chosen) if chosen in IDIOMS else compile(chosen)
+    program = mutated(base.program, rng, rng.choice((1, 1, 2)) - seed % 2, CHANGES)
     externals = replace(
         base.externals, functions={**base.externals.functions, "is_odd": is_odd.__wrapped__}
     )

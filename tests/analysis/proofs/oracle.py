@@ -6,6 +6,7 @@ they ask for it, or by chance.  Rows that cause a key conflict are rejected as a
 
 import random
 from dataclasses import dataclass, field
+from decimal import Decimal
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections
@@ -73,9 +74,10 @@ class World:
             ],
             "Address": self.names,
             "bool": [False, True],
-            "float": [0.5, 1.5],
+            "float": [0.5, 1.0, 1.5],
+            "Decimal": [Decimal("0.5"), Decimal(1), Decimal(2)],
             "bytes": [b"a"],
-            "Any": [(), (0,), (1,), (0, 1)],
+            "Any": rng.choice(([(), (0,), (1,), (0, 1)], [0, 1, 1.0, 1.5])),
         }
 
         def some(type_):
@@ -159,7 +161,8 @@ class World:
             fired = [(timer, (self._ticks + 1,)) for timer in self.timers if rng.random() < noise]
             if rng.random() < noise:
                 self._tick(node, [])
-            self._tick(node, [(name, row) for _, name, row in batch] + fired)
+            for _ in range(3 if batch and rng.random() < noise else 1):  # the same batch again
+                self._tick(node, [(name, row) for _, name, row in batch] + fired)
 
     def _tick(self, name, rows):
         self._ticks += 1
