@@ -168,7 +168,9 @@ class Compiler:
             case ir.Field(of, place, type_):
                 known = self._callbacks.expressions.may_be_none(of, self._types)
                 misfit = self._callbacks.field(place, type_, known)
-                data = type_data(self._callbacks.values, type_)
+                whole = None if known else self._form(of)
+                fits = isinstance(whole, ir.TupleOf) and whole.items[place:][:1] == (type_,)
+                data = type_data(self._callbacks.values, ANY if fits else type_)
                 return ("field", place, data, misfit, known, self(of))
             case ir.Random():
                 return self._random()
@@ -196,6 +198,12 @@ class Compiler:
                 raise TypeError("`_` has no value")
             case _:
                 assert_never(expr)
+
+    def _form(self, expr: ir.Expr) -> ir.Type | None:
+        """Return the type whose form a value certainly has.  Its items need no check."""
+        if isinstance(expr, ir.Var) and expr in self._stored:
+            return self._types[expr.name]
+        return expr.type if isinstance(expr, ir.Field) else None
 
     def _when(self, expr: ir.When) -> Data:
         chosen: Data = ("when", self(expr.test), self(expr.then), self(expr.otherwise))

@@ -125,9 +125,16 @@ def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
     match arg:
         case ir.Here():
             return type_ == ir.Plain("Address")
+        case ir.Now():
+            return type_ == ir.Plain("float")
         case ir.Const(value):
             return type_ == ir.Plain(type(value).__name__)
-        case ir.Field(of, _, ir.Plain() as given) if given == type_:
+        case ir.TupleExpr(items) if isinstance(type_, ir.TupleOf):
+            return len(items) == len(type_.items) and all(
+                kind == ANY or (item, kind) in planned.forms or _has_form(planned, item, kind)
+                for item, kind in zip(items, type_.items, strict=True)
+            )
+        case ir.Field(of, _, ir.Plain() | ir.TupleOf() as given) if given == type_:
             return not planned.callbacks.expressions.may_be_none(of, planned.rule.types)
     return False
 

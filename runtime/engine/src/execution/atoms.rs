@@ -114,7 +114,41 @@ impl Search<'_> {
     }
 }
 
+impl Atom {
+    /// Return the lanes that match a row, and bind its values.
+    #[inline(always)]
+    pub fn take_row(&self, row: &[Word], batch: &mut Batch) -> Lanes {
+        let value = |column: u16| row[usize::from(column)];
+        if self.equal.iter().any(|&(a, b)| value(a) != value(b)) {
+            return Lanes::default();
+        }
+        let mut lanes = batch.lanes;
+        let keys = self.columns.iter().copied().zip(self.key.iter().copied());
+        for (column, operand) in keys.chain(self.checks.iter().copied()) {
+            for lane in std::mem::take(&mut lanes) {
+                lanes.add_if(batch.lane(lane).operand(operand) == value(column), lane);
+            }
+        }
+        for &(column, reg) in &self.binds {
+            lanes.for_each(|lane| batch.set(reg, lane, value(column)));
+        }
+        lanes
+    }
+}
+
 impl<'a> Exec<'a, '_> {
+    /// Return the row of an atom's relation if it has only one, and the run sees just that.
+    #[inline(always)]
+    pub fn lone_row(&self, at: usize, atom: &Atom) -> Option<&'a [Word]> {
+        let (job, relation) = (self.job, &self.relations[atom.relation]);
+        let id = relation.lone().filter(|_| atom.access != Access::Delta)?;
+        let is_seen = match job.mode {
+            Mode::Now => !atom.ordered || job.rank == u64::MAX,
+            Mode::Lost | Mode::Between => !relation.touched(),
+        };
+        (is_seen && job.caps.get(at).is_none_or(|&cap| id < cap)).then(|| relation.row(id))
+    }
+
     /// Go on with the rows that match an atom. Return true if the run is over.
     #[inline(never)]
     pub fn rows(&mut self, at: usize, atom: &Atom, mut batch: Batch) -> Run<bool> {

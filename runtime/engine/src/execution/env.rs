@@ -32,6 +32,7 @@ pub struct Env<'a> {
     pub py: Python<'a>,
     pub here: Word,
     pub now: f64,
+    pub now_word: Option<Word>,
     pub tick: i64,
     /// Two sets and their union. One voter is often added to the same voters in many rows.
     pub last_union: [Word; 3],
@@ -83,6 +84,10 @@ impl Env<'_> {
             }
         }
         Ok(())
+    }
+
+    pub fn now(&mut self) -> Word {
+        *self.now_word.get_or_insert_with(|| self.interner.float(self.now))
     }
 
     pub fn is_shallow(&self, word: Word) -> bool {

@@ -41,7 +41,18 @@ impl Field {
     }
 
     fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
-        let word = self.of.eval(regs, env)?;
+        let word = match &self.of {
+            // `as_record` puts a value into a tuple only to take it out again.
+            Expr::Tuple(items) if items.len() == 1 && self.place == 0 => {
+                let item = items[0].eval(regs, env)?;
+                let is_shallow = env.interner.depth(item) < env.externals.limits.depth;
+                if let Some(word) = env.fitted(item, &self.type_).filter(|_| is_shallow) {
+                    return Ok(word);
+                }
+                env.shallow(|all| all.tuple(&[item]))?
+            }
+            of => of.eval(regs, env)?,
+        };
         let item = match env.interner.value(word) {
             Value::Tuple(items) => items.get(self.place).copied(),
             Value::None if self.lattice => return Ok(NONE),
@@ -60,6 +71,7 @@ impl Expr {
         let word = match self {
             Expr::Const(word) if *word != NONE => *word,
             Expr::Here => env.here,
+            Expr::Now => env.now(),
             Expr::Field(field) => return field.all_at_sight(reg, batch, env.interner),
             Expr::Tuple(_) if batch.lanes.size() > 1 && self.only_gathers() => {
                 let words = self.gathered(batch, env);
@@ -177,7 +189,7 @@ impl Expr {
                 turns::batched(env.interner, commands, slot)
             }
             Expr::Here => Ok(env.here),
-            Expr::Now => Ok(env.interner.float(env.now)),
+            Expr::Now => Ok(env.now()),
             Expr::TickNumber => Ok(env.interner.int(env.tick)),
             Expr::Tuple(items) => {
                 // Most tuples are short, and need no memory of their own here.

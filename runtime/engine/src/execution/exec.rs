@@ -151,7 +151,10 @@ impl Exec<'_, '_> {
                 return self.without_value(at, step, batch);
             }
             batch.lanes = match step {
-                Step::Rows(atom) => return self.rows(at, atom, batch),
+                Step::Rows(atom) => match self.lone_row(at, atom) {
+                    Some(row) => atom.take_row(row, &mut batch),
+                    None => return self.rows(at, atom, batch),
+                },
                 Step::Each(each) => return self.each(at, each, batch),
                 Step::Absent(atom)
                     if self.relations[atom.relation].is_empty()
@@ -159,7 +162,10 @@ impl Exec<'_, '_> {
                 {
                     continue
                 }
-                Step::Absent(atom) => self.absent(at, atom, &mut batch)?,
+                Step::Absent(atom) => match self.lone_row(at, atom) {
+                    Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
+                    None => self.absent(at, atom, &mut batch)?,
+                },
                 Step::Test { test, .. } => self.keep(at, &mut batch, &[], |env, batch, lane| {
                     test.truth(batch.lane(lane), env)
                 })?,
@@ -307,6 +313,12 @@ impl Exec<'_, '_> {
         if end > self.out.capacity() {
             self.make_room(end)?;
         }
+        if end - start == width {
+            batch.lanes.for_each(|lane| {
+                self.out.extend(head.regs.iter().map(|&reg| batch.lane(lane)[reg]));
+            });
+            return Ok(false);
+        }
         self.out.resize(end, 0);
         for (place, &reg) in head.regs.iter().enumerate() {
             let column = &batch.columns[usize::from(reg)];
@@ -436,6 +448,13 @@ impl Exec<'_, '_> {
         }
         let mut rows = Vec::new();
         batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
+        for step in self.job.steps.iter() {
+            // The only row of a relation leaves no trail.
+            let Step::Rows(atom) = step else { continue };
+            if rows.iter().all(|(other, _)| other.literal != atom.literal) {
+                rows.extend(self.relations[atom.relation].lone().map(|id| (atom, id)));
+            }
+        }
         rows.sort_by_key(|(atom, _)| atom.literal);
         let shown = |(atom, id): (&Atom, u32)| {
             (atom.relation, self.relations[atom.relation].row(id).to_vec())

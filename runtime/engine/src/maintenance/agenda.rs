@@ -1,130 +1,159 @@
-//! The agenda of a tick: the strata and tables that some change affects.
+//! The agenda of a tick: the rules, tables and channels that some change affects.
 //!
-//! In a program of a hundred rules, five may have work in a tick. So the engine visits nothing just
-//! because it exists. A relation that changes puts its readers on the agenda, and only relations
-//! that changed are committed.
+//! In a program of a thousand rules, twenty may have work in a tick. So the engine visits nothing
+//! just because it exists. A relation that changes puts its readers on the agenda, and only
+//! relations that changed are committed.
+//!
+//! A node that has slept finds little in the processor's cache. So the agenda is small, and says
+//! whether a rule has work without a look at the rule or its relations.
 
 use crate::execution::batch::Column;
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
-use std::ops::Range;
 
 /// Buffers up to this many words are kept for reuse, and at most `KEPT_BUFFERS` of them.
 const KEPT_ROOM: usize = 1 << 13;
 const KEPT_BUFFERS: usize = 4;
 
-/// Which strata and tables depend on which relation. It follows from the plan alone.
-pub struct Agenda {
-    /// For each relation, the strata that read it or compute it.
-    watchers: Vec<Box<[u32]>>,
-    /// The rules that run at each tick although no event drives them: the stratum of each, and the
-    /// relations that it reads.
-    undriven: Vec<(u32, Vec<usize>)>,
-    /// For each relation, the tables that it is staged for, by number of their plan.
-    tables: Vec<Box<[u32]>>,
-    /// For each stratum that only derives events, without recursion: its part of `prompted`.
-    simple: Vec<Option<Range<u32>>>,
-    prompted: Vec<Prompted>,
+/// What is known of a relation: it has changed in this tick; it has rows, or began the tick with some.
+const CHANGED: u8 = 1;
+const USED: u8 = 2;
+
+/// Something that a tick may have to do, with the number of its plan.
+#[derive(Clone, Copy)]
+pub enum Task {
+    /// Run a rule whose relation is empty at the start of each tick, and not recursive.
+    Event(u32),
+    /// Bring the stratum of a rule up to date. Its first rule has the place `first` in the agenda.
+    Stratum {
+        stratum: u32,
+        first: u32,
+    },
+    Table(u32),
+    Staged(u32),
+    Send(u32),
+    Output(u32),
 }
 
-/// A rule that derives nothing unless two relations have got rows in this tick.
-///
-/// Most rules on the agenda lack one. This small record shows that without a look at the rule.
-pub struct Prompted {
-    pub rule: u32,
-    needs: [Option<u32>; 2],
+struct Entry {
+    task: Task,
+    /// The task is void unless these relations are used. The others hold the last place of `flags`.
+    needs: [u32; 5],
+}
+
+/// All tasks in the order in which a tick does them. It follows from the plan alone.
+pub struct Agenda {
+    entries: Vec<Entry>,
+    /// The entries that a change of each relation makes due, and where those of a relation begin.
+    watchers: Vec<u32>,
+    starts: Vec<u32>,
+    /// A bit for each rule that runs at each tick although no event drives it.
+    undriven: Vec<u64>,
+    /// How many entries are rules.
+    rules: usize,
+    /// The facts that come at other ticks than the first.
+    pub later_facts: Vec<usize>,
 }
 
 impl Agenda {
     pub fn new(plan: &Plan) -> Agenda {
+        let always = plan.relations.len() as u32;
         let mut watchers = vec![Vec::new(); plan.relations.len()];
-        let mut undriven = Vec::new();
+        let mut entries = Vec::new();
+        let mut add = |task, needed: &[usize], watched: &[usize]| {
+            watched.iter().for_each(|&relation| watchers[relation].push(entries.len() as u32));
+            let mut needs = [always; 5];
+            needs.iter_mut().zip(needed).for_each(|(need, &relation)| *need = relation as u32);
+            entries.push(Entry { task, needs });
+        };
+        let mut depth = vec![0; plan.relations.len()];
+        let (mut rules, mut undriven) = (0, Vec::new());
         for (stratum, number) in plan.strata.iter().zip(0u32..) {
-            for relation in followed(plan, stratum) {
-                watchers[relation].push(number);
+            stratum.relations.iter().for_each(|&relation| depth[relation] = number + 1);
+            let (first, is_simple) = (rules as u32, is_simple(plan, stratum));
+            for &rule in &stratum.rules {
+                let spec = &plan.rules[rule];
+                let is_event = |relation: &usize| plan.relations[*relation].ephemeral;
+                let mut needed = spec.reads.clone();
+                needed.retain(|read| !stratum.relations.contains(read));
+                // The event that is derived last is most likely the rarest.
+                needed.sort_by_key(|read| std::cmp::Reverse((is_event(read), depth[*read])));
+                let watched: Vec<usize> = match spec.each_tick {
+                    true => needed.iter().copied().filter(is_event).take(1).collect(),
+                    false => followed(plan, spec),
+                };
+                if spec.each_tick && !spec.reads.iter().any(is_event) {
+                    undriven.push(rules);
+                }
+                match is_simple {
+                    true => add(Task::Event(rule as u32), &needed, &watched),
+                    false => add(Task::Stratum { stratum: number, first }, &needed, &watched),
+                }
+                rules += 1;
             }
-            let rules = stratum.rules.iter().map(|&rule| &plan.rules[rule]);
-            let rules = rules.filter(|rule| is_undriven(plan, rule));
-            undriven.extend(rules.map(|rule| (number, rule.reads.clone())));
         }
-        let mut tables = vec![Vec::new(); plan.relations.len()];
-        for (table, number) in plan.tables.iter().zip(0u32..) {
-            for relation in table.sources().chain([table.relation]) {
-                tables[relation].push(number);
-            }
+        for (table, number) in plan.tables.iter().zip(0..) {
+            let watched: Vec<usize> = table.sources().chain([table.relation]).collect();
+            add(Task::Table(number), &[], &watched);
         }
-        let boxed = |lists: Vec<Vec<u32>>| lists.into_iter().map(Vec::into_boxed_slice).collect();
-        let mut prompted = Vec::new();
-        let simple = plan.strata.iter().map(|stratum| {
-            let start = prompted.len() as u32;
-            is_simple(plan, stratum).then(|| {
-                prompted.extend(stratum.rules.iter().map(|&rule| {
-                    let events = drivers(plan, &plan.rules[rule]);
-                    let mut fresh = events.filter(|&read| !plan.relations[read].tracked);
-                    let needs = [fresh.next(), fresh.last()].map(|read| read.map(|at| at as u32));
-                    Prompted { rule: rule as u32, needs }
-                }));
-                start..prompted.len() as u32
-            })
-        });
-        let simple = simple.collect();
-        Agenda { watchers: boxed(watchers), undriven, tables: boxed(tables), simple, prompted }
-    }
-
-    /// Return the rules of a stratum if it needs no more than one run of each.
-    pub fn simple_rules(&self, stratum: usize) -> Option<&[Prompted]> {
-        let Range { start, end } = self.simple[stratum].clone()?;
-        Some(&self.prompted[start as usize..end as usize])
+        let both = |pair: [Option<usize>; 2]| pair.into_iter().flatten().collect::<Vec<_>>();
+        for (staged, number) in plan.staged.iter().zip(0..) {
+            add(Task::Staged(number), &[], &both([staged.events.unzip().0, staged.view.unzip().0]));
+        }
+        for (send, number) in plan.sends.iter().zip(0..) {
+            add(Task::Send(number), &[], &both([send.events, send.standing]));
+        }
+        for (output, number) in plan.outputs.iter().zip(0..) {
+            add(Task::Output(number), &[], &both([output.events, output.view]));
+        }
+        let mut bits = vec![0; entries.len().div_ceil(64)];
+        undriven.into_iter().for_each(|entry| set(&mut bits, entry));
+        let mut starts = vec![0];
+        watchers.iter().for_each(|one| starts.push(starts[starts.len() - 1] + one.len() as u32));
+        let is_later = |&place: &usize| {
+            plan.facts[place].at.is_some() || plan.relations[plan.facts[place].relation].ephemeral
+        };
+        let later_facts = (0..plan.facts.len()).filter(is_later).collect();
+        Agenda { entries, watchers: watchers.concat(), starts, undriven: bits, rules, later_facts }
     }
 }
 
+fn set(bits: &mut [u64], place: usize) {
+    bits[place / 64] |= 1 << (place % 64);
+}
+
+/// Does a stratum need no more than one run of each rule?
 fn is_simple(plan: &Plan, stratum: &StratumPlan) -> bool {
     let is_simple = |rule: &RulePlan| {
         let head = &plan.relations[rule.head];
-        rule.each_tick && rule.aggregate.is_none() && head.kind == Kind::Event && !head.tracked
+        rule.each_tick && head.kind == Kind::Event && !head.tracked
     };
     !stratum.recursive && stratum.rules.iter().all(|&rule| is_simple(&plan.rules[rule]))
 }
 
-/// Return the relations whose changes can mean work for a stratum.
-fn followed(plan: &Plan, stratum: &StratumPlan) -> Vec<usize> {
-    let mut found = stratum.relations.clone();
-    for &rule in &stratum.rules {
-        let rule = &plan.rules[rule];
-        if is_undriven(plan, rule) {
-            found.extend(&rule.reads);
-        } else if rule.each_tick {
-            found.extend(drivers(plan, rule));
-        } else {
-            found.extend(rule.deltas.iter().map(|delta| delta.relation));
-        }
-    }
+/// Return the relations whose changes can mean work for a rule that is not run at each tick.
+fn followed(plan: &Plan, rule: &RulePlan) -> Vec<usize> {
+    let mut found: Vec<usize> = rule.deltas.iter().map(|delta| delta.relation).collect();
+    // A row that a table loses comes back if the rule still derives it.
+    found.extend(Some(rule.head).filter(|&head| plan.relations[head].kind == Kind::Table));
     found.sort_unstable();
     found.dedup();
     found
 }
 
-/// Return the ephemeral relations that a per-tick rule reads. They are usually empty, and then the
-/// rule is skipped.
-fn drivers<'p>(plan: &'p Plan, rule: &'p RulePlan) -> impl Iterator<Item = usize> + 'p {
-    rule.reads.iter().copied().filter(|&read| plan.relations[read].ephemeral)
-}
-
-fn is_undriven(plan: &Plan, rule: &RulePlan) -> bool {
-    rule.each_tick && drivers(plan, rule).next().is_none()
-}
-
 /// The agenda of the current tick, and buffers that its runs share.
 pub struct Work {
-    strata: Vec<u64>,
+    /// A bit for each entry of the agenda.
+    due: Vec<u64>,
+    flags: Vec<u8>,
+    /// Set if all rules are due, whatever they read.
+    in_full: bool,
     /// The relations that changed, each once.
     pub changed: Vec<usize>,
-    known: Vec<bool>,
-    tables: Vec<bool>,
     pub columns: Vec<Column>,
     buffers: Vec<Vec<Word>>,
-    /// The keys of the table that is being staged.
+    /// The keys of the table that is being staged, or the groups of an aggregate.
     pub keys: Relation,
     /// For each relation of the current stratum: the rows from `lo` to `hi` are this round's delta.
     pub lo: Vec<u32>,
@@ -134,12 +163,14 @@ pub struct Work {
 }
 
 impl Work {
-    pub fn new(plan: &Plan) -> Work {
+    pub fn new(plan: &Plan, agenda: &Agenda) -> Work {
+        let mut flags = vec![0; plan.relations.len()];
+        flags.push(USED);
         Work {
-            strata: vec![0; plan.strata.len().div_ceil(64)],
+            due: agenda.undriven.clone(),
+            flags,
+            in_full: false,
             changed: Vec::new(),
-            known: vec![false; plan.relations.len()],
-            tables: vec![false; plan.tables.len()],
             columns: Vec::new(),
             buffers: Vec::new(),
             keys: Relation::new(0, 0, false, false, 0),
@@ -149,52 +180,71 @@ impl Work {
         }
     }
 
-    /// Begin a tick.
-    pub fn begin(&mut self, agenda: &Agenda, relations: &[Relation]) {
-        for place in self.changed.drain(..) {
-            self.known[place] = false;
+    /// Begin a tick. The first one runs all rules.
+    pub fn begin(&mut self, agenda: &Agenda, first: bool) {
+        self.due.copy_from_slice(&agenda.undriven);
+        self.in_full = first;
+        if first {
+            (0..agenda.rules).for_each(|entry| set(&mut self.due, entry));
         }
-        self.tables.fill(false);
-        self.strata.fill(0);
-        for (stratum, reads) in &agenda.undriven {
-            if reads.iter().all(|&read| !relations[read].is_empty()) {
-                self.strata[*stratum as usize / 64] |= 1 << (stratum % 64);
-            }
-        }
+    }
+
+    /// Note whether a relation has rows, while it has no change that a rule must follow.
+    pub fn rest(&mut self, relation: usize, has_rows: bool) {
+        self.flags[relation] = if has_rows { USED } else { 0 };
     }
 
     /// Put the readers of a changed relation on the agenda.
     pub fn change(&mut self, agenda: &Agenda, relation: usize) {
-        if self.known[relation] {
+        if self.has_changed(relation) {
             return;
         }
-        self.known[relation] = true;
+        self.flags[relation] = CHANGED | USED;
         self.changed.push(relation);
-        for &stratum in &agenda.watchers[relation] {
-            self.strata[stratum as usize / 64] |= 1 << (stratum % 64);
+        let (from, to) = (agenda.starts[relation], agenda.starts[relation + 1]);
+        for &entry in &agenda.watchers[from as usize..to as usize] {
+            set(&mut self.due, entry as usize);
         }
-        for &table in &agenda.tables[relation] {
-            self.tables[table as usize] = true;
-        }
+    }
+
+    /// Put a table on the agenda.
+    pub fn recheck(&mut self, agenda: &Agenda, table: usize) {
+        set(&mut self.due, agenda.rules + table);
     }
 
     pub fn has_changed(&self, relation: usize) -> bool {
-        self.known[relation]
+        self.flags[relation] & CHANGED != 0
     }
 
-    /// Has this tick brought the events that a rule needs?
-    pub fn prompts(&self, rule: &Prompted) -> bool {
-        rule.needs.iter().flatten().all(|&read| self.known[read as usize])
+    /// Does the relation have rows, or did it begin the tick with some?
+    pub fn is_used(&self, relation: usize) -> bool {
+        self.flags[relation] & USED != 0
     }
 
-    /// Have the events or the view of a collection changed?
-    pub fn either_changed(&self, events: Option<usize>, view: Option<usize>) -> bool {
-        events.is_some_and(|events| self.known[events]) || view.is_some_and(|view| self.known[view])
+    fn is_void(&self, entry: &Entry) -> bool {
+        !(self.in_full || entry.needs.iter().all(|&relation| self.is_used(relation as usize)))
     }
 
-    /// Could this tick's changes stage something for the table?
-    pub fn is_table_due(&self, table: usize) -> bool {
-        self.tables[table]
+    /// Could the task at this place have work?
+    pub fn is_due(&self, agenda: &Agenda, place: usize) -> bool {
+        self.due[place / 64] & 1 << (place % 64) != 0 && !self.is_void(&agenda.entries[place])
+    }
+
+    /// Return the next task that could have work, from the place `from` on, and move that past it.
+    pub fn next_task(&self, agenda: &Agenda, from: &mut usize) -> Option<Task> {
+        loop {
+            let mut place = *from / 64;
+            let mut word = self.due.get(place)? & (u64::MAX << (*from % 64));
+            while word == 0 {
+                place += 1;
+                word = *self.due.get(place)?;
+            }
+            *from = place * 64 + word.trailing_zeros() as usize + 1;
+            let entry = &agenda.entries[*from - 1];
+            if !self.is_void(entry) {
+                return Some(entry.task);
+            }
+        }
     }
 
     /// Return an empty buffer.
@@ -207,16 +257,5 @@ impl Work {
             buffer.clear();
             self.buffers.push(buffer);
         }
-    }
-
-    /// Return the first stratum on the agenda, from this number on.
-    pub fn next_stratum(&self, from: usize) -> Option<usize> {
-        let mut place = from / 64;
-        let mut word = self.strata.get(place)? & (u64::MAX << (from % 64));
-        while word == 0 {
-            place += 1;
-            word = *self.strata.get(place)?;
-        }
-        Some(place * 64 + word.trailing_zeros() as usize)
     }
 }

@@ -12,11 +12,35 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{alike, handle_of, Mixer, Value, Word, NONE};
+use crate::values::word::{alike, handle_of, same_words, Mixer, Value, Word, NONE};
 use hashbrown::HashMap;
 use std::cmp::Ordering;
 
-type Groups<'m> = HashMap<&'m [Word], Vec<&'m [Word]>, Mixer>;
+/// Return the matches so that those with the same first `width` columns follow each other.
+fn grouped<'m>(matches: Vec<&'m [Word]>, width: usize, groups: &mut Relation) -> Vec<&'m [Word]> {
+    if width == 0 || matches.len() < 3 {
+        return matches;
+    }
+    groups.recast(width);
+    let group = |found: &&[Word]| groups.insert(&found[..width], 0).unwrap_or_else(|id| id);
+    let ids: Vec<u32> = matches.iter().map(group).collect();
+    if ids.is_sorted() {
+        return matches;
+    }
+    let mut starts = vec![0; groups.live() + 1];
+    ids.iter().for_each(|&id| starts[id as usize + 1] += 1);
+    (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
+    let mut ordered = matches.clone();
+    for (found, id) in matches.into_iter().zip(ids) {
+        ordered[starts[id as usize]] = found;
+        starts[id as usize] += 1;
+    }
+    ordered
+}
+
+fn alike_in(width: usize) -> impl Fn(&&[Word], &&[Word]) -> bool {
+    move |a, b| same_words(&a[..width], &b[..width])
+}
 
 impl Fixpoint<'_, '_> {
     /// Update the relation of an aggregate, after the relations of the rule's body.
@@ -42,6 +66,9 @@ impl Fixpoint<'_, '_> {
         let mut affected = Relation::new(aggregate.group, aggregate.group, false, false, 0);
         let width = spec.args.len();
         for delta in &spec.deltas {
+            if !self.work.has_changed(delta.relation) {
+                continue;
+            }
             let relation = &self.relations[delta.relation];
             let came: Vec<u32> = relation.added().collect();
             let left: Vec<u32> = relation.removed().collect();
@@ -74,6 +101,9 @@ impl Fixpoint<'_, '_> {
         let width = spec.args.len();
         let mut tallies = Tallies::new(aggregate);
         for delta in &spec.deltas {
+            if !self.work.has_changed(delta.relation) {
+                continue;
+            }
             let relation = &self.relations[delta.relation];
             let came: Vec<u32> = relation.added().collect();
             let left: Vec<u32> = relation.removed().collect();
@@ -134,16 +164,19 @@ impl Fixpoint<'_, '_> {
         };
         let none = (0, &[][..]);
         let matches = self.collect(rule, &spec.full, None, Source::All, Mode::Now, none)?;
-        let mut groups: Groups = HashMap::default();
-        for found in matches.chunks_exact(spec.args.len()) {
-            groups.entry(&found[..aggregate.group]).or_default().push(found);
+        let all = matches.chunks_exact(spec.args.len()).collect();
+        let (width, is_empty) = (aggregate.group, self.relations[spec.head].is_empty());
+        let mut rows = self.work.buffer();
+        for members in grouped(all, width, &mut self.work.keys).chunk_by(alike_in(width)) {
+            group_rows(&mut self.env, rule, aggregate, members, &mut rows)?;
+            if !is_empty {
+                self.replace_group(spec.head, aggregate, &members[0][..width], &rows);
+                rows.clear();
+            }
         }
-        let mut rows = Vec::new();
-        for (group, matches) in groups {
-            rows.clear();
-            group_rows(&mut self.env, rule, aggregate, &matches, &mut rows)?;
-            self.replace_group(spec.head, aggregate, group, &rows);
-        }
+        self.relations[spec.head].insert_all(&rows, self.round, RULES);
+        self.work.give_back(rows);
+        self.work.give_back(matches);
         Ok(())
     }
 
@@ -343,17 +376,14 @@ fn group_rows(
         return one_row(env, rule, aggregate, matches, rows);
     }
     let plain = aggregate.plain.len();
-    let mut groups: Groups = HashMap::default();
-    for &found in matches {
-        groups.entry(&found[..plain]).or_default().push(found);
-    }
+    let groups = grouped(matches.to_vec(), plain, &mut Relation::new(0, 0, false, false, 0));
     let ranked: Vec<Option<Ranks>> = aggregate
         .columns
         .iter()
         .map(|column| (column.name == AggregateName::Index).then(|| ranks(env, column, matches)))
         .collect();
     let mut base = Vec::new();
-    for members in groups.values() {
+    for members in groups.chunk_by(alike_in(plain)) {
         base.clear();
         one_row(env, rule, aggregate, members, &mut base)?;
         for found in members {

@@ -9,7 +9,7 @@ use crate::maintenance::agenda::{Agenda, Work};
 use crate::maintenance::maintain::Fixpoint;
 use crate::maintenance::state::{recycle, Change, Next, Outcome, Rows, Snapshot};
 use crate::maintenance::tick::Mark;
-use crate::plan::program::{origin_name, Plan};
+use crate::plan::program::{origin_name, Plan, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::convert::Converted;
 use crate::values::interner::Interner;
@@ -44,17 +44,21 @@ pub struct Engine {
     pub number: i64,
     pub round: u64,
     pub loaded: bool,
-    /// For each ephemeral relation: the rows of the last tick, kept until the current tick
-    /// succeeds.
-    spares: Vec<Relation>,
-    /// Ephemeral relations that hold rows of the last tick.
-    pub lapsing: Vec<usize>,
+    /// The tables that may have pending changes or contested keys.
+    tables: Vec<usize>,
+    /// Ephemeral relations that hold rows of the last tick, and whether they are tracked.
+    lapsing: Vec<(usize, bool)>,
+    /// The rows of those that are not, and how many words each has, until the current tick succeeds.
+    lapsed: Vec<Word>,
+    lapsed_sizes: Vec<usize>,
     agenda: Arc<Agenda>,
     work: Work,
     /// What the current tick decides about the next one. It is adopted only if the tick succeeds.
     next: Next,
     /// For each table plan: the changes since the last commit, if the table is durable.
     nets: Vec<Option<Net>>,
+    /// The tables that have such changes.
+    unsaved: Vec<usize>,
     /// For each send plan: the standing rows at the last call of `resend_stood`.
     stood: Vec<Relation>,
     /// For each send plan: may rows of several ticks share a frame? They may if the channel has no
@@ -135,7 +139,8 @@ impl Engine {
             channel.key == channel.arity
         });
         let (nets, mixing) = (nets.collect(), mixing.collect());
-        let (agenda, work, next) = (Agenda::new(&plan), Work::new(&plan), Next::new(&plan));
+        let agenda = Agenda::new(&plan);
+        let (work, next) = (Work::new(&plan, &agenda), Next::new(&plan));
         Engine {
             arrivals: vec![Vec::new(); plan.arrivals.len()],
             pending: vec![Change::default(); plan.tables.len()],
@@ -152,12 +157,15 @@ impl Engine {
             number: 0,
             round: 0,
             loaded: false,
-            spares: relations.clone(),
+            tables: Vec::new(),
             lapsing: Vec::new(),
+            lapsed: Vec::new(),
+            lapsed_sizes: Vec::new(),
             agenda: Arc::new(agenda),
             work,
             next,
             nets,
+            unsaved: Vec::new(),
             mixing,
             waking: Vec::new(),
             frozen: vec![None; count],
@@ -172,25 +180,23 @@ impl Engine {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let result = self.attempt(py, now, &arrivals);
         if result.is_ok() {
-            arrivals.iter_mut().for_each(recycle);
+            arrivals.iter_mut().filter(|rows| !rows.is_empty()).for_each(recycle);
         }
         self.arrivals = arrivals;
         match result {
             Ok((mut outcome, marks)) => {
                 outcome.rows_out = self.queue_up();
                 std::mem::swap(&mut self.pending, &mut self.next.pending);
+                std::mem::swap(&mut self.tables, &mut self.next.tables);
                 self.note_durable(&marks);
                 std::mem::swap(&mut self.contested, &mut self.next.contested);
                 std::mem::swap(&mut self.staged, &mut self.next.staged);
                 self.number += 1;
-                for place in self.lapsing.drain(..) {
-                    self.spares[place].clear();
-                }
-                for &place in &self.work.changed {
+                self.lapsing.clear();
+                recycle(&mut self.lapsed);
+                while let Some(place) = self.work.changed.pop() {
                     self.relations[place].commit();
-                    if self.plan.relations[place].ephemeral && !self.relations[place].is_clear() {
-                        self.lapsing.push(place);
-                    }
+                    self.rest(place);
                 }
                 outcome.again |= self.waking.iter().any(|&place| !self.relations[place].is_empty());
                 debug_assert!(self.is_between_ticks());
@@ -204,6 +210,24 @@ impl Engine {
         }
     }
 
+    /// Note the state in which a relation waits for the next tick.
+    fn rest(&mut self, place: usize) {
+        let (spec, relation) = (&self.plan.relations[place], &self.relations[place]);
+        self.work.rest(place, !relation.is_empty());
+        if spec.ephemeral && !relation.is_clear() {
+            self.lapsing.push((place, spec.tracked));
+        }
+    }
+
+    /// Find out what the next tick must look at, after the state has been replaced.
+    pub fn take_stock(&mut self) {
+        self.work.changed.clear();
+        self.lapsing.clear();
+        (0..self.relations.len()).for_each(|place| self.rest(place));
+        let is_busy = |&at: &usize| !(self.pending[at].is_empty() && self.contested[at].is_empty());
+        self.tables = (0..self.pending.len()).filter(is_busy).collect();
+    }
+
     /// Is each relation committed, and are all waiting rows whole?
     fn is_between_ticks(&self) -> bool {
         let whole = |words: &[Word], relation: usize| {
@@ -212,7 +236,11 @@ impl Engine {
         let mut tables = self.plan.tables.iter().zip(&self.pending);
         let mut sends = self.plan.sends.iter().zip(&self.queue);
         self.relations.iter().all(|relation| !relation.touched())
-            && self.lapsing.iter().all(|&place| self.plan.relations[place].ephemeral)
+            && self
+                .relations
+                .iter()
+                .zip(0..)
+                .all(|(one, at)| one.is_empty() != self.work.is_used(at))
             && tables.all(|(table, change)| {
                 whole(&change.out, table.relation) && whole(&change.new, table.relation)
             })
@@ -255,25 +283,26 @@ impl Engine {
 
     /// May the rows that the last tick sent share a frame with those of the next tick?
     fn may_mix(&self) -> bool {
-        self.next.leaving.iter().zip(&self.plan.sends).zip(&self.mixing).all(
-            |((rows, send), mixing)| {
-                let arity = self.plan.relations[send.channel].arity;
-                let mut peers = rows.iter().step_by(arity.max(1));
-                rows.is_empty() || *mixing && peers.all(|&peer| peer != self.here)
-            },
-        )
+        self.next.sends.iter().all(|&send| {
+            let rows = &self.next.leaving[send];
+            let mut peers = rows.iter().step_by(self.stood[send].arity.max(1));
+            rows.is_empty() || self.mixing[send] && peers.all(|&peer| peer != self.here)
+        })
     }
 
     /// Add the tick's effect on durable tables to the changes that are to be committed.
     fn note_durable(&mut self, marks: &[Mark]) {
-        for (place, net) in self.nets.iter_mut().enumerate() {
-            let (Some(net), table) = (net, &self.plan.tables[place]) else {
+        for &place in &self.tables {
+            let (Some(net), table) = (&mut self.nets[place], &self.plan.tables[place]) else {
                 continue;
             };
             let change = &self.pending[place];
             let changed = self.work.has_changed(table.relation);
             if !changed && change.is_empty() {
                 continue;
+            }
+            if net.removed.is_clear() && net.added.is_clear() && !self.unsaved.contains(&place) {
+                self.unsaved.push(place);
             }
             let relation = &self.relations[table.relation];
             let mark = marks.iter().find(|mark| mark.0 == place);
@@ -294,13 +323,11 @@ impl Engine {
     /// Return the rows removed from and added to each durable table since the last call.
     pub fn take_durable(&mut self) -> Vec<(usize, Rows, Rows)> {
         let mut found = Vec::new();
-        for (place, net) in self.nets.iter_mut().enumerate() {
-            let Some(net) = net else {
+        self.unsaved.sort_unstable();
+        for place in self.unsaved.drain(..) {
+            let Some(net) = &mut self.nets[place] else {
                 continue;
             };
-            if net.removed.is_clear() && net.added.is_clear() {
-                continue;
-            }
             let sorted = |relation: &Relation| {
                 let mut rows: Rows = relation.rows().map(<[Word]>::to_vec).collect();
                 rows.sort_unstable_by(|a, b| self.interner.cmp_rows(a, b));
@@ -324,15 +351,21 @@ impl Engine {
     }
 
     fn undo(&mut self) {
-        let relations = self.relations.iter_mut().zip(&mut self.spares);
-        for (spec, (relation, spare)) in self.plan.relations.iter().zip(relations) {
-            if spec.ephemeral && !spec.tracked {
-                relation.clear();
-                std::mem::swap(relation, spare);
-            } else {
-                relation.undo();
+        for (spec, relation) in self.plan.relations.iter().zip(&mut self.relations) {
+            match spec.ephemeral && !spec.tracked {
+                true => relation.clear(),
+                false => relation.undo(),
             }
         }
+        let mut rest = &self.lapsed[..];
+        let cleared = self.lapsing.iter().filter(|(_, tracked)| !tracked);
+        for (&(place, _), &size) in cleared.zip(&self.lapsed_sizes) {
+            self.relations[place].insert_all(&rest[..size], self.round, TABLE);
+            self.relations[place].commit();
+            rest = &rest[size..];
+        }
+        recycle(&mut self.lapsed);
+        self.take_stock();
     }
 
     fn attempt(
@@ -344,19 +377,26 @@ impl Engine {
         let plan = Arc::clone(&self.plan);
         let agenda = Arc::clone(&self.agenda);
         let externals = Arc::clone(&self.externals);
-        self.work.begin(&agenda, &self.relations);
+        let number = self.number + 1;
+        if number == 1 {
+            self.take_stock(); // tables may have been loaded
+        }
+        self.work.begin(&agenda, number == 1);
         self.next.clear();
-        for &place in &self.lapsing {
-            let relation = &mut self.relations[place];
-            if plan.relations[place].tracked {
-                relation.remove_all();
+        self.lapsed_sizes.clear();
+        for &(place, tracked) in &self.lapsing {
+            if tracked {
+                self.relations[place].remove_all();
                 self.work.change(&agenda, place);
             } else {
                 // If this tick fails, the rows of the last tick come back.
-                std::mem::swap(relation, &mut self.spares[place]);
+                self.lapsed_sizes.push(self.relations[place].move_into(&mut self.lapsed));
+                self.work.rest(place, false);
             }
         }
-        let number = self.number + 1;
+        for &table in self.tables.iter().filter(|&&table| !self.contested[table].is_empty()) {
+            self.work.recheck(&agenda, table);
+        }
         // The first tick of a restart derives at once what earlier ticks have derived in parts.
         let allowed = match self.loaded && number == 1 {
             true => usize::MAX,
@@ -374,6 +414,7 @@ impl Engine {
                 py,
                 here: self.here,
                 now,
+                now_word: None,
                 tick: number,
                 last_union: [NONE; 3],
                 last_computed: None,
@@ -387,15 +428,11 @@ impl Engine {
         };
         let mut outcome = Outcome { number, ..Outcome::default() };
         let next = &mut self.next;
-        let result = run.start(&self.pending, &self.staged, arrivals, self.loaded).and_then(
-            |(rows_in, marks)| {
-                outcome.rows_in = rows_in;
-                run.strata()?;
-                run.next(&self.contested, &self.staged, next, &mut outcome)?;
-                run.outputs(&self.hidden, &mut outcome);
-                Ok(marks)
-            },
-        );
+        let begun = run.start(&self.tables, &self.pending, &self.staged, arrivals, self.loaded);
+        let result = begun.and_then(|(rows_in, marks)| {
+            outcome.rows_in = rows_in;
+            run.run(&self.contested, &self.hidden, next, &mut outcome).map(|()| marks)
+        });
         self.round = run.round;
         result.map(|marks| (outcome, marks))
     }
@@ -411,12 +448,9 @@ impl Engine {
     /// Queue the rows that leave. Return how many distinct rows there are.
     fn queue_up(&mut self) -> usize {
         let mut count = 0;
-        for ((rows, queue), stood) in self.next.leaving.iter().zip(&mut self.queue).zip(&self.stood)
-        {
-            if !rows.is_empty() {
-                count += rows.len() / stood.arity;
-                queue.extend_from_slice(rows);
-            }
+        for &send in &self.next.sends {
+            count += self.next.leaving[send].len() / self.stood[send].arity;
+            self.queue[send].extend_from_slice(&self.next.leaving[send]);
         }
         count
     }

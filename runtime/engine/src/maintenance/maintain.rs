@@ -21,7 +21,7 @@
 
 use crate::execution::env::Env;
 use crate::execution::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
-use crate::maintenance::agenda::{Agenda, Prompted, Work};
+use crate::maintenance::agenda::{Agenda, Work};
 use crate::plan::program::{
     origin_name, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
@@ -68,48 +68,17 @@ enum Caps {
 }
 
 impl Fixpoint<'_, '_> {
-    pub fn strata(&mut self) -> Run<()> {
-        let plan = self.plan;
-        let mut from = 0;
-        while let Some(place) = self.due(from) {
-            from = place + 1;
-            if let Some(rules) = self.agenda.simple_rules(place) {
-                self.events(rules)?;
-                continue;
+    /// Run a rule whose relation is empty at the start of each tick, and not recursive.
+    pub fn event(&mut self, rule: usize) -> Run<()> {
+        let spec = &self.plan.rules[rule];
+        if self.has_all(spec, None) {
+            match spec.aggregate {
+                Some(_) => self.recount(rule)?,
+                None => self.derive(rule, &spec.full, None, Source::All, Caps::Before)?,
             }
-            let stratum = &plan.strata[place];
-            self.stratum(stratum)?;
-            for &relation in &stratum.relations {
-                self.note(relation);
-            }
+            self.note(spec.head);
         }
         Ok(())
-    }
-
-    /// Run the rules of a stratum whose relation is empty at the start of each tick.
-    fn events(&mut self, rules: &[Prompted]) -> Run<()> {
-        let (plan, mut head) = (self.plan, None);
-        for prompted in rules {
-            let rule = prompted.rule as usize;
-            if !self.work.prompts(prompted) {
-                debug_assert!(!self.has_all(&plan.rules[rule], None));
-            } else if self.has_all(&plan.rules[rule], None) {
-                let spec = &plan.rules[rule];
-                if head.replace(spec.head).is_none() {
-                    self.work.hi[spec.head] = self.relations[spec.head].len();
-                }
-                self.derive(rule, &spec.full, None, Source::All, Caps::Before)?;
-            }
-        }
-        head.inspect(|&head| self.note(head));
-        Ok(())
-    }
-
-    fn due(&self, from: usize) -> Option<usize> {
-        match self.first {
-            true => (from < self.plan.strata.len()).then_some(from),
-            false => self.work.next_stratum(from),
-        }
     }
 
     /// Put the readers of a relation on the agenda, if it changed.
@@ -119,7 +88,8 @@ impl Fixpoint<'_, '_> {
         }
     }
 
-    fn stratum(&mut self, stratum: &StratumPlan) -> Run<()> {
+    /// Bring a stratum up to date. `first` is the place of its first rule in the agenda.
+    pub fn stratum(&mut self, stratum: &StratumPlan, first: usize) -> Run<()> {
         let plan = self.plan;
         let rules = &stratum.rules;
         if let [rule] = rules[..] {
@@ -129,7 +99,7 @@ impl Fixpoint<'_, '_> {
                 return Ok(());
             }
         }
-        let lost = self.loses(stratum);
+        let lost = self.loses(stratum, first);
         let fragile = stratum.recursive && stratum.rules.iter().any(|&r| self.is_fragile(r));
         let rebuild = self.first || fragile && lost;
         if rebuild {
@@ -140,15 +110,17 @@ impl Fixpoint<'_, '_> {
             }
         }
         if lost && !rebuild && !self.renew(stratum) {
-            self.lose(stratum)?;
+            self.lose(stratum, first)?;
         }
         for &relation in &stratum.relations {
             self.work.lo[relation] = self.relations[relation].start();
             self.work.hi[relation] = self.relations[relation].len();
         }
         self.round += 1;
-        for &rule in rules {
-            self.first_round(rule, rebuild)?;
+        for (&rule, place) in rules.iter().zip(first..) {
+            if self.is_due(stratum, place) {
+                self.first_round(rule, rebuild)?;
+            }
         }
         let mut rounds = 0;
         while stratum.recursive && self.round_of(stratum)? {
@@ -161,6 +133,11 @@ impl Fixpoint<'_, '_> {
             self.relations[relation].settle();
         }
         Ok(())
+    }
+
+    /// Could the rule at this place of the agenda have work? In a recursion, each one could.
+    fn is_due(&self, stratum: &StratumPlan, place: usize) -> bool {
+        stratum.recursive || self.work.is_due(self.agenda, place)
     }
 
     /// Must the whole stratum be rebuilt when this rule loses rows?
@@ -186,11 +163,16 @@ impl Fixpoint<'_, '_> {
         }
         // If all rows of one literal are new, its changes alone lead to every match.
         let is_new = |delta: &&DeltaPlan| {
-            !delta.same && !delta.negated && self.relations[delta.relation].is_new()
+            !(delta.same || delta.negated)
+                && self.work.has_changed(delta.relation)
+                && self.relations[delta.relation].is_new()
         };
         let deltas = spec.deltas.iter().find(is_new).map_or(&spec.deltas[..], std::slice::from_ref);
         for delta in deltas.iter().filter(|delta| !delta.same) {
             let relation = &self.relations[delta.relation];
+            if !self.work.has_changed(delta.relation) {
+                continue;
+            }
             if delta.negated {
                 if relation.has_removed() && self.has_all(spec, None) {
                     let ids: Vec<u32> = relation.removed().collect();
@@ -233,12 +215,12 @@ impl Fixpoint<'_, '_> {
                 }
                 continue;
             }
-            let deltas: Vec<&DeltaPlan> = spec.deltas.iter().filter(news).collect();
-            for delta in deltas {
-                let source =
-                    Source::Range(self.work.lo[delta.relation], self.work.hi[delta.relation]);
-                let caps = Caps::Around(delta.literal);
-                self.derive(rule, &delta.steps, Some(delta.literal), source, caps)?;
+            for delta in spec.deltas.iter().filter(|delta| delta.same) {
+                let (from, to) = (self.work.lo[delta.relation], self.work.hi[delta.relation]);
+                if from < to {
+                    let (source, caps) = (Source::Range(from, to), Caps::Around(delta.literal));
+                    self.derive(rule, &delta.steps, Some(delta.literal), source, caps)?;
+                }
             }
         }
         for &relation in &stratum.relations {
@@ -256,8 +238,13 @@ impl Fixpoint<'_, '_> {
         }
     }
 
-    fn prepare(&mut self, steps: &Steps) {
+    /// Build the indexes that a plan reads. With `lone`, it needs none for a single row.
+    fn prepare(&mut self, steps: &Steps, lone: bool) {
         for index in &steps.indexes {
+            let relation = &self.relations[index.relation];
+            if lone && (relation.is_empty() || relation.lone().is_some()) {
+                continue;
+            }
             self.relations[index.relation].ensure_index(index.slot, &index.columns);
             if let Some(column) = index.order {
                 let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(0);
@@ -308,7 +295,7 @@ impl Fixpoint<'_, '_> {
         let Some(caps) = self.caps(steps, caps) else {
             return Ok(());
         };
-        self.prepare(steps);
+        self.prepare(steps, !steps.recursive);
         let plan = self.plan;
         let mut buffer = self.work.buffer();
         let mut job = Job { driver, caps: &caps, ..Job::new(rule, &plan.rules[rule], steps) };
@@ -352,7 +339,7 @@ impl Fixpoint<'_, '_> {
         mode: Mode,
         preset: (usize, &[Word]),
     ) -> Run<Vec<Word>> {
-        self.prepare(steps);
+        self.prepare(steps, mode == Mode::Now);
         let plan = self.plan;
         let mut buffer = self.work.buffer();
         let delta = match source {
@@ -529,6 +516,9 @@ impl Fixpoint<'_, '_> {
     /// Could the change of this relation cost the rule some rows?
     fn loss(&self, delta: &DeltaPlan) -> bool {
         let relation = &self.relations[delta.relation];
+        if !delta.same && !self.work.has_changed(delta.relation) {
+            return false;
+        }
         if delta.negated {
             return relation.has_added();
         }
@@ -536,13 +526,14 @@ impl Fixpoint<'_, '_> {
         may && relation.has_removed()
     }
 
-    fn loses(&self, stratum: &StratumPlan) -> bool {
+    fn loses(&self, stratum: &StratumPlan, first: usize) -> bool {
         let plan = self.plan;
         let table_lost = stratum.relations.iter().any(|&table| self.relations[table].has_removed());
         table_lost
-            || stratum.rules.iter().any(|&rule| {
+            || stratum.rules.iter().zip(first..).any(|(&rule, place)| {
                 let rule = &plan.rules[rule];
-                plan.relations[rule.head].kind == Kind::View
+                self.is_due(stratum, place)
+                    && plan.relations[rule.head].kind == Kind::View
                     && rule.deltas.iter().any(|delta| self.loss(delta))
             })
     }
@@ -564,13 +555,16 @@ impl Fixpoint<'_, '_> {
         all
     }
 
-    fn lose(&mut self, stratum: &StratumPlan) -> Run<()> {
+    fn lose(&mut self, stratum: &StratumPlan, first: usize) -> Run<()> {
         let plan = self.plan;
         let mut suspects: Vec<(usize, u32)> = Vec::new();
-        for &rule in &stratum.rules {
+        for (&rule, place) in stratum.rules.iter().zip(first..) {
             let spec = &plan.rules[rule];
             let had_none = |&read: &usize| self.relations[read].was_empty();
-            if plan.relations[spec.head].kind != Kind::View || spec.reads.iter().any(had_none) {
+            if !self.is_due(stratum, place)
+                || plan.relations[spec.head].kind != Kind::View
+                || spec.reads.iter().any(had_none)
+            {
                 continue;
             }
             for delta in &spec.deltas {
@@ -595,7 +589,8 @@ impl Fixpoint<'_, '_> {
                     self.relations[head].remove(id);
                 } else if !self.supported(stratum, head, id)? {
                     self.relations[head].remove(id);
-                    if let Some(place) = stratum.relations.iter().position(|&r| r == head) {
+                    let place = stratum.relations.iter().position(|&r| r == head);
+                    if let (Some(place), true) = (place, stratum.recursive) {
                         gone[place].push(id);
                     }
                 }
@@ -666,7 +661,7 @@ impl Fixpoint<'_, '_> {
             if !self.has_all(spec, None) {
                 continue;
             }
-            self.prepare(&bound.steps);
+            self.prepare(&bound.steps, rank == u64::MAX);
             let preset = (bound.register, &row[..bound.width]);
             let job = Job { preset, rank, exists: true, ..Job::new(rule, spec, &bound.steps) };
             if self.exec(&job, &mut Vec::new())? {

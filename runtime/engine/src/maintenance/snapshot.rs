@@ -15,11 +15,12 @@ impl Engine {
     pub fn snapshot(&mut self) -> Arc<Snapshot> {
         let relations = self
             .relations
-            .iter()
+            .iter_mut()
             .zip(&mut self.frozen)
             .map(|(relation, frozen)| match frozen {
                 Some(shared) if shared.version == relation.version => Arc::clone(shared),
                 _ => {
+                    relation.name_version();
                     let shared = Arc::new(relation.clone());
                     *frozen = Some(Arc::clone(&shared));
                     shared
@@ -59,7 +60,7 @@ impl Engine {
         self.number = snapshot.number;
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
-        self.find_lapsing();
+        self.take_stock();
     }
 
     /// Adopt the state of another engine that runs the same plan. Its values are in `from`.
@@ -88,15 +89,7 @@ impl Engine {
         self.number = snapshot.number;
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
-        self.find_lapsing();
-    }
-
-    fn find_lapsing(&mut self) {
-        let relations = self.plan.relations.iter().zip(&self.relations).enumerate();
-        self.lapsing = relations
-            .filter(|(_, (spec, relation))| spec.ephemeral && !relation.is_clear())
-            .map(|(place, _)| place)
-            .collect();
+        self.take_stock();
     }
 
     pub fn mark_snapshots(&mut self) {

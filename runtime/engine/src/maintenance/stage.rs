@@ -1,9 +1,10 @@
 //! How a tick ends: what it stages for the next one, what it sends, and what it hands out.
 
+use crate::execution::env::Env;
 use crate::execution::exec::{Fail, Run};
 use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::state::{Change, Next, Outcome, Rows, Shown};
-use crate::plan::program::{Kind, TablePlan, RULES, TABLE};
+use crate::maintenance::state::{Change, Outcome, Rows, Shown};
+use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
 
@@ -24,36 +25,18 @@ impl StagedRow {
     }
 }
 
-impl Fixpoint<'_, '_> {
-    pub fn next(
-        &mut self,
-        contested: &[Vec<Word>],
-        staged: &[(Vec<Word>, Change)],
-        next: &mut Next,
-        outcome: &mut Outcome,
-    ) -> Run<()> {
-        let plan = self.plan;
-        for (place, contested) in contested.iter().enumerate() {
-            if !contested.is_empty() || self.work.is_table_due(place) {
-                let (change, keys) = (&mut next.pending[place], &mut next.contested[place]);
-                self.stage_table(&plan.tables[place], contested, change, keys, outcome)?;
-                outcome.again |= !change.is_empty();
-            }
-        }
-        for place in 0..staged.len() {
-            self.stage_rows(place, outcome, &mut next.staged[place])?;
-        }
-        for (place, send) in plan.sends.iter().enumerate() {
-            if self.work.either_changed(send.events, send.standing) {
-                self.leaving(place, &mut next.leaving[place])?;
-            }
-        }
-        Ok(())
-    }
+/// Merge `old` into a row with the same key. Return false if that fails.
+fn merges(env: &mut Env, spec: &RelationPlan, old: &[Word], row: &mut [Word]) -> bool {
+    spec.plain.iter().all(|&place| old[place] == row[place])
+        && spec.merges.iter().all(|(place, lattice)| {
+            env.merge(old[*place], row[*place], lattice).map(|word| row[*place] = word).is_ok()
+        })
+}
 
+impl Fixpoint<'_, '_> {
     /// Compute how the next tick changes a table: without the rows that are deleted or replaced,
     /// and with those that are inserted. `keys` gets the keys that the next tick must check again.
-    fn stage_table(
+    pub fn stage_table(
         &mut self,
         table: &TablePlan,
         contested: &[Word],
@@ -61,16 +44,23 @@ impl Fixpoint<'_, '_> {
         keys: &mut Vec<Word>,
         outcome: &mut Outcome,
     ) -> Run<()> {
-        let filled: Vec<usize> =
-            table.sources().filter(|&source| !self.relations[source].is_empty()).collect();
-        let has = |kind| filled.iter().any(|&source| self.plan.relations[source].kind == kind);
-        let (standing, has_events) = (has(Kind::View), has(Kind::Event));
-        if filled.is_empty() || self.stage_apart(table, &filled, change) {
+        // Each of the three operators has at most an event and a view.
+        let (mut room, mut count) = ([0; 6], 0);
+        for source in table.sources() {
+            if self.work.is_used(source) && !self.relations[source].is_empty() {
+                room[count] = source;
+                count += 1;
+            }
+        }
+        let filled = &room[..count];
+        if filled.is_empty() || self.stage_apart(table, filled, change) {
             return Ok(());
         }
+        let has = |kind| filled.iter().any(|&source| self.plan.relations[source].kind == kind);
+        let (standing, has_events) = (has(Kind::View), has(Kind::Event));
         change.clear();
         let width = self.plan.relations[table.relation].key;
-        let touched = self.touched_keys(table, &filled, standing, contested);
+        let touched = self.touched_keys(table, filled, standing, contested);
         for &(source, slot) in &table.plus {
             if let Some(slot) = slot {
                 let columns = &self.plan.relations[source].indexes[slot];
@@ -98,19 +88,20 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Stage the usual case: all staged rows are new, have different keys, and merge with nothing.
+    /// Stage the usual case: all staged rows are new, and have different keys.
     /// Return false in any other case.
     fn stage_apart(&mut self, table: &TablePlan, filled: &[usize], change: &mut Change) -> bool {
         if !filled.iter().all(|&source| self.relations[source].is_new()) {
             return false;
         }
         let (rows, seen) = (&self.relations[table.relation], &mut self.work.keys);
+        let spec = &self.plan.relations[table.relation];
         seen.recast(rows.key);
         for source in filled {
             let staged = &self.relations[*source];
             let (deletes, replaces) =
                 (table.minus.contains(source), table.replace.contains(source));
-            let may_meet = filled.len() > 1 || staged.key > rows.key;
+            let may_meet = filled.len() > 1 || staged.key > rows.key && staged.live() > 1;
             rows.read_ahead(&staged.words()[staged.start() as usize * rows.arity..]);
             for row in staged.added().map(|id| staged.row(id)) {
                 if may_meet && seen.insert(&row[..rows.key], 0).is_err() {
@@ -120,11 +111,16 @@ impl Fixpoint<'_, '_> {
                     (Some(old), true) if old == row => change.out.extend_from_slice(old),
                     (None, false) => change.new.extend_from_slice(row),
                     (Some(old), false) if old != row => {
-                        if !replaces {
+                        let start = change.new.len();
+                        change.new.extend_from_slice(row);
+                        if !replaces && !merges(&mut self.env, spec, old, &mut change.new[start..])
+                        {
                             return false;
                         }
-                        change.out.extend_from_slice(old);
-                        change.new.extend_from_slice(row);
+                        match *old == change.new[start..] {
+                            true => change.new.truncate(start),
+                            false => change.out.extend_from_slice(old),
+                        }
                     }
                     _ => {}
                 }
@@ -257,20 +253,16 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Stage the `<+` rows of a collection that is empty at the start of each tick.
-    fn stage_rows(
+    pub fn stage_rows(
         &mut self,
         place: usize,
         outcome: &mut Outcome,
         (events, view): &mut (Vec<Word>, Change),
     ) -> Run<()> {
         let spec = &self.plan.staged[place];
-        if !self.work.either_changed(spec.events.unzip().0, spec.view.unzip().0) {
-            return Ok(());
-        }
-        let bases: Vec<usize> =
-            [spec.events, spec.view].into_iter().flatten().map(|(_, base)| base).collect();
         let had = |relations: &[Relation], row: &[Word]| {
-            bases.iter().any(|&base| relations[base].contains(row))
+            let mut both = [spec.events, spec.view].into_iter().flatten();
+            both.any(|(_, base)| relations[base].contains(row))
         };
         if let Some((source, _)) = spec.events {
             for row in self.relations[source].rows() {
@@ -321,7 +313,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Collect the rows of a channel that leave at this tick.
-    fn leaving(&mut self, place: usize, rows: &mut Vec<Word>) -> Run<()> {
+    pub fn leaving(&mut self, place: usize, rows: &mut Vec<Word>) -> Run<()> {
         let spec = &self.plan.sends[place];
         if let Some(events) = spec.events {
             for row in self.relations[events].rows() {
@@ -368,27 +360,23 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Note what the tick hands out. Of a hidden output, note only that it has changed.
-    pub fn outputs(&self, hidden: &[bool], outcome: &mut Outcome) {
-        for (place, output) in self.plan.outputs.iter().enumerate() {
-            if !self.work.either_changed(output.events, output.view) {
-                continue;
+    pub fn output(&self, place: usize, hidden: bool, outcome: &mut Outcome) {
+        let output = &self.plan.outputs[place];
+        let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {
+            let mut ids = ids.peekable();
+            if ids.peek().is_some() {
+                let listed = ids.take_while(|_| !hidden);
+                let mut rows: Rows = listed.map(|id| from.row(id).to_vec()).collect();
+                rows.sort_unstable_by(|a, b| self.env.interner.cmp_rows(a, b));
+                shown.push((place, rows));
             }
-            let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {
-                let mut ids = ids.peekable();
-                if ids.peek().is_some() {
-                    let listed = ids.take_while(|_| !hidden[place]);
-                    let mut rows: Rows = listed.map(|id| from.row(id).to_vec()).collect();
-                    rows.sort_unstable_by(|a, b| self.env.interner.cmp_rows(a, b));
-                    shown.push((place, rows));
-                }
-            };
-            if let Some(events) = output.events.map(|events| &self.relations[events]) {
-                show(events, &mut events.ids(), &mut outcome.events);
-            }
-            if let Some(view) = output.view.map(|view| &self.relations[view]) {
-                show(view, &mut view.added(), &mut outcome.added);
-                show(view, &mut view.removed(), &mut outcome.removed);
-            }
+        };
+        if let Some(events) = output.events.map(|events| &self.relations[events]) {
+            show(events, &mut events.ids(), &mut outcome.events);
+        }
+        if let Some(view) = output.view.map(|view| &self.relations[view]) {
+            show(view, &mut view.added(), &mut outcome.added);
+            show(view, &mut view.removed(), &mut outcome.removed);
         }
     }
 }

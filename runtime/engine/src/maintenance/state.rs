@@ -62,6 +62,9 @@ pub struct Next {
     pub contested: Vec<Vec<Word>>,
     pub staged: Vec<(Vec<Word>, Change)>,
     pub leaving: Vec<Vec<Word>>,
+    /// The tables and the send plans that may have entries above, in order.
+    pub tables: Vec<usize>,
+    pub sends: Vec<usize>,
 }
 
 impl Next {
@@ -71,17 +74,20 @@ impl Next {
             contested: vec![Vec::new(); plan.tables.len()],
             staged: vec![Default::default(); plan.staged.len()],
             leaving: vec![Vec::new(); plan.sends.len()],
+            ..Next::default()
         }
     }
 
     pub fn clear(&mut self) {
-        self.pending.iter_mut().for_each(Change::clear);
-        self.contested.iter_mut().for_each(Vec::clear);
+        for table in self.tables.drain(..) {
+            self.pending[table].clear();
+            self.contested[table].clear();
+        }
         for (events, view) in &mut self.staged {
             events.clear();
             view.clear();
         }
-        self.leaving.iter_mut().for_each(Vec::clear);
+        self.sends.drain(..).for_each(|send| self.leaving[send].clear());
     }
 }
 

@@ -1,8 +1,9 @@
-//! How a tick begins: staged rows, facts and arrivals enter their relations.
+//! The course of a tick: staged rows, facts and arrivals enter their relations. Then the agenda runs.
 
 use crate::execution::exec::{Run, ALL};
+use crate::maintenance::agenda::Task;
 use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::state::Change;
+use crate::maintenance::state::{Change, Next, Outcome};
 use crate::plan::program::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
@@ -14,6 +15,7 @@ pub type Mark = (usize, u32, usize);
 impl Fixpoint<'_, '_> {
     pub fn start(
         &mut self,
+        tables: &[usize],
         pending: &[Change],
         staged: &[(Vec<Word>, Change)],
         arrivals: &[Vec<Word>],
@@ -21,19 +23,19 @@ impl Fixpoint<'_, '_> {
     ) -> Run<(usize, Vec<Mark>)> {
         let plan = self.plan;
         let mut marks = Vec::new();
-        for (place, change) in pending.iter().enumerate().filter(|(_, change)| !change.is_empty()) {
+        for &place in tables.iter().filter(|&&place| !pending[place].is_empty()) {
             let table = plan.tables[place].relation;
-            self.apply(table, change, TABLE)?;
+            self.apply(table, &pending[place], TABLE)?;
             let relation = &self.relations[table];
             marks.push((place, relation.len(), relation.removed_so_far().len()));
             self.note(table);
         }
-        for facts in &plan.facts {
-            if self.first || facts.at.is_some() || plan.relations[facts.relation].ephemeral {
-                self.facts(facts, loaded)?;
-                self.relations[facts.relation].settle();
-                self.note(facts.relation);
-            }
+        let all: Vec<usize> = if self.first { (0..plan.facts.len()).collect() } else { Vec::new() };
+        for &place in if self.first { &all } else { &self.agenda.later_facts } {
+            let facts = &plan.facts[place];
+            self.facts(facts, loaded)?;
+            self.relations[facts.relation].settle();
+            self.note(facts.relation);
         }
         let mut rows_in = 0;
         for (spec, rows) in plan.arrivals.iter().zip(arrivals) {
@@ -59,6 +61,50 @@ impl Fixpoint<'_, '_> {
             }
         }
         Ok((rows_in, marks))
+    }
+
+    /// Do what is on the agenda: run the rules, and then decide what the next tick starts with.
+    pub fn run(
+        &mut self,
+        contested: &[Vec<Word>],
+        hidden: &[bool],
+        next: &mut Next,
+        outcome: &mut Outcome,
+    ) -> Run<()> {
+        let (plan, mut from) = (self.plan, 0);
+        while let Some(task) = self.work.next_task(self.agenda, &mut from) {
+            match task {
+                Task::Event(rule) => self.event(rule as usize)?,
+                Task::Stratum { stratum, first } => {
+                    let stratum = &plan.strata[stratum as usize];
+                    self.stratum(stratum, first as usize)?;
+                    stratum.relations.iter().for_each(|&relation| self.note(relation));
+                    from = first as usize + stratum.rules.len();
+                }
+                Task::Table(place) => {
+                    let place = place as usize;
+                    next.tables.push(place);
+                    let (change, keys) = (&mut next.pending[place], &mut next.contested[place]);
+                    self.stage_table(
+                        &plan.tables[place],
+                        &contested[place],
+                        change,
+                        keys,
+                        outcome,
+                    )?;
+                    outcome.again |= !change.is_empty();
+                }
+                Task::Staged(place) => {
+                    self.stage_rows(place as usize, outcome, &mut next.staged[place as usize])?;
+                }
+                Task::Send(place) => {
+                    next.sends.push(place as usize);
+                    self.leaving(place as usize, &mut next.leaving[place as usize])?;
+                }
+                Task::Output(place) => self.output(place as usize, hidden[place as usize], outcome),
+            }
+        }
+        Ok(())
     }
 
     fn apply(&mut self, head: usize, change: &Change, origin: u32) -> Run<()> {

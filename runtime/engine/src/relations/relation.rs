@@ -19,9 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Version numbers are unique in a process.
 static VERSIONS: AtomicU64 = AtomicU64::new(1);
 
-fn next_version() -> u64 {
-    VERSIONS.fetch_add(1, Ordering::Relaxed)
-}
+/// The version of a relation that has changed since it was last copied.
+const UNNAMED: u64 = 0;
 
 /// The row is not in the relation now.
 const GONE: u8 = 1;
@@ -50,7 +49,10 @@ pub struct Relation {
     origin: Vec<u32>,
     sourced: bool,
     table: Table,
-    indexes: Vec<Option<Index>>,
+    indexes: Vec<Option<Box<Index>>>,
+    /// Empty indexes, with their memory. Most ticks need few of those that an event can have.
+    #[allow(clippy::vec_box)]
+    idle: Vec<Box<Index>>,
     live: usize,
     /// How many of the live rows came in this tick.
     came: usize,
@@ -60,7 +62,8 @@ pub struct Relation {
     start: u32,
     removed: Vec<u32>,
     backs: Vec<u32>,
-    /// Changes whenever the content does, so that snapshots can share copies.
+    /// Two relations have the same content if they have the same name here. So snapshots can share
+    /// copies.
     pub version: u64,
 }
 
@@ -77,14 +80,20 @@ impl Relation {
             sourced,
             table: Table::default(),
             indexes: vec![None; indexes],
+            idle: Vec::new(),
             live: 0,
             came: 0,
             first: 0,
             start: 0,
             removed: Vec::new(),
             backs: Vec::new(),
-            version: next_version(),
+            version: UNNAMED,
         }
+    }
+
+    /// Give the current content a version that no other has.
+    pub fn name_version(&mut self) {
+        self.version = VERSIONS.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Return a copy of the live rows, with the words of another interner.
@@ -117,6 +126,16 @@ impl Relation {
 
     pub fn is_empty(&self) -> bool {
         self.live == 0
+    }
+
+    /// Return the only row, if it is found at a glance. Many relations of a protocol have one.
+    #[inline(always)]
+    pub fn lone(&self) -> Option<u32> {
+        match (self.live, self.len() - self.first) {
+            (1, 1) => Some(self.first),
+            (1, 2..=4) => self.ids().next(),
+            _ => None,
+        }
     }
 
     /// Was it empty at the start of the tick?
@@ -370,7 +389,7 @@ impl Relation {
     /// The rows are found by their keys, or in an index.
     pub fn is_large(&self, index: Option<usize>) -> bool {
         match index {
-            Some(slot) => self.indexes[slot].as_ref().is_some_and(Index::is_large),
+            Some(slot) => self.indexes[slot].as_ref().is_some_and(|index| index.is_large()),
             None => self.live >= CACHED,
         }
     }
@@ -512,7 +531,7 @@ impl Relation {
         if !self.touched() {
             return;
         }
-        self.version = next_version();
+        self.version = UNNAMED;
         for id in self.backs.drain(..) {
             self.state[id as usize] &= !BACK;
         }
@@ -544,7 +563,8 @@ impl Relation {
                 let key: Vec<Word> = index.columns.iter().map(|&at| row[usize::from(at)]).collect();
                 index.rows(&self.data, self.arity, &key).contains(&id)
             };
-            self.find(row) == Some(id) && self.indexes.iter().flatten().all(is_linked)
+            self.find(row) == Some(id)
+                && self.indexes.iter().flatten().all(|index| is_linked(index))
         };
         self.data.len() == self.state.len() * self.arity
             && (self.state.len() > CACHED
@@ -592,7 +612,7 @@ impl Relation {
         if self.state.is_empty() {
             return;
         }
-        self.version = next_version();
+        self.version = UNNAMED;
         let rows = self.state.len();
         self.data.clear();
         self.state.clear();
@@ -603,10 +623,24 @@ impl Relation {
             self.state = Vec::new();
         }
         self.table.clear();
-        self.indexes.iter_mut().flatten().for_each(Index::clear);
+        for mut index in self.indexes.iter_mut().filter_map(Option::take) {
+            index.clear();
+            self.idle.push(index);
+        }
         self.removed.clear();
         self.backs.clear();
         (self.live, self.came, self.first, self.start) = (0, 0, 0, 0);
+    }
+
+    /// Append the live rows to `words`, and clear the relation. Return how many words they have.
+    pub fn move_into(&mut self, words: &mut Vec<Word>) -> usize {
+        let size = self.live * self.arity;
+        match size == self.data.len() {
+            true => words.extend_from_slice(&self.data),
+            false => self.rows().for_each(|row| words.extend_from_slice(row)),
+        }
+        self.clear();
+        size
     }
 
     /// Turn this relation into an empty set of rows of another width. Its memory is reused.
@@ -638,7 +672,7 @@ impl Relation {
         self.first = 0;
         self.rank.truncate(rows);
         self.origin.truncate(rows);
-        self.table.clear();
+        self.table.restart(rows);
         let rows = rows as u32;
         unrolled!(width = self.key, {
             (0..rows).for_each(|id| self.table.insert(hash_words(&self.row(id)[..width]), id))
@@ -657,7 +691,10 @@ impl Relation {
         if self.indexes[slot].is_some() {
             return;
         }
-        let mut index = Index::new(columns.into());
+        let mut index = match self.idle.iter().position(|index| *index.columns == *columns) {
+            Some(place) => self.idle.swap_remove(place),
+            None => Box::new(Index::new(columns.into())),
+        };
         index.link_all(&self.data, self.arity, self.span().filter(|&id| self.known(id)));
         self.indexes[slot] = Some(index);
     }

@@ -15,11 +15,20 @@ const SMALL: usize = 1 << 12;
 pub struct Table {
     slots: Vec<u64>,
     len: usize,
+    /// How many ids the table will probably get, while it has no slots.
+    expected: usize,
 }
 
 #[inline(always)]
 fn slot(hash: u64, id: u32) -> u64 {
     (hash & 0xFFFF_FFFF) << 32 | u64::from(id)
+}
+
+/// A third of the slots stays empty, because lookups in a fuller table pass ten slots or more. A
+/// small table can afford to be much emptier.
+#[inline(always)]
+fn slots_for(ids: usize) -> usize {
+    (ids * 3 / 2 + 1).max((ids * 4).min(SMALL))
 }
 
 impl Table {
@@ -28,28 +37,35 @@ impl Table {
         self.slots.len() - 1
     }
 
+    /// Empty the table. It will probably get as many ids again.
     pub fn clear(&mut self) {
-        if self.len * 64 < self.slots.len() && self.slots.len() > 512 {
-            self.slots = Vec::new();
-        } else {
-            self.slots.fill(EMPTY);
-        }
-        self.len = 0;
+        self.restart(self.len);
     }
 
-    /// Make room for `more` ids. A third of the slots stays empty, because lookups in a fuller
-    /// table pass ten slots or more. A small table can afford to be much emptier.
+    /// Empty the table. It keeps its memory, and fills as much of that with slots as it then needs.
+    pub fn restart(&mut self, expected: usize) {
+        self.slots.clear();
+        if self.slots.capacity() > SMALL.max(64 * expected) {
+            self.slots = Vec::new();
+        }
+        (self.len, self.expected) = (0, expected);
+    }
+
+    /// Make room for `more` ids.
     #[inline(always)]
     pub fn reserve(&mut self, more: usize) {
-        let ids = self.len + more;
-        let wanted = (ids * 3 / 2 + 1).max((ids * 4).min(SMALL));
-        if wanted > self.slots.len() {
-            self.grow(wanted.next_power_of_two().max(SMALLEST));
+        if slots_for(self.len + more) > self.slots.len() {
+            self.grow(self.len + more);
         }
     }
 
-    #[cold]
-    fn grow(&mut self, size: usize) {
+    #[inline(never)]
+    fn grow(&mut self, ids: usize) {
+        let ids = ids.max(std::mem::take(&mut self.expected));
+        let size = slots_for(ids).next_power_of_two().max(SMALLEST);
+        if self.len == 0 && (size..=SMALL.max(16 * size)).contains(&self.slots.capacity()) {
+            return self.slots.resize(size, EMPTY);
+        }
         let old = std::mem::replace(&mut self.slots, vec![EMPTY; size]);
         let mask = size - 1;
         for entry in old {

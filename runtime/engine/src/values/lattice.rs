@@ -77,6 +77,7 @@ pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
         Type::Int => word & TAG == INT,
         Type::Str => word & TAG == SHORT || matches!(interner.value(word), Value::Str(_)),
         Type::Bool => word == TRUE || word == FALSE,
+        Type::Float => matches!(interner.value(word), Value::Float(_)),
         Type::Scalar(code) => scalar::is_small(word, *code),
         _ => false,
     }
@@ -87,7 +88,6 @@ fn fits_as_it_is(interner: &Interner, word: Word, type_: &Type) -> bool {
     let fits =
         |item, type_| fits_at_sight(interner, item, type_) || fits_as_it_is(interner, item, type_);
     match (type_, interner.value(word)) {
-        (Type::Float, Value::Float(_)) => true,
         (Type::Tuple(types), Value::Tuple(items)) => {
             types.len() == items.len()
                 && items.iter().zip(types).all(|(&item, type_)| fits(item, type_))
