@@ -42,8 +42,6 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
     """Return whether the axioms and the goal can hold together, within `rlimit` steps."""
     if goal == FALSE:
         return Answer("unsat")
-    if not solver_version():
-        return Answer("no solver")
     script = theory.script((*theory.axioms, goal))
     if (
         search != "plain" and _unfolded(script) > rlimit
@@ -53,6 +51,8 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
     file = _cache_file()
     known = _answers(file)
     if digest not in known:
+        if not solver_version():
+            return Answer("no solver")
         known[digest] = answer = _run(script, rlimit, search)[0]
         if answer == STUCK:
             return answer
