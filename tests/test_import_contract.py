@@ -65,6 +65,14 @@ EXCEPTIONS = {
         (f"programs/log/{name}.py", "bloomish.notation.collections")
         for name in ("membership", "ordering", "paxos", "snapshots")
     ),
+    # It writes the rules of a program from those of a service.
+    *(
+        ("programs/state/replication.py", f"bloomish.{name}")
+        for name in (
+            "ir ir.transform ir.service ir.walk checks.service notation.scope notation.collections "
+            "notation.elaborate notation.literals notation.recorded notation.service"
+        ).split()
+    ),
     # Old names of modules.
     ("programs/__init__.py", "bloomish.deprecated.log"),
     # Where the package is installed, for processes that are started.

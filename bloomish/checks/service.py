@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from bloomish import ir
+from bloomish.ir import rename
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, SERVING, part
@@ -29,8 +32,10 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     """Return a program as a service, or raise ProgramError for its first mistake.
 
     In the result, each rule that belongs to an operation reads the call directly.  And `choose`
-    takes the least value, so that no seed decides what a call does.
+    takes the least value, so that no seed decides what a call does.  Each operation has its own
+    copy of a scratch that several of them derive.
     """
+    program = _unshared(program, service)
     check = _Check(program, service)
     check.declarations()
     for rule in program.rules:
@@ -44,6 +49,71 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     )
     rules = tuple(check.reading_the_call(_unseeded(r), owners.get(r.name)) for r in program.rules)
     return replace(program, rules=rules, service=replace(service, operations=operations))
+
+
+def callers(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
+    """Return the collections that hold rows of a call, with the operations that can fill each."""
+    names = [one.name for one in service.operations]
+    found = {name: {one} for one in names for name in (one, part(one, ID))}
+    parts = {part(one, name) for one in names for name in (REFUSE, ANSWER, DUE)}
+    parts |= {part(one.name, ADD) for one in service.counters}
+    scratches = {one.name for one in program.collections if one.kind == "scratch"} - parts
+    again = True
+    while again:
+        again = False
+        for rule in (rule for rule in program.rules if rule.head in scratches):
+            read = [found[one.collection] for one in atoms_of(rule) if one.collection in found]
+            if read and (new := set.intersection(*read) - found.get(rule.head, set())):
+                found.setdefault(rule.head, set()).update(new)
+                again = True
+    return {name: sorted(some) for name, some in found.items()}
+
+
+def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
+    """Copy each scratch that several operations derive, and the rules that mention it."""
+    found = callers(program, service)
+    taken, copies = {one.name for one in program.collections}, {}
+    for name, some in found.items():
+        for operation in some if len(some) > 1 else ():
+            copy = f"{name}_of_{operation}"
+            while copy in taken:
+                copy += "_"
+            copies[name, operation] = copy
+            taken.add(copy)
+    shared = {name for name, _ in copies}
+    direct = {
+        name: one.name
+        for one in service.operations
+        for name in (one.name, *(part(one.name, last) for last in (ID, REFUSE, ANSWER)))
+    }
+
+    def own(operation: str, name: str) -> str:
+        return copies.get((name, operation), name)
+
+    def copied(rule: ir.Rule) -> Iterator[ir.Rule]:
+        read = [one.collection for one in atoms_of(rule)]
+        if shared.isdisjoint((rule.head, *read)):
+            yield rule
+            return
+        owners = {direct[name] for name in (rule.head, *read) if name in direct}
+        owners = owners or {one for name in read for one in found.get(name, ())}
+        for owner in sorted(owners or found[rule.head]):
+            for name in read:
+                if owner not in found.get(name, (owner,)):
+                    raise _of_both(rule, *sorted((owner, found[name][0])))
+            copy = rename.rule(rule, partial(own, owner))
+            yield replace(copy, name=f"{rule.name}_of_{owner}" if len(owners) != 1 else rule.name)
+
+    collections = (
+        replace(one, name=own(operation, one.name))
+        for one in program.collections
+        for operation in found.get(one.name, [""])
+    )
+    for facts in (one for one in program.facts if one.collection in shared):
+        what = f"several operations derive `{facts.collection}`, so it cannot have facts"
+        raise ProgramError(facts.span, what, "keep the facts in a `const`", code="SRV13")
+    rules = (copy for rule in program.rules for copy in copied(rule))
+    return replace(program, collections=tuple(collections), rules=tuple(rules))
 
 
 def _unseeded(rule: ir.Rule) -> ir.Rule:
@@ -107,14 +177,7 @@ class _Check:
                 names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
                 found = sorted({reads[name] for name in names if name in reads})
                 if len(found) > 1:
-                    raise ProgramError(
-                        rule.span,
-                        f"this rule belongs to both `{found[0]}` and `{found[1]}`, but a service "
-                        "runs one call at a time",
-                        "write a rule, and a scratch, for each of the two; one operation passes "
-                        "rows to another through a table",
-                        code="SRV13",
-                    )
+                    raise _of_both(rule, *found[:2])
                 if found:
                     owners[rule.name] = found[0]
                     if self.collections[rule.head].kind == "scratch" and rule.head not in self.adds:
@@ -181,6 +244,15 @@ class _Check:
 
 def _no_ticks(span: ir.Span) -> ProgramError:
     return ProgramError(span, "a service has no numbered ticks", "leave out `at`", code="SRV11")
+
+
+def _of_both(rule: ir.Rule, one: str, other: str) -> ProgramError:
+    return ProgramError(
+        rule.span,
+        f"this rule belongs to both `{one}` and `{other}`, but a service runs one call at a time",
+        "write a rule for each of the two; one operation passes rows to another through a table",
+        code="SRV13",
+    )
 
 
 def _negated(rule: ir.Rule, owner: str) -> ProgramError:

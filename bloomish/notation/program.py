@@ -175,7 +175,7 @@ DEDALUS = {"notation": "dedalus"}
 Its nodes share one database, and the first column of a row says which node holds it.
 """
 
-ON_DEMAND = ("bloomish.programs.log.", "bloomish.programs.serving.")
+ON_DEMAND = ("bloomish.programs.log.", "bloomish.programs.serving.", "bloomish.programs.state.")
 """The packages whose classes are built at their first use.  Most of them are only base classes."""
 
 

@@ -252,14 +252,31 @@ def partition(*, by: str, groups: int) -> None:
     inside[_PARTITION] = (ir.Partition(by, groups), span_at(user_frame()))
 
 
-def with_service(cls: type[Any], result: Compiled) -> Compiled:
-    """Return the program of a class, with what it declares as a service if it is one."""
-    declared = [
+def _declared(cls: type[Any]) -> list[Any]:
+    return [
         one
         for base in reversed(cls.__mro__)
         if "_bloomish_scope" in vars(base)
         for one in scope_of(base).statements.declared
     ]
+
+
+def service_of(cls: type[Any]) -> ir.Service:
+    """Return what a class declares as a service, without checking its rules."""
+    declared = _declared(cls)
+    service = ir.Service(
+        tuple(
+            replace(one._operation, name=one.name) for one in declared if isinstance(one, Operation)
+        ),
+        tuple(ir.Counter(one.name, one._escrow) for one in declared if isinstance(one, Counter)),
+        *getattr(cls, _REMEMBER, ()),
+    )
+    return replace(service, partition=getattr(cls, _PARTITION, (None,))[0])
+
+
+def with_service(cls: type[Any], result: Compiled) -> Compiled:
+    """Return the program of a class, with what it declares as a service if it is one."""
+    declared = _declared(cls)
     is_service = hasattr(cls, "_bloomish_service")
     for one in declared:
         if isinstance(one, WithParts) and not is_service:
@@ -284,14 +301,9 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     if not is_service:
         return result
     operations = [one for one in declared if isinstance(one, Operation)]
-    service = ir.Service(
-        tuple(replace(one._operation, name=one.name) for one in operations),
-        tuple(ir.Counter(one.name, one._escrow) for one in declared if isinstance(one, Counter)),
-        *getattr(cls, _REMEMBER, ()),
-    )
     runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
-    program = checked_service(result.program, replace(service, partition=split))
+    program = checked_service(result.program, service_of(cls))
     if split is not None:
         from bloomish.checks.partition import Partitioning  # few programs need it
 

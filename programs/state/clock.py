@@ -48,7 +48,7 @@ class Alarms(Clock):
     rung = table(time=float, name=Any)
 
     Clock.deadlines(time) <= set(time, _)
-    rung(time, name) <= (
+    rung(time, name) <+ (
         Clock.due(present) & Clock.deadlines(time) & (time <= present) & set(time, name)
     )
     rung(time, name) <- rung(time, name) & notin(set(time, name))

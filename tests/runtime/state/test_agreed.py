@@ -35,7 +35,7 @@ def test_verdicts() -> None:
     made = coordinate("bloomish.programs.state")
     (log,) = made.plan.insertions
     ordered = {"map", "lock", "queue", "limiter"}
-    assert {"map.Map.apply", "limiter.Limiter.want"} <= {*log.together}
+    assert {"map.Map.calls.change", "limiter.Limiter.want"} <= {*log.together}
     assert {entry.partition(".")[0] for entry in log.entries} == ordered
     flagged = [one for one in made.before.verdicts if one.word == "needs coordination"]
     assert {one.collection.partition(".")[0] for one in flagged} == ordered
@@ -191,10 +191,10 @@ def test_each_job_is_done_by_one_worker_at_a_time(cluster: SimulatedCluster) -> 
             "map",
             linearizable_map,
             """
-            - reads.back(tag) <= apply(_, here, tag, _, _, _)
-            + reads.back(tag) <= reads.sent(tag)
+            - ready(request, question) <= back(tag) & marked(tag, request, question)
+            + ready(request, question) <= new(tag) & waiting(request, question)
             """,
-            "",
+            "barrier",
         ),
         (
             "lock",
