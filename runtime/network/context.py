@@ -50,6 +50,8 @@ class ClientConnection(Protocol):
     open: bool
     initial_bytes: int
     """Size of the contents sent at the client's request.  They do not count as its backlog."""
+    reads_batches: bool
+    """Whether it understands ANSWERS messages."""
 
     def send(self, body: bytes) -> None:
         """Send one frame."""

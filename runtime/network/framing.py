@@ -31,6 +31,8 @@ LENGTH = Struct(">I")
 HELLO_MAXIMUM = 1 << 16
 """Largest frame that is accepted before a valid HELLO."""
 BUFFER = 1 << 16
+PEER_BUFFER = 2 * MIB
+"""The buffer of a connection from a peer may stay so large.  A node has few of them."""
 
 
 class Kind(IntEnum):
@@ -48,6 +50,7 @@ class Kind(IntEnum):
     UPDATE = 9  # [9, watch, tick, added, removed, first]: rows for a client that watches
     KEPT = 10  # [10, stream, first, number, packed rows]: rows that the sender keeps on disk
     COMMITTED = 11  # [11, stream, below, beyond]: which KEPT messages have been committed
+    ANSWERS = 12  # [12, output, ids, rows]: stands for the REPLY to each of several questions
 
 
 EFFECTS = frozenset({"insert", "ask", "replay"})
@@ -124,7 +127,12 @@ def framed(body: bytes) -> bytes:
 
 
 def hello(
-    cluster: str, sender: str, receiver: str, incarnation: int, identity: str | None = None
+    cluster: str,
+    sender: str,
+    receiver: str,
+    incarnation: int,
+    identity: str | None = None,
+    **more: object,
 ) -> bytes:
     """Return a HELLO message.  A client has no address, so its `sender` is empty."""
     return pack(
@@ -137,6 +145,7 @@ def hello(
                 "to": receiver,
                 "incarnation": incarnation,
                 "identity": identity,
+                **more,
             },
         ]
     )
@@ -180,6 +189,15 @@ def count_rows(body: bytes) -> int:
     return sum(len(rows) for rows in rows_in_frame(body).values())
 
 
+def keep_freed_memory() -> None:
+    """Let glibc keep the memory of long frames for the next ones.
+
+    It gives memory back to the system until it has once freed a larger block.  Taking that memory
+    again costs more than filling it.  This block is never touched, so it costs nothing.
+    """
+    bytes(FRAME_MAXIMUM // 2)
+
+
 class FramedConnection(asyncio.BufferedProtocol):
     """A connection that passes on whole frames.
 
@@ -207,6 +225,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Why no frames are handled now."""
         self.gathers = False
         """Whether all frames of a turn of the event loop are written together."""
+        self.spare = 2 * BUFFER
+        """How many bytes the buffer may have without a need."""
         self.takes_frames = False
         """Whether `take_frames` sees each complete frame first."""
         self._gathered: list[bytes] = []
@@ -272,23 +292,30 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Write one frame, or drop it if the connection is closed or has failed."""
         if not self.gathers:
             if self.works():
-                self.transport.write(framed(body))
+                self.write(body)
             return
         if not self._gathered:
-            self._loop.call_soon(self._write_gathered)
+            self._loop.call_soon(self.flush)
         self._gathered += (LENGTH.pack(len(body)), body)
         self._gathered_bytes += len(body)
         if self._gathered_bytes > BUFFER:
-            self._write_gathered()
+            self.flush()
+
+    def write(self, body: bytes) -> None:
+        """Write one frame now, to a connection that works."""
+        if len(body) > BUFFER:
+            self.transport.writelines((LENGTH.pack(len(body)), body))  # uvloop does not copy them
+        else:
+            self.transport.write(LENGTH.pack(len(body)) + body)
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames now."""
         self._gathered += chain.from_iterable(
             zip(map(LENGTH.pack, map(len, bodies)), bodies, strict=True)
         )
-        self._write_gathered()
+        self.flush()
 
-    def _write_gathered(self) -> None:
+    def flush(self) -> None:
         """Write the frames of this turn.  One system call costs as much as handling a frame."""
         if self._gathered and self.works():
             self.transport.write(b"".join(self._gathered))
@@ -298,7 +325,7 @@ class FramedConnection(asyncio.BufferedProtocol):
     def close(self) -> None:
         """Close the connection after everything written has been sent."""
         if self.open:
-            self._write_gathered()
+            self.flush()
             self.open = False
             self.transport.close()
 
@@ -326,7 +353,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         free = len(self._buffer) - self._end
         if self._start + self._need > len(self._buffer) and free < BUFFER // 2:
             # Grow with what has arrived, because anybody can announce a long frame.
-            self._replace_buffer(min(self._need, 2 * (self._end - self._start)) + BUFFER)
+            allowed = max(2 * (self._end - self._start), self.spare - 2 * BUFFER)
+            self._replace_buffer(min(self._need, allowed) + BUFFER)
         return self._view[self._end :]
 
     def _replace_buffer(self, size: int) -> None:
@@ -367,6 +395,6 @@ class FramedConnection(asyncio.BufferedProtocol):
                 break
         else:
             self._need = 4
-        if self._start == self._end and len(self._buffer) > 2 * BUFFER:
+        if self._start == self._end and len(self._buffer) > self.spare:
             self._replace_buffer(BUFFER)  # a connection may be idle for long
         self.batch_done()

@@ -20,12 +20,14 @@ from typing import Any
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.framing import (
+    PEER_BUFFER,
     PROTOCOL,
     START_OF_ROWS,
     TOO_SLOW,
     FramedConnection,
     Kind,
     Malformed,
+    keep_freed_memory,
     pack,
     unpack,
 )
@@ -99,6 +101,7 @@ class InboundConnection(FramedConnection):
         self.name = "an unknown address"
         """Name of the other side, for the log."""
         self.initial_bytes = 0
+        self.reads_batches = False
         self._rows_prefix = b""
         """How every ROWS message of the peer starts, if it uses the shortest encoding."""
         self._position: PeerPosition | None = None
@@ -163,11 +166,23 @@ class InboundConnection(FramedConnection):
             elif self.is_client:
                 if message[0] != Kind.REQUEST:
                     raise Malformed(f"a client cannot send a message of kind {message[0]}")
-                self.context.node.client_request(self, message)
+                self._request(message)
             else:
                 self._hello(message)
         except (Malformed, LookupError, TypeError, ValueError) as fault:
             self.protocol_error(f"invalid message: {fault}")
+
+    def _request(self, message: tuple[Any, ...]) -> None:
+        """Pass on a request, or each question of a batch that `take_frames` has left."""
+        if message[2:3] != ("ask_all",):
+            self.context.node.client_request(self, message)
+            return
+        kind, first, _, questions = message
+        if type(first) is not int or not isinstance(questions, tuple):
+            raise Malformed("a request is [7, id, verb, arguments]")
+        for number, question in enumerate(questions, first):
+            if self.open:
+                self.context.node.client_request(self, (kind, number, "ask", question))
 
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
         """Let the node take many questions of a client at once."""
@@ -262,6 +277,7 @@ class InboundConnection(FramedConnection):
         elif claimed:
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
+            self.reads_batches = hello.get("batches") is True
             self._welcome_client()
 
     @property
@@ -299,6 +315,8 @@ class InboundConnection(FramedConnection):
         position.connection = self
         self._position = position
         self.peer = self.name = peer
+        self.spare = PEER_BUFFER
+        keep_freed_memory()
         self._rows_prefix = START_OF_ROWS + pack(peer)
         self._welcome(position=position.position)
         self._check_for_silence_later()
@@ -327,7 +345,7 @@ class InboundConnection(FramedConnection):
         self.is_client = self.gathers = self.takes_frames = True
         self.transport.set_write_buffer_limits(high=UNREAD)
         self.name = f"client {self.name}"
-        self._welcome(**self.context.node.client_connected(self))
+        self._welcome(batches=True, **self.context.node.client_connected(self))
 
     # -- writing
 

@@ -27,7 +27,6 @@ from bloomish.runtime.network.framing import (
     Kind,
     Malformed,
     count_rows,
-    framed,
     hello,
     pack,
     unpack,
@@ -167,7 +166,7 @@ class Outbound:
         connection = self._connection
         if connection is not None and not self.queue and connection.writable and connection.works():
             self.unacknowledged.append(body)
-            connection.transport.write(framed(body))
+            connection.write(body)
             return
         self.queue.append(body)
         self.queued_bytes += len(body)

@@ -3,45 +3,49 @@
 A question is a row of an input whose first column is `request`.  Its answer is the first row of any
 output that has the same value in its own column `request`.
 
-The engine reads all questions that arrive together, and packs all answers of a tick.
+The engine reads all questions that arrive together, and finds all answers of a tick.  Those
+for one client share a message.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Container, Sequence
+from functools import partial
 
 from bloomish import ir
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Evaluator, Row, Tick
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.context import Span
-from bloomish.runtime.network.framing import Kind, pack, packer, unpack
+from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.latencies import Histogram
 
 REQUEST = "request"
 """The column that connects a question with its answer."""
+_REPLY = int(Kind.REPLY)  # a member of an Enum takes long to look up
 Asked = dict[str, tuple[ClientSession, int, float]]
 """By the name of each question: who has asked, the number of the request, and when it came."""
+Answered = dict[tuple[ClientSession, float], tuple[list[int], list[Row]]]
+"""By who has asked, and when: the numbers of the requests, and the row that answers each."""
 
 
-def replies_in_python(
-    output: str, rows: Sequence[Row], asked: Asked, pack: Callable[[object], bytes]
-) -> dict[tuple[ClientSession, float], list[bytes]]:
-    """Take the questions that these rows answer.  Return the replies by who has asked, and when."""
-    found: dict[tuple[ClientSession, float], list[bytes]] = {}
+def answered_in_python(rows: Sequence[Row], asked: Asked) -> Answered:
+    """Take the questions that these rows answer."""
+    found: Answered = {}
     for row in rows:
         if question := asked.pop(str(row[0]), None):
             session, number, since = question
-            body = pack((Kind.REPLY, number, None, (output, row)))
-            found.setdefault((session, since), []).append(body)
+            numbers, answers = found.setdefault((session, since), ([], []))
+            numbers.append(number)
+            answers.append(row)
     return found
 
 
 if engine_built():
-    from bloomish._engine import replies as _replies
+    from bloomish._engine import answered as _answered
 else:
-    _replies = replies_in_python
+    _answered = answered_in_python
 
 
 class Questions:
@@ -64,7 +68,6 @@ class Questions:
         )
         """The inputs that take questions."""
         self._asked: Asked = {}
-        self._pack = packer()
         self._latency = latency
 
     def __bool__(self) -> bool:
@@ -137,22 +140,28 @@ class Questions:
 
     def _answer(self, output: str, rows: Sequence[Row]) -> None:
         now = time.monotonic()
-        for (session, since), bodies in _replies(output, rows, self._asked, self._pack).items():
-            self._latency.add(now - since, len(bodies))
-            longest = max(map(len, bodies))
-            if longest > MIB:
-                self._pack = packer()
-            if longest > FRAME_MAXIMUM:
-                bodies = [_unless_too_long(output, body) for body in bodies]
-            session.send_all(bodies)
+        by_session: dict[ClientSession, tuple[list[int], list[Row]]] = {}
+        for (session, since), (numbers, answers) in _answered(rows, self._asked).items():
+            self._latency.add(now - since, len(numbers))
+            known = by_session.setdefault(session, ([], []))
+            known[0].extend(numbers)
+            known[1].extend(answers)
+        for session, (numbers, answers) in by_session.items():
+            if len(numbers) > 1 and session.client is not None and session.client.reads_batches:
+                body = pack((Kind.ANSWERS, output, numbers, answers))
+                if len(body) <= MIB:
+                    session.send_all((body,))
+                    continue
+            session.send_all([*map(partial(_reply, output), numbers, answers)])
 
 
-def _unless_too_long(output: str, body: bytes) -> bytes:
+def _reply(output: str, number: int, row: Row) -> bytes:
     """Return a reply, or an error if no client would take it."""
+    body = pack((_REPLY, number, None, (output, row)))
     if len(body) <= FRAME_MAXIMUM:
         return body
     reason = (
         f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
         "accepted\n  help: ask for less at once"
     )
-    return pack([Kind.REPLY, unpack(body)[1], reason, None])
+    return pack([Kind.REPLY, number, reason, None])

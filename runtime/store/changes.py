@@ -1,11 +1,17 @@
-"""The changes of durable tables: how they become bytes, and rows again."""
+"""The changes of durable tables: how they become bytes, and rows again.
+
+A long value is in the changes of many tables: a log has it as a vote, as an entry and as a row, and
+each of these is removed again.  So the engine packs a *reference* in its place, with a serial
+number.  Joined changes begin with the *definitions* of these numbers, unless a journal has them.
+"""
 
 from __future__ import annotations
 
 import gc
-from collections.abc import Mapping, Sequence
-from functools import lru_cache
-from itertools import chain
+from collections.abc import Callable, Container, Mapping, Sequence
+from functools import lru_cache, partial
+from struct import Struct
+from typing import NamedTuple
 
 import msgpack
 
@@ -17,6 +23,38 @@ Changes = Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
 """Removed and added rows of durable tables."""
 SET = 1
 """MessagePack has no sets.  They are arrays, marked with this number.  The engine does the same."""
+REFERENCE, _REFERENCE = 0, Struct("<QI")
+"""The mark of a reference, and its content: the serial number and the length of the value."""
+_DEFINES, _DEFINITION = b"\xc1", Struct("<cQ?I")
+"""A byte that MessagePack never uses, the serial number, whether it is text, and the length."""
+
+Find = Callable[[int], str | bytes]
+"""Returns the long value with a serial number."""
+
+
+class Place(NamedTuple):
+    """Where the bytes of a long value are."""
+
+    start: int
+    end: int
+    is_text: bool
+
+    def value(self, data: bytes | memoryview) -> str | bytes:
+        """Return the value, given its bytes."""
+        return str(data, "utf-8") if self.is_text else bytes(data)
+
+
+class _Referring(bytes):
+    """The packed changes of a table, with references."""
+
+    long: Mapping[int, tuple[bool, bytes]]
+
+
+def referring(packed: bytes, long: Mapping[int, tuple[bool, bytes]]) -> bytes:
+    """Return changes that carry the values of their references: whether each is text, and it."""
+    found = _Referring(packed)
+    found.long = long
+    return found
 
 
 def pack_changes(changes: Changes) -> dict[str, bytes]:
@@ -24,10 +62,40 @@ def pack_changes(changes: Changes) -> dict[str, bytes]:
     return {name: _pack(rows) for name, rows in changes.items()}
 
 
-def join_changes(*packed: Mapping[str, bytes]) -> bytes:
-    """Return the packed changes of several tables as one text: each name, and then its changes."""
-    tables = chain.from_iterable(one.items() for one in packed)
-    return b"".join([part for name, rows in tables for part in (_packed_name(name), rows)])
+def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> bytes:
+    """Return the packed changes of several tables as one text: each name, and then its changes.
+
+    Long values come first, except those that are `known`.
+    """
+    tables: list[bytes] = []
+    long: dict[int, tuple[bool, bytes]] = {}
+    for one in packed:
+        for name, rows in one.items():
+            tables += (_packed_name(name), rows)
+            if type(rows) is _Referring:
+                long |= rows.long
+    definitions: list[bytes] = []
+    for serial, (is_text, value) in long.items():
+        if serial not in known:
+            definitions += (_DEFINITION.pack(_DEFINES, serial, is_text, len(value)), value)
+    return b"".join(definitions + tables)
+
+
+def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
+    """Return where joined changes have long values, by serial number, and what follows these."""
+    places, end = {}, 0
+    while joined.startswith(_DEFINES, end):
+        _, serial, is_text, length = _DEFINITION.unpack_from(joined, end)
+        start = end + _DEFINITION.size
+        end = start + length
+        places[serial] = Place(start, end, is_text)
+    return places, joined[end:]
+
+
+def long_values(joined: bytes) -> tuple[dict[int, str | bytes], bytes]:
+    """Return the long values in joined changes, by serial number, and what follows these."""
+    (places, tables), view = split_changes(joined), memoryview(joined)
+    return {serial: at.value(view[at.start : at.end]) for serial, at in places.items()}, tables
 
 
 @lru_cache(1024)
@@ -35,13 +103,22 @@ def _packed_name(name: str) -> bytes:
     return _pack(name)
 
 
-def unpack_changes(joined: bytes) -> list[tuple[str, tuple[Sequence[Row], Sequence[Row]]]]:
-    """Return changes that were packed and joined: tables, each with removed and added rows."""
+def unpack_changes(
+    joined: bytes, find: Find | None = None
+) -> list[tuple[str, tuple[Sequence[Row], Sequence[Row]]]]:
+    """Return changes that were packed and joined: tables, each with removed and added rows.
+
+    With `find`, they are without their long values.
+    """
+    if find is None:
+        long, joined = long_values(joined)
+        find = long.__getitem__
+    unmarked = partial(_unmarked, find)
     collects = gc.isenabled()
     gc.disable()  # it would look for garbage many times, and there is none
     try:
         unpacker = msgpack.Unpacker(
-            use_list=False, raw=False, ext_hook=_unmarked, max_buffer_size=0, read_size=len(joined)
+            use_list=False, raw=False, ext_hook=unmarked, max_buffer_size=0, read_size=len(joined)
         )
         unpacker.feed(joined)
         return list(zip(unpacker, unpacker, strict=True))
@@ -60,7 +137,10 @@ def _marked(value: object) -> msgpack.ExtType:
     return msgpack.ExtType(*to_extension(value))
 
 
-def _unmarked(mark: int, packed: bytes) -> object:
+def _unmarked(find: Find, mark: int, packed: bytes) -> object:
+    if mark == REFERENCE:
+        return find(_REFERENCE.unpack(packed)[0])
     if mark != SET:
         return from_extension(mark, packed)
-    return set_of(msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=_unmarked))
+    unmarked = partial(_unmarked, find)
+    return set_of(msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=unmarked))

@@ -11,9 +11,10 @@ import json
 import logging
 import sqlite3
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
@@ -49,8 +50,6 @@ PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
 RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
-Part = tuple[int, int, list[Row]]
-"""How many rows were read, the sum of their digests, and the rows if they are wanted."""
 _META = quoted(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
 _SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
@@ -87,8 +86,8 @@ class Database:
         self._meta = {"format": FORMAT, "node": address, "schema": json.dumps(schemas)}
         self._program = (PROGRAM, to_json(program, spans=False))
         self._digests = dict.fromkeys(self.tables, 0)
-        self._regular: set[str] = set()
-        """The tables that the engine can read: it has found their digests."""
+        self._found: dict[str, tuple[int, Iterator[Row]]] = {}
+        """The tables that the engine has read from a copy of the file: their digest and rows."""
         self._db: sqlite3.Connection
 
     # -- reading and checking
@@ -140,12 +139,10 @@ class Database:
         for name, table in self.tables.items():
             if table.sql_name in missing:
                 self._compare(table, 0, digests[name])
-            elif file and self._is_regular(db, file, table, digests[name]):
-                self._regular.add(name)
+            elif (rows := self._regular(db, file, table, digests[name])) is not None:
+                self._found[name] = digests[name], rows
             else:
-                for _ in self._checked(
-                    table, _selected(db, table, False), digests[name], "checked"
-                ):
+                for _ in self._selected(db, table, digests[name], False):
                     pass
         return Content(last, meta["state"], digests)
 
@@ -171,33 +168,35 @@ class Database:
             raise self._error("its state does not match its checksum", META)
         return last, digests
 
-    def _is_regular(
+    def _regular(
         self, db: sqlite3.Connection, file: bytes, table: StoredTable, digest: int
-    ) -> bool:
-        """Return whether the engine finds the digest of a table.  If not, SQLite decides."""
-        try:
-            for _ in self._checked(table, _paged(db, file, table, False), digest, "checked"):
-                pass
-        except StoreError:
-            return False
-        return True
+    ) -> Iterator[Row] | None:
+        """Return a table's rows in a copy of the file, if the engine finds their digest there.
 
-    def _checked(
-        self, table: StoredTable, parts: Iterator[Part], digest: int, done: str
-    ) -> Iterator[list[Row]]:
-        """Yield the rows of a table, many at a time.  Raise StoreError if some differ.
-
-        `done` says what the caller does with them.
+        If not, SQLite decides.
         """
+        if not file:
+            return None
+        found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
+        (root,) = found.fetchone()
+        error = partial(self._error, table=table.name)
+        with suppress(ValueError):
+            if table.pages(file, root, _progress("checked", table), error).digest() == digest:
+                return table.pages(file, root, _progress("loaded", table), error)
+        return None
+
+    def _selected(
+        self, db: sqlite3.Connection, table: StoredTable, digest: int, wanted: bool
+    ) -> Iterator[list[Row]]:
+        """Let SQLite read a table, many rows at a time.  Raise StoreError if some differ."""
         found = count = 0
-        told = time.monotonic()
+        progress = _progress("loaded" if wanted else "checked", table)
         try:
-            for more, part, rows in parts:
-                found, count = found + part, count + more
-                yield rows
-                if time.monotonic() - told > NEWS_EVERY:
-                    told = time.monotonic()
-                    log.warning("%s %s rows of %s", done, f"{count:,}", table.name)
+            cursor = db.execute(table.select)
+            while rows := cursor.fetchmany(MANY):
+                found, count = found + table.digest_read(rows), count + len(rows)
+                yield table.from_sql(rows) if wanted else []
+                progress(count)
         except sqlite3.Error as fault:
             raise self._error(fault, table.name) from fault
         except ValueError as fault:
@@ -314,18 +313,23 @@ class Database:
 
     def rows(self) -> dict[str, Iterator[Row]]:
         """Return the rows of each table.  They are read while they are used."""
+        found, self._found = self._found, {}
+        same = {
+            name: rows for name, (digest, rows) in found.items() if digest == self._digests[name]
+        }
         try:
-            file = _in_memory(self._db) if self._regular else b""
+            file = (
+                _in_memory(self._db) if len(same) < len(found) else b""
+            )  # a journal has changed it
+            return {name: same.get(name) or self._rows(name, file) for name in self.tables}
         except sqlite3.Error as fault:
             raise self._error(fault) from fault
-        return {name: chain.from_iterable(self._parts(t, file)) for name, t in self.tables.items()}
 
-    def _parts(self, table: StoredTable, file: bytes) -> Iterator[list[Row]]:
-        if file and table.name in self._regular:
-            parts = _paged(self._db, file, table, True)
-        else:
-            parts = _selected(self._db, table, True)
-        return self._checked(table, parts, self._digests[table.name], "loaded")
+    def _rows(self, name: str, file: bytes) -> Iterator[Row]:
+        table, digest = self.tables[name], self._digests[name]
+        return self._regular(self._db, file, table, digest) or chain.from_iterable(
+            self._selected(self._db, table, digest, True)
+        )
 
     # -- notes
 
@@ -344,6 +348,7 @@ class Database:
 
     def close(self) -> None:
         """Close the file."""
+        self._found = {}
         self._db.close()
 
 
@@ -353,19 +358,17 @@ def _in_memory(db: sqlite3.Connection) -> bytes:
     return db.serialize() if ENGINE and size[0] <= IN_MEMORY else b""
 
 
-def _selected(db: sqlite3.Connection, table: StoredTable, wanted: bool) -> Iterator[Part]:
-    """Let SQLite read a table."""
-    cursor = db.execute(table.select)
-    while rows := cursor.fetchmany(MANY):
-        yield len(rows), table.digest_read(rows), table.from_sql(rows) if wanted else []
+def _progress(done: str, table: StoredTable) -> Callable[[int], None]:
+    """Return what logs a number of rows, if the last report was long ago."""
+    told = time.monotonic()
 
+    def tell(count: int) -> None:
+        nonlocal told
+        if time.monotonic() - told > NEWS_EVERY:
+            told = time.monotonic()
+            log.warning("%s %s rows of %s", done, f"{count:,}", table.name)
 
-def _paged(db: sqlite3.Connection, file: bytes, table: StoredTable, wanted: bool) -> Iterator[Part]:
-    """Let the engine read a table from a copy of the file."""
-    found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
-    pages = table.pages(file, *found.fetchone())
-    while (part := pages.read(MANY, wanted))[0]:
-        yield part
+    return tell
 
 
 def _sqlite_check(db: sqlite3.Connection, pragma: str) -> str:

@@ -6,16 +6,21 @@ Most rows have changed again by then, or are gone, so SQLite never sees them.
 
 Each record has a checksum of itself and of all commits before it.  So a record that an earlier use
 of the file has left behind fits nowhere.
+
+A journal holds a long value once, however many changes refer to it (`changes.py`).
 """
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 from hashlib import blake2b
 from pathlib import Path
 from struct import Struct
+from zlib import crc32
 
+from bloomish.runtime.store.changes import Place, split_changes
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.tables import ENGINE
@@ -25,6 +30,8 @@ if ENGINE:
 
 ROOM = 1 << 23
 """A journal with so many bytes is full, but the last commit may be longer."""
+LIGHT = 16
+"""Long values count so many times less.  They stay on disk, and most never have to reach SQLite."""
 STEP = 1 << 16
 """The file grows by so many bytes, because a sync takes longer if the size has changed."""
 _HEADER = Struct(f"<I{CHECKSUM_BYTES}s")
@@ -65,12 +72,11 @@ class Journal:
         self._size = os.fstat(self.file).st_size
         self._end = 0
         self.contents: list[bytes] = []
-        """The content of each commit in the journal."""
-
-    @property
-    def room(self) -> int:
+        """The content of each commit in the journal, without its long values."""
+        self.long: dict[int, tuple[Place, int]] = {}
+        """By serial number: where the file has each long value, and the checksum of that."""
+        self.room = ROOM
         """How many bytes are left until the next commits should go to another journal."""
-        return ROOM - self._end
 
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `synced`."""
@@ -86,14 +92,29 @@ class Journal:
 
     def synced(self, content: bytes) -> None:
         """Note that the disk has the commit that was written last."""
-        self._end += _HEADER.size + len(content)
-        self.contents.append(content)
+        places, tables = split_changes(content)
+        first = self._end + _HEADER.size
+        for serial, (start, end, is_text) in places.items():
+            checksum = crc32(memoryview(content)[start:end])
+            self.long[serial] = Place(first + start, first + end, is_text), checksum
+        self._end = first + len(content)
+        self.room -= _HEADER.size + len(tables) + (len(content) - len(tables)) // LIGHT
+        self.contents.append(tables)
+
+    def find(self, serial: int) -> str | bytes:
+        """Read a long value.  Raise OSError if it is not the one that was written."""
+        place, checksum = self.long[serial]
+        data = os.pread(self.file, place.end - place.start, place.start)
+        if crc32(data) != checksum:
+            raise OSError(errno.EIO, f"{self._path.name} has lost a value that was written to it")
+        return place.value(data)
 
     def clear(self) -> None:
         """Start again at the first byte, because SQLite has all changes."""
-        self._end = 0
+        self._end, self.room = 0, ROOM
         self.contents.clear()
-        if self._size > 2 * ROOM:  # after a very long commit
+        self.long.clear()
+        if self._size > 2 * ROOM:  # after long values, or a very long commit
             os.ftruncate(self.file, STEP)
             self._size = STEP
 

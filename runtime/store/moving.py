@@ -23,7 +23,7 @@ class Moving:
         self._steps = self._all(journal, database, last)
 
     def _all(self, journal: Journal, database: Database, last: CommitId) -> Iterator[None]:
-        changes = NetChanges(database.tables)
+        changes = NetChanges(database.tables, journal.find)
         for content in journal.contents:
             changes.add(content)
             yield
@@ -33,7 +33,7 @@ class Moving:
 
     def go_on(self, written: int, room: int) -> None:
         """Take some steps, so that none is left when so much room for commits has been used."""
-        for _ in range(1 + self._left * written // max(room, written, 1)):
+        for _ in range(1 + max(self._left, 0) * written // max(room, written, 1)):
             self._left -= 1
             next(self._steps, None)
 

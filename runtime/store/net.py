@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.store.changes import join_changes, pack_changes, unpack_changes
+from bloomish.runtime.store.changes import Find, join_changes, pack_changes, unpack_changes
 from bloomish.runtime.store.tables import ENGINE, StoredTable
 
 if ENGINE:
@@ -21,13 +21,13 @@ FEW, PARTS = 10, 256
 class NetInPython:
     """For each key, the row that was there at first and the row that is there now."""
 
-    def __init__(self, tables: Mapping[str, StoredTable]) -> None:
-        self._tables = tables
+    def __init__(self, tables: Mapping[str, StoredTable], find: Find) -> None:
+        self._tables, self._find = tables, find
         self._rows: dict[str, dict[object, list[Row | None]]] = {}
 
     def add(self, joined: bytes) -> None:
         """Take the changes of the next commit."""
-        for name, (removed, added) in unpack_changes(joined):
+        for name, (removed, added) in unpack_changes(joined, self._find):
             key, rows = self._tables[name].row_key, self._rows.setdefault(name, {})
             for row in removed:
                 rows.setdefault(key(row), [row, None])[1] = None
@@ -51,12 +51,15 @@ class NetInPython:
 
 
 class NetChanges:
-    """The changes of many commits together.  The engine unpacks only the rows that are left."""
+    """The changes of many commits together.  The engine unpacks only the rows that are left.
 
-    def __init__(self, tables: Mapping[str, StoredTable]) -> None:
+    `add` takes the changes of a commit without its long values.  `find` returns those.
+    """
+
+    def __init__(self, tables: Mapping[str, StoredTable], find: Find) -> None:
         keys = [(name, table.key_places) for name, table in tables.items()]
-        self._net = _engine.Net(keys) if ENGINE else NetInPython(tables)
-        self.add = self._net.add
+        self._net = _engine.Net(keys) if ENGINE else NetInPython(tables, find)
+        self.add, self._find = self._net.add, find
 
     def __len__(self) -> int:
         """Return about how many parts `__iter__` yields."""
@@ -66,5 +69,5 @@ class NetChanges:
         """Yield removed and added rows of a table, a few at a time.  Equal keys stay together."""
         few = max(FEW, len(self._net) // PARTS)
         while part := self._net.part(few):
-            ((name, (removed, added)),) = unpack_changes(part)
+            ((name, (removed, added)),) = unpack_changes(part, self._find)
             yield name, removed, added

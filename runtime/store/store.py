@@ -33,7 +33,7 @@ from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store import shrinking
-from bloomish.runtime.store.changes import join_changes
+from bloomish.runtime.store.changes import join_changes, long_values
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,
@@ -131,8 +131,11 @@ class Store:
         if self._read_journals(before) != journals:
             raise StoreError(f"{self.path}: another process has just written to its journal")
         if journals:
-            net = NetChanges(self._database.tables)
-            for _, changes in journals:
+            long: dict[int, str | bytes] = {}
+            net = NetChanges(self._database.tables, long.__getitem__)
+            for _, joined in journals:
+                defined, changes = long_values(joined)
+                long |= defined
                 net.add(changes)
             for _ in self._database.write(net, self._last):
                 pass
@@ -237,7 +240,7 @@ class Store:
 
     def _write(self) -> tuple[CommitId, bytes, float]:
         """Write the applied changes to the journal.  Return their commit, them, and the time."""
-        content, self._pending = join_changes(*self._pending), []
+        content, self._pending = join_changes(*self._pending, known=self._journal.long), []
         commit = next_commit(self._last, content)
         try:
             self._journal.write(commit, content)
@@ -253,6 +256,7 @@ class Store:
             sync()
             is_slow = time.monotonic() - began > SLOW_SYNC
             self._slow_syncs = (self._slow_syncs << 1 | is_slow) & 0xFF
+            room = self._journal.room
             self._journal.synced(content)
             self._last = commit  # whether or not the marker can name it
             self._marker.write(commit)
@@ -263,7 +267,7 @@ class Store:
             self._journal, self._other = self._other, self._journal
             self._moving = Moving(self._other, self._database, commit)
         elif self._moving is not None:
-            self._moving.go_on(len(content), self._journal.room // 2)
+            self._moving.go_on(room - self._journal.room, self._journal.room // 2)
 
     def _finish_moving(self) -> None:
         """Empty the other journal.  Raise StoreError if that has failed."""

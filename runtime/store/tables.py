@@ -94,18 +94,34 @@ class StoredTable:
         """
         return (_engine.digest if ENGINE else digest_in_python)(self.salt, rows)
 
-    def pages(self, file: bytes, root: int) -> _engine.Pages:
-        """Return the engine's reader of this table, whose first page in a file is `root`."""
+    def pages(
+        self,
+        file: bytes,
+        root: int,
+        progress: Callable[[int], None],
+        error: Callable[[str], Exception],
+    ) -> _engine.Pages:
+        """Return the engine's reader of this table, whose first page in a file is `root`.
+
+        It raises an `error` for a value that does not fit its column.
+        """
+
+        def read(column: SqlColumn, value: object) -> object:
+            try:
+                return column.from_sql(value)
+            except ValueError as fault:
+                raise error(str(fault)) from fault
+
         columns = [
             (
                 one.sql_type == "REAL",
                 one.as_written is _as_bool,
-                None if one.from_sql in (_unchanged, _as_bool) else one.from_sql,
+                None if one.from_sql in (_unchanged, _as_bool) else partial(read, one),
                 one.shape,
             )
             for one in self.columns
         ]
-        return _engine.Pages(file, root, self.salt, columns)
+        return _engine.Pages(file, root, self.salt, columns, progress)
 
     def digest_read(self, rows: list[SqlRow]) -> int:
         """Return the sum of the digests of rows that SQL returned."""
@@ -235,7 +251,9 @@ def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
         return SqlColumn("TEXT", _json, read, _unchanged)
     shape = _shape(type_)
     quickly = partial(_engine.from_json, shape, read)
-    return SqlColumn("TEXT", partial(_engine.to_json, _json), quickly, _unchanged, (shape,))
+    return SqlColumn(
+        "TEXT", partial(_engine.to_json, _json, _in_order), quickly, _unchanged, (shape,)
+    )
 
 
 def _shape(type_: ir.Type) -> object:
@@ -286,10 +304,14 @@ _PLAIN: dict[str, SqlColumn] = {
 }
 
 
+def _in_order(elements: frozenset[object]) -> tuple[object, ...]:
+    return tuple(sorted(elements, key=order_key) if len(elements) > 1 else elements)
+
+
 def _json_default(value: object) -> object:
     """Return JSON for the values that JSON has no notation for."""
     if isinstance(value, frozenset):
-        return {"set": sorted(value, key=order_key)}
+        return {"set": _in_order(value)}
     if isinstance(value, bytes):
         return {"bytes": value.hex()}
     if tagged := to_tagged(value):

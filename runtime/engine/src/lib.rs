@@ -82,7 +82,7 @@ use pyo3::prelude::*;
 fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::node::Node>()?;
     module.add_class::<python::node::State>()?;
-    module.add_function(wrap_pyfunction!(python::questions::replies, module)?)?;
+    module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_function(wrap_pyfunction!(store::digest::digest, module)?)?;

@@ -89,7 +89,7 @@ async def test_questions_that_come_together_get_the_same_replies(
     assert len(together) == len(requests) and len(one_by_one) == 7
     assert sum("the node rejected it" in reply for reply in together.values()) == 1
     monkeypatch.setattr(questions.Questions, "take", lambda *_: 0)
-    monkeypatch.setattr(questions, "_replies", questions.replies_in_python)
+    monkeypatch.setattr(questions, "_answered", questions.answered_in_python)
     assert await replies(requests) == together
 
 
@@ -143,7 +143,7 @@ def test_a_store_is_the_same_with_and_without_the_engine(
     monkeypatch.setattr(journal, "ROOM", 1 << 21)
     fast, slow = tmp_path / "fast.sqlite", tmp_path / "slow.sqlite"
     with monkeypatch.context() as patch:
-        patch.setattr(database, "_selected", None)  # the engine reads all pages itself
+        patch.setattr(database.Database, "_selected", None)  # the engine reads all pages itself
         left = filled(fast)
         found = loaded(fast)
     assert {name: sorted(rows) for name, rows in found.items()} == left

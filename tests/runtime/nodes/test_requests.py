@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -69,12 +70,16 @@ class Caller:
         self.node = node
         self.open = True
         self.initial_bytes = 0
+        self.reads_batches = False
         self.holds: set[str] = set()
         self.got: list[tuple[Any, ...]] = []
         node.client_connected(self)
 
     def send(self, body: bytes) -> None:
         self.got.append(unpack(body))
+
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        self.got += map(unpack, bodies)
 
     def hold(self, reason: str) -> None:
         self.holds.add(reason)

@@ -14,15 +14,18 @@ use crate::python::questions::Taker;
 use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::relations::select::{Selection, Test};
+use crate::store::pages::Pages;
 use crate::values::convert::{from_python, quick, row_to_python, to_python};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
-use crate::values::wire::{self, Frames, Reader, Writer};
-use crate::values::word::{same_words, Mixer, Word};
+use crate::values::wire::{self, Frames, Reader, Referred, Writer};
+use crate::values::word::{same_words, Mixer, Text, Value, Word};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyTuple};
+use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -85,6 +88,8 @@ pub struct Node {
     failed: Py<PyAny>,
     /// The send plans, sorted by the channel's name on the network.
     wires: Vec<usize>,
+    /// The relation of each collection. A node looks at some of them after every series.
+    named: HashMap<String, usize, Mixer>,
 }
 
 type Rows<'py> = Bound<'py, PyList>;
@@ -93,6 +98,11 @@ impl Node {
     fn arrival(&self, collection: &str) -> Option<usize> {
         let arrivals = &self.engine.plan.arrivals;
         arrivals.iter().position(|spec| spec.name == collection)
+    }
+
+    fn relation(&self, collection: &str) -> PyResult<usize> {
+        let unknown = || PyKeyError::new_err(format!("no collection {collection:?}"));
+        self.named.get(collection).copied().ok_or_else(unknown)
     }
 
     fn rows_out<'py>(&self, py: Python<'py>, rows: &[Vec<Word>]) -> PyResult<Rows<'py>> {
@@ -124,17 +134,35 @@ impl Node {
 
     /// Return the same changes as bytes, which a store can write unread.
     fn packed<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let dict = PyDict::new(py);
+        let (dict, mut long) = (PyDict::new(py), HashMap::<u64, Bound<PyBytes>, Mixer>::default());
         for (table, removed, added) in self.engine.take_durable() {
-            let mut pair = Vec::new();
+            let Engine { plan, interner, .. } = &self.engine;
+            let key = plan.relations[plan.tables[table].relation].key;
+            let (mut pair, mut referred) = (Vec::new(), Referred::new());
             wire::put_array(&mut pair, 2);
             for rows in [removed, added] {
                 wire::put_array(&mut pair, rows.len());
                 for row in rows {
-                    wire::put_exact_row(&mut pair, &self.engine.interner, &row);
+                    wire::put_exact_row(&mut pair, interner, &row, key, Some(&mut referred));
                 }
             }
-            dict.set_item(&self.engine.plan.tables[table].name, PyBytes::new(py, &pair))?;
+            let mut packed = PyBytes::new(py, &pair).into_any();
+            if !referred.is_empty() {
+                let values = PyDict::new(py);
+                for (serial, word) in referred {
+                    let (is_text, bytes) = match interner.value(word) {
+                        Value::Str(Text::Long(text)) => (true, text.as_bytes()),
+                        Value::Bytes(bytes) => (false, bytes),
+                        _ => unreachable!("only strings and bytes are long"),
+                    };
+                    let bytes = long.entry(serial).or_insert_with(|| PyBytes::new(py, bytes));
+                    values.set_item(serial, (is_text, &*bytes))?;
+                }
+                static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+                let make = MAKE.import(py, "bloomish.runtime.store.changes", "referring")?;
+                packed = make.call1((packed, values))?;
+            }
+            dict.set_item(&plan.tables[table].name, packed)?;
         }
         Ok(dict)
     }
@@ -195,21 +223,6 @@ impl Node {
         Ok(Some(words))
     }
 
-    fn words_of(&mut self, rows: &Bound<'_, PyAny>, arity: usize) -> PyResult<Vec<Word>> {
-        let mut words = Vec::new();
-        for row in rows.try_iter()? {
-            let before = words.len();
-            for item in row?.try_iter()? {
-                let word = from_python(&mut self.engine.interner, &item?);
-                words.push(word.map_err(PyValueError::new_err)?);
-            }
-            if words.len() - before != arity {
-                return Err(PyValueError::new_err("a row has the wrong number of columns"));
-            }
-        }
-        Ok(words)
-    }
-
     /// Convert arrivals, given as (collection, row), to words for each arrival plan.
     fn given(&mut self, arrivals: &Bound<'_, PyAny>) -> PyResult<Vec<Vec<Word>>> {
         let py = arrivals.py();
@@ -220,7 +233,7 @@ impl Node {
             let place =
                 self.arrival(&collection).ok_or_else(|| PyKeyError::new_err(collection.clone()))?;
             let arity = self.engine.plan.relations[self.engine.plan.arrivals[place].relation].arity;
-            all[place].extend(self.words_of(&rows, arity)?);
+            all[place].extend(words_of(&mut self.engine.interner, &rows, arity)?);
         }
         Ok(all)
     }
@@ -316,6 +329,20 @@ impl Node {
     }
 }
 
+fn words_of(interner: &mut Interner, rows: &Bound<'_, PyAny>, arity: usize) -> PyResult<Vec<Word>> {
+    let mut words = Vec::new();
+    for row in rows.try_iter()? {
+        let before = words.len();
+        for item in row?.try_iter()? {
+            words.push(from_python(interner, &item?).map_err(PyValueError::new_err)?);
+        }
+        if words.len() - before != arity {
+            return Err(PyValueError::new_err("a row has the wrong number of columns"));
+        }
+    }
+    Ok(words)
+}
+
 /// Append a row that has the right types already. Return false if some value must be converted.
 fn quick_row(
     interner: &mut Interner,
@@ -361,6 +388,7 @@ impl Node {
         wires.sort_by(|&a, &b| plan.sends[a].wire.cmp(&plan.sends[b].wire));
         let externals = Externals { functions, merges, misfit, priority, limits };
         Ok(Node {
+            named: plan.contents.iter().cloned().collect(),
             engine: Engine::new(plan, interner, externals, here),
             address,
             here,
@@ -392,7 +420,7 @@ impl Node {
         let place =
             self.arrival(collection).ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
         let arity = self.engine.plan.relations[self.engine.plan.arrivals[place].relation].arity;
-        let words = self.words_of(rows, arity)?;
+        let words = words_of(&mut self.engine.interner, rows, arity)?;
         self.engine.arrivals[place].extend_from_slice(&words);
         Ok(())
     }
@@ -541,8 +569,12 @@ impl Node {
             }
             frames.flush();
             let name = to_python(py, &self.engine.interner, peer[0].0)?;
-            for frame in frames.done {
-                found.push((name.clone(), PyBytes::new(py, &frame)));
+            for parts in frames.done {
+                let frame =
+                    PyBytes::new_with_writer(py, parts.iter().map(Vec::len).sum(), |out| {
+                        Ok(parts.iter().try_for_each(|part| out.write_all(part))?)
+                    })?;
+                found.push((name.clone(), frame));
             }
         }
         self.clear_queue();
@@ -605,12 +637,7 @@ impl Node {
     }
 
     fn contents<'py>(&self, py: Python<'py>, collection: &str) -> PyResult<Rows<'py>> {
-        let contents = &self.engine.plan.contents;
-        let Some((_, relation)) = contents.iter().find(|(name, _)| name == collection) else {
-            let message = format!("no collection {collection:?}");
-            return Err(PyKeyError::new_err(message));
-        };
-        let relation = &self.engine.relations[*relation];
+        let relation = &self.engine.relations[self.relation(collection)?];
         let mut rows = Vec::with_capacity(relation.live());
         for id in self.sorted(relation, relation.ids().collect()) {
             rows.push(row_to_python(py, &self.engine.interner, relation.row(id))?);
@@ -627,15 +654,14 @@ impl Node {
         mut work: isize,
         patience: f64,
     ) -> PyResult<Option<(Selected, isize)>> {
+        let place = slf.borrow().relation(collection)?;
         let engine = &mut slf.borrow_mut().engine;
-        let found = engine.plan.contents.iter().find(|(name, _)| name == collection);
-        let (_, place) = found.ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
         let mut known = Vec::new();
         for (column, holds, value) in tests {
             let value = from_python(&mut engine.interner, &value).map_err(PyValueError::new_err)?;
             known.push(Test { column, holds, value });
         }
-        Ok(Selection::new(&engine.relations[*place], known, limit, &mut work).map(|selection| {
+        Ok(Selection::new(&engine.relations[place], known, limit, &mut work).map(|selection| {
             engine.selections.retain(|words| words.strong_count() > 0);
             engine.selections.push(Arc::downgrade(&selection.words));
             let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
@@ -645,11 +671,7 @@ impl Node {
 
     /// Return the number of rows of a collection.
     fn count(&self, collection: &str) -> PyResult<usize> {
-        let contents = &self.engine.plan.contents;
-        let found = contents.iter().find(|(name, _)| name == collection);
-        found
-            .map(|(_, relation)| self.engine.relations[*relation].live())
-            .ok_or_else(|| PyKeyError::new_err(collection.to_string()))
+        Ok(self.engine.relations[self.relation(collection)?].live())
     }
 
     /// Return the names of the rules that have derived something since this node was made.
@@ -693,14 +715,23 @@ impl Node {
             let table = plan.tables.iter().find(|table| table.name == name);
             let place = table.ok_or_else(|| PyKeyError::new_err(name.clone()))?.relation;
             let types = &plan.relations[place].types;
-            let (mut rows, mut words) = (rows.try_iter()?, Vec::new());
+            let mut pages = rows.cast::<Pages>().ok().map(Bound::borrow_mut);
+            let mut others = if pages.is_none() { Some(rows.try_iter()?) } else { None };
+            let converted = |interner: &mut Interner, row: Bound<'_, PyAny>| {
+                words_of(interner, &convert.call1((&name, (row.unbind(),)))?, types.len())
+            };
+            let mut words = Vec::new();
             loop {
                 words.clear();
-                for row in rows.by_ref().take(LANES) {
+                let interner = &mut self.engine.interner;
+                if let Some(pages) = &mut pages {
+                    pages.words(tables.py(), interner, types, &mut words, converted)?;
+                }
+                for row in others.iter_mut().flatten().take(LANES) {
                     let (row, start) = (row?, words.len());
-                    if !quick_row(&mut self.engine.interner, &row, types, &mut words) {
+                    if !quick_row(interner, &row, types, &mut words) {
                         words.truncate(start);
-                        words.extend(self.words_of(&convert.call1((&name, (row,)))?, types.len())?);
+                        words.extend(converted(interner, row)?);
                     }
                 }
                 if words.is_empty() {

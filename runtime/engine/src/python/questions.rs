@@ -1,4 +1,4 @@
-//! Reads the questions of clients, and writes their answers, many at a time.
+//! Reads the questions of clients, and finds their answers, many at a time.
 //!
 //! `runtime/node/questions.py` says what these are. It handles any request that is not regular.
 
@@ -7,14 +7,15 @@ use crate::values::lattice::{conform, NoCallbacks};
 use crate::values::wire::{Odd, Reader};
 use crate::values::word::Word;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList, PyString, PyTuple};
+use pyo3::types::{PyDict, PyList, PyTuple};
 use std::fmt::Write;
+use std::ops::Range;
 
-/// A request is `[7, number, "ask", [input, row, false]]`, and its answer `[8, number, nil, ..]`.
+/// A request is `[7, number, "ask", question]`, or has several questions: `"ask_all", [..]`.
+/// A question is `[input, row, false]`.
 const REQUEST: &[u8] = b"\x94\x07";
-const ASK: &[u8] = b"\xa3ask\x93";
+const QUESTION: &[u8] = b"\x93";
 const FIRST_TIME: &[u8] = b"\xc2";
-const REPLY: u8 = 8;
 
 /// Takes the questions of one session.
 #[derive(FromPyObject)]
@@ -30,34 +31,114 @@ pub struct Taker<'py>(
 );
 
 impl Taker<'_> {
-    /// Put questions into the next tick, up to the first frame that is no regular question.
+    /// Put questions into the next tick, up to the first frame that has anything irregular.
     ///
     /// Return how many bytes they had, and the number of the last one.
     pub fn take(self, engine: &mut Engine, frames: &[u8]) -> PyResult<(usize, i64)> {
-        let Taker(inputs, asked, session, mut name, time) = self;
-        let (mut rest, mut last, prefix) = (frames, 0, name.len());
-        let (mut known, mut row) = (("", None), Vec::new());
+        let Taker(inputs, asked, session, prefix, time) = self;
+        let mut read = Questions::default();
+        let (mut rest, mut last) = (frames, 0);
         while let Some((body, after)) = first_frame(rest) {
-            let mut reader = Reader::new(body);
-            let Ok((number, input)) = head(&mut reader) else {
+            let Ok(numbers) = read.request(engine, &inputs, &prefix, body) else {
                 break;
             };
-            if input != known.0 && inputs.contains(input)? {
-                known = (input, engine.plan.arrivals.iter().position(|spec| spec.name == input));
+            let (mut start, mut words) = (0, &read.words[..]);
+            for (number, &(place, width, end)) in numbers.zip(&read.found) {
+                asked.set_item(&read.names[start..end], (&session, number, &time))?;
+                engine.arrivals[place].extend_from_slice(&words[..width]);
+                (start, words, last) = (end, &words[width..], number);
             }
-            let Some(place) = known.1.filter(|_| input == known.0) else {
-                break;
-            };
-            name.truncate(prefix);
-            let _ = write!(name, ".{number}");
-            if read_row(&mut reader, engine, place, &name, &mut row).is_err() {
-                break;
-            }
-            asked.set_item(&name, (&session, number, &time))?;
-            engine.arrivals[place].extend_from_slice(&row);
-            (rest, last) = (after, number);
+            rest = after;
         }
         Ok((frames.len() - rest.len(), last))
+    }
+}
+
+/// Reads requests, and keeps the questions of the last one.
+#[derive(Default)]
+struct Questions<'b> {
+    /// For each: its arrival, its number of `words`, and where its name ends in `names`.
+    found: Vec<(usize, usize, usize)>,
+    words: Vec<Word>,
+    names: String,
+    /// The input of the last question, and its arrival.
+    input: Option<(&'b str, usize)>,
+    /// The last value in each of its columns. The token of a session seldom changes.
+    last: Vec<Option<(&'b [u8], Word)>>,
+}
+
+impl<'b> Questions<'b> {
+    /// Read a request, and return the numbers of its questions.
+    fn request(
+        &mut self,
+        engine: &mut Engine,
+        inputs: &Bound<'_, PyAny>,
+        prefix: &str,
+        body: &'b [u8],
+    ) -> Result<Range<i64>, Odd> {
+        self.found.clear();
+        self.words.clear();
+        self.names.clear();
+        let mut reader = Reader::new(body);
+        reader.expect(REQUEST)?;
+        let first = reader.int()?;
+        let count = match reader.str()? {
+            "ask" => 1,
+            "ask_all" => reader.array()?,
+            _ => return Err(Odd),
+        };
+        let numbers = first..first.checked_add(count as i64).ok_or(Odd)?;
+        for number in numbers.clone() {
+            reader.expect(QUESTION)?;
+            let place = self.arrival(engine, inputs, reader.str()?).ok_or(Odd)?;
+            let start = self.names.len();
+            let _ = write!(self.names, "{prefix}.{number}");
+            let name = engine.interner.str(&self.names[start..]);
+            let width = self.row(&mut reader, engine, place, name)?;
+            reader.expect(FIRST_TIME)?;
+            self.found.push((place, width, self.names.len()));
+        }
+        (count > 0 && reader.at_end()).then_some(numbers).ok_or(Odd)
+    }
+
+    /// Return the arrival of an input, if that takes questions.
+    fn arrival(&mut self, engine: &Engine, inputs: &Bound<PyAny>, input: &'b str) -> Option<usize> {
+        if self.input.is_none_or(|(known, _)| known != input) {
+            inputs.contains(input).ok()?.then_some(())?;
+            let place = engine.plan.arrivals.iter().position(|spec| spec.name == input)?;
+            self.input = Some((input, place));
+            self.last.clear();
+        }
+        self.input.map(|(_, place)| place)
+    }
+
+    /// Read a row, which gets `name` in its first column. Return its number of columns.
+    fn row(
+        &mut self,
+        reader: &mut Reader<'b>,
+        engine: &mut Engine,
+        place: usize,
+        name: Word,
+    ) -> Result<usize, Odd> {
+        let Engine { plan, interner, externals, .. } = engine;
+        let types = &plan.relations[plan.arrivals[place].relation].types;
+        let (first, others) = types.split_first().ok_or(Odd)?;
+        if reader.array()? != types.len() {
+            return Err(Odd);
+        }
+        reader.str()?;
+        self.words.push(conform(interner, &mut NoCallbacks, name, first).map_err(|_| Odd)?);
+        self.last.resize(others.len(), None);
+        for (type_, last) in others.iter().zip(&mut self.last) {
+            self.words.push(reader.unless_repeated(last, |reader| {
+                let word = reader.value(interner, type_)?;
+                if interner.depth(word) >= externals.limits.depth {
+                    return Err(Odd);
+                }
+                conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
+            })?);
+        }
+        Ok(types.len())
     }
 }
 
@@ -67,52 +148,16 @@ fn first_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(u32::from_be_bytes(*length) as usize)
 }
 
-/// Read the number of a request, and its input.
-fn head<'b>(reader: &mut Reader<'b>) -> Result<(i64, &'b str), Odd> {
-    reader.expect(REQUEST)?;
-    let number = reader.int()?;
-    reader.expect(ASK)?;
-    Ok((number, reader.str()?))
-}
-
-/// Read the rest of a request. The row gets `name` in its first column.
-fn read_row(
-    reader: &mut Reader,
-    engine: &mut Engine,
-    place: usize,
-    name: &str,
-    row: &mut Vec<Word>,
-) -> Result<(), Odd> {
-    let Engine { plan, interner, externals, .. } = engine;
-    let types = &plan.relations[plan.arrivals[place].relation].types;
-    if reader.array()? != types.len() {
-        return Err(Odd);
-    }
-    row.clear();
-    for type_ in types {
-        let word = match row.is_empty() {
-            true => reader.str().map(|_| interner.str(name))?,
-            false => reader.value(interner, type_)?,
-        };
-        if interner.depth(word) >= externals.limits.depth {
-            return Err(Odd);
-        }
-        row.push(conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)?);
-    }
-    reader.expect(FIRST_TIME)?;
-    reader.at_end().then_some(()).ok_or(Odd)
-}
-
-/// Do what `replies_in_python` does.
+/// Do what `answered_in_python` does.
 #[pyfunction]
-pub fn replies<'py>(
-    output: &Bound<'py, PyString>,
+pub fn answered<'py>(
     rows: &Bound<'py, PyAny>,
     asked: &Bound<'py, PyDict>,
-    pack: &Bound<'py, PyAny>,
 ) -> PyResult<Bound<'py, PyDict>> {
-    let py = rows.py();
-    let found = PyDict::new(py);
+    type Any<'py> = Bound<'py, PyAny>;
+    type Lists<'py> = (Bound<'py, PyList>, Bound<'py, PyList>);
+    let (py, found) = (rows.py(), PyDict::new(rows.py()));
+    let mut last: Option<(Any, Any, Lists)> = None;
     for row in rows.try_iter()? {
         let row = row?.cast_into::<PyTuple>()?;
         let name = row.get_item(0)?;
@@ -120,14 +165,17 @@ pub fn replies<'py>(
             continue;
         };
         asked.del_item(&name)?;
-        let (session, number, time): (Bound<PyAny>, Bound<PyAny>, Bound<PyAny>) =
-            question.extract()?;
-        let body = pack.call1(((REPLY, number, py.None(), (output, row)),))?;
-        let group = (session, time).into_pyobject(py)?;
-        match found.get_item(&group)? {
-            Some(bodies) => bodies.cast::<PyList>()?.append(body)?,
-            None => found.set_item(group, [body])?,
-        }
+        let (session, number, time): (Any, Any, Any) = question.extract()?;
+        let lists: Lists = match last.take() {
+            Some((same, then, lists)) if same.is(&session) && then.is(&time) => lists,
+            _ => {
+                let empty = (PyList::empty(py), PyList::empty(py));
+                found.call_method1("setdefault", ((&session, &time), empty))?.extract()?
+            }
+        };
+        lists.0.append(number)?;
+        lists.1.append(row)?;
+        last = Some((session, time, lists));
     }
     Ok(found)
 }

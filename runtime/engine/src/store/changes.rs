@@ -2,7 +2,7 @@
 //!
 //! `NetInPython` in `runtime/store/net.py` defines this, and `changes.py` the form of the changes.
 
-use crate::values::wire::{put_array, put_str, SET};
+use crate::values::wire::{put_array, put_str, REFERENCE, SET};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
 use pyo3::exceptions::PyValueError;
@@ -68,7 +68,7 @@ impl Net {
                 if before != after {
                     found[0].extend(before);
                     found[1].extend(after);
-                    size += before.map_or(0, <[u8]>::len) + after.map_or(0, <[u8]>::len);
+                    size += before.map_or(0, weight) + after.map_or(0, weight);
                     keys += 1;
                 }
                 self.next.1 += 1;
@@ -77,7 +77,6 @@ impl Net {
                 self.next = (self.next.0 + 1, 0);
                 continue;
             }
-            out.reserve(size + table.name.len() + 16);
             put_str(&mut out, table.name.as_bytes());
             put_array(&mut out, 2);
             for rows in found {
@@ -131,6 +130,8 @@ enum Item<'b> {
     Text(&'b [u8]),
     /// An array of the elements.
     Set(&'b [u8]),
+    /// It stands for a value of so many bytes.
+    Reference(usize),
     Other,
 }
 
@@ -162,7 +163,11 @@ fn item<'b>(rest: &mut &'b [u8]) -> Option<Item<'b>> {
                 _ => 1 << (code - 0xD4),
             };
             let (&mark, content) = take(rest, size + 1)?.split_first()?;
-            return Some(if mark == SET { Item::Set(content) } else { Item::Other });
+            return Some(match mark {
+                SET => Item::Set(content),
+                REFERENCE => Item::Reference(u32::from_le_bytes(*content.last_chunk()?) as usize),
+                _ => Item::Other,
+            });
         }
         0xC4..=0xC6 => length(rest, 1 << (code - 0xC4))?,
         0xCB => 8,
@@ -188,6 +193,19 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
         }
     }
     Some(())
+}
+
+/// Return about how many bytes a row has, with the values that it refers to.
+fn weight(mut row: &[u8]) -> usize {
+    let mut size = row.len();
+    while let Some(found) = item(&mut row) {
+        match found {
+            Item::Reference(length) => size += length,
+            Item::Set(content) => size += weight(content),
+            _ => {}
+        }
+    }
+    size
 }
 
 /// Append bytes that are the same for equal values. Python writes a set in any order.

@@ -1,10 +1,10 @@
 //! Writes and reads the JSON text of stored values, as `runtime/store/tables.py` does.
 //!
-//! Both functions leave whatever is unusual, such as a set, to a function of that file.
+//! Both functions leave whatever is unusual to functions of that file.
 
 use crate::store::digest::{hex, usual};
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyBytes, PyFloat, PyInt, PyString, PyTuple};
+use pyo3::types::{PyBool, PyBytes, PyFloat, PyFrozenSet, PyInt, PyString, PyTuple};
 use std::io::Write;
 
 /// Python decides about values that nest deeper.
@@ -23,30 +23,38 @@ const ESCAPES: [(u8, u8); 7] = [
 
 type Any<'py> = Bound<'py, PyAny>;
 
-/// Return the text of a value.
+/// Return the text of a value. `in_order` returns the elements of a set as a sorted tuple.
 #[pyfunction]
-pub fn to_json<'py>(otherwise: &Any<'py>, value: &Any<'py>) -> PyResult<Any<'py>> {
+pub fn to_json<'py>(
+    otherwise: &Any<'py>,
+    in_order: &Any<'py>,
+    value: &Any<'py>,
+) -> PyResult<Any<'py>> {
     let mut text = Vec::new();
-    match put(&mut text, value, DEEPEST) {
+    match put(&mut text, value, in_order, DEEPEST) {
         Some(()) => Ok(PyString::from_bytes(value.py(), &text)?.into_any()),
         None => otherwise.call1((value,)),
     }
 }
 
-fn put(text: &mut Vec<u8>, value: &Any, depth: usize) -> Option<()> {
+fn put<'py>(text: &mut Vec<u8>, value: &Any<'py>, in_order: &Any<'py>, depth: usize) -> Option<()> {
     if let Ok(string) = value.cast_exact::<PyString>() {
         put_string(text, string.to_str().ok()?.as_bytes());
     } else if let Ok(items) = value.cast_exact::<PyTuple>() {
         text.push(b'[');
         for (place, item) in items.iter_borrowed().enumerate() {
             text.extend((place > 0).then_some(b','));
-            put(text, &item, depth.checked_sub(1)?)?;
+            put(text, &item, in_order, depth.checked_sub(1)?)?;
         }
         text.push(b']');
     } else if value.is_exact_instance_of::<PyInt>() {
         write!(text, "{}", value.extract::<i64>().ok()?).ok()?;
     } else if let Ok(truth) = value.cast_exact::<PyBool>() {
         write!(text, "{}", truth.is_true()).ok()?;
+    } else if value.is_exact_instance_of::<PyFrozenSet>() {
+        text.extend(b"{\"set\":");
+        put(text, &in_order.call1((value,)).ok()?, in_order, depth)?;
+        text.push(b'}');
     } else if value.is_none() {
         text.extend(b"null");
     } else if let Ok(bytes) = value.cast_exact::<PyBytes>() {
@@ -65,7 +73,7 @@ fn is_special(byte: u8) -> bool {
 }
 
 fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
-    text.reserve(rest.len() + 16);
+    text.reserve(rest.len() + 64);
     text.push(b'"');
     loop {
         let (plain, after) = rest.split_at(usual(rest, is_special));
@@ -98,6 +106,12 @@ pub fn from_json<'py>(
 pub fn shaped<'py>(mut text: &str, shape: &Any<'py>) -> Option<Any<'py>> {
     let value = read(shape.py(), &mut text, DEEPEST)?;
     (text.is_empty() && (shape.is_none() || has_shape(&value, shape))).then_some(value)
+}
+
+/// Return the string that a text stands for, if it is one without escapes.
+pub fn plain_string(text: &str) -> Option<&str> {
+    let inside = text.strip_prefix('"')?.strip_suffix('"')?;
+    (usual(inside.as_bytes(), is_special) == inside.len()).then_some(inside)
 }
 
 fn has_shape(value: &Any, shape: &Any) -> bool {

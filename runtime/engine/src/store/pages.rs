@@ -4,7 +4,11 @@
 //! compares the digest of what it finds. The format is at <https://sqlite.org/fileformat2.html>.
 
 use crate::store::digest::{put_bytes, put_str, put_value, Sum};
-use crate::store::json::shaped;
+use crate::store::json::{plain_string, shaped};
+use crate::values::convert::quick;
+use crate::values::interner::Interner;
+use crate::values::lattice::Type;
+use crate::values::word::Word;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
@@ -17,6 +21,11 @@ const INNER: u8 = 2;
 const LEAF: u8 = 10;
 /// SQLite's trees are less deep. A damaged one may have a circle.
 const DEEPEST: usize = 32;
+/// So many rows are read together, or about so many bytes.
+const MANY: usize = 50;
+const LONG: usize = 1 << 20;
+/// After so many rows, a reader says how far it is.
+const NEWS: usize = 10_000;
 
 /// Whether a column has floats, whether it has bools, what translates its values, and their shape
 /// if they are JSON.
@@ -35,6 +44,24 @@ impl Column {
             None => Ok(cell.value(py)),
         }
     }
+
+    /// Return the string in a cell, if that is the value of a column of this type.
+    fn string<'b>(&self, cell: Cell<'b>, type_: &Type) -> Option<&'b str> {
+        match (cell, type_) {
+            (Cell::Text(text), Type::Str) if self.2.is_none() => Some(text),
+            (Cell::Text(text), Type::Any) if self.3.is_some() => plain_string(text),
+            _ => None,
+        }
+    }
+
+    /// Return the word of a cell, unless its value must be converted. Most need no Python.
+    fn word(&self, py: Python, interner: &mut Interner, cell: Cell, type_: &Type) -> Option<Word> {
+        match (self.string(cell, type_), cell, type_) {
+            (Some(text), ..) => Some(interner.str(text)),
+            (_, Cell::Int(int), Type::Int) => Some(interner.int(int)),
+            _ => quick(interner, &self.value(py, cell).ok()?, type_),
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -47,6 +74,7 @@ enum Cell<'b> {
     Blob(&'b [u8]),
 }
 
+/// An iterator of rows. The engine takes them without making Python objects.
 #[pyclass]
 pub struct Pages {
     file: PyBackedBytes,
@@ -54,40 +82,104 @@ pub struct Pages {
     columns: Vec<Column>,
     /// The way from the root to the next row: pages, each with its next step.
     path: Vec<(usize, usize)>,
+    /// How many rows were read. `progress` is told that now and then.
+    count: usize,
+    progress: Py<PyAny>,
 }
 
 #[pymethods]
 impl Pages {
     #[new]
-    fn new(file: PyBackedBytes, root: usize, salt: PyBackedBytes, columns: Vec<Column>) -> Pages {
-        Pages { file, salt, columns, path: vec![(root, 0)] }
+    fn new(
+        file: PyBackedBytes,
+        root: usize,
+        salt: PyBackedBytes,
+        columns: Vec<Column>,
+        progress: Py<PyAny>,
+    ) -> Pages {
+        Pages { file, salt, columns, path: vec![(root, 0)], count: 0, progress }
     }
 
-    /// Read up to `most` rows. Return their number, their digest and, if `wanted`, the rows.
-    fn read<'py>(
+    /// Pass over all rows, and return the sum of their digests.
+    fn digest(&mut self, py: Python<'_>) -> PyResult<u64> {
+        let (mut sum, salt) = (Sum::default(), self.salt.to_vec());
+        while !self.path.is_empty() {
+            self.read(py, MANY, |cells, columns| {
+                cells.chunks(columns.len()).try_for_each(|row| {
+                    sum.add(&salt, row.len(), |text, place| row[place].put(py, text))
+                })
+            })?;
+        }
+        Ok(sum.total())
+    }
+
+    fn __iter__(slf: PyRef<'_, Self>) -> PyRef<'_, Self> {
+        slf
+    }
+
+    fn __next__<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyTuple>>> {
+        self.read(py, 1, |row, columns| {
+            (!row.is_empty()).then(|| tuple(py, row, columns)).transpose()
+        })
+    }
+}
+
+impl Pages {
+    /// Append the words of the next few rows. `convert` takes a row that lacks the form of `types`.
+    pub fn words<'py>(
         &mut self,
         py: Python<'py>,
+        interner: &mut Interner,
+        types: &[Type],
+        words: &mut Vec<Word>,
+        mut convert: impl FnMut(&mut Interner, Bound<'py, PyAny>) -> PyResult<Vec<Word>>,
+    ) -> PyResult<()> {
+        self.read(py, MANY, |cells, columns| {
+            let described = || columns.iter().zip(types);
+            for (&cell, (column, type_)) in cells.iter().zip(described().cycle()) {
+                column.string(cell, type_).inspect(|text| interner.expect_str(text));
+            }
+            for row in cells.chunks(columns.len()) {
+                let (start, each) = (words.len(), row.iter().zip(described()));
+                words.extend(each.map_while(|(&cell, (c, t))| c.word(py, interner, cell, t)));
+                if words.len() - start != types.len() || row.len() != types.len() {
+                    words.truncate(start);
+                    words.extend(convert(interner, tuple(py, row, columns)?.into_any())?);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Hand over the cells of the next rows: `most` rows, unless the table ends or they are long.
+    fn read<T>(
+        &mut self,
+        py: Python<'_>,
         most: usize,
-        wanted: bool,
-    ) -> PyResult<(usize, u64, Vec<Bound<'py, PyTuple>>)> {
+        take: impl FnOnce(&[Cell], &[Column]) -> PyResult<T>,
+    ) -> PyResult<T> {
         let odd = || PyValueError::new_err("a page is not as expected");
         let file = File::new(&self.file).ok_or_else(odd)?;
-        let (mut count, mut sum, mut rows) = (0, Sum::default(), Vec::new());
-        while count < most && !self.path.is_empty() {
-            let Some(record) = file.step(&mut self.path).ok_or_else(odd)? else {
-                continue;
-            };
-            let cells = cells(&record, &self.columns).ok_or_else(odd)?;
-            sum.add(&self.salt, cells.len(), |text, place| cells[place].put(py, text))?;
-            count += 1;
-            if wanted {
-                let values =
-                    cells.iter().zip(&self.columns).map(|(&cell, column)| column.value(py, cell));
-                rows.push(PyTuple::new(py, values.collect::<PyResult<Vec<_>>>()?)?);
-            }
+        let (mut records, mut size) = (Vec::with_capacity(most), 0);
+        while records.len() < most && size < LONG && !self.path.is_empty() {
+            let record = file.step(&mut self.path).ok_or_else(odd)?;
+            records.extend(record.inspect(|record| size += record.len()));
         }
-        Ok((count, sum.total(), rows))
+        let mut found = Vec::with_capacity(records.len() * self.columns.len());
+        for record in &records {
+            cells(record, &self.columns, &mut found).ok_or_else(odd)?;
+        }
+        self.count += records.len();
+        if self.count % NEWS < records.len() {
+            self.progress.call1(py, (self.count,))?;
+        }
+        take(&found, &self.columns)
     }
+}
+
+fn tuple<'py>(py: Python<'py>, row: &[Cell], columns: &[Column]) -> PyResult<Bound<'py, PyTuple>> {
+    let values = row.iter().zip(columns).map(|(&cell, column)| column.value(py, cell));
+    PyTuple::new(py, values.collect::<PyResult<Vec<_>>>()?)
 }
 
 impl Cell<'_> {
@@ -184,11 +276,10 @@ fn varint(rest: &mut &[u8]) -> Option<usize> {
     Some(bytes.iter().fold(0, |number, &byte| number << 7 | usize::from(byte & 0x7F)))
 }
 
-/// Return the values of a record, as they were written. Its header has the kind of each.
-fn cells<'b>(record: &'b [u8], columns: &[Column]) -> Option<Vec<Cell<'b>>> {
+/// Append the values of a record, as they were written. Its header has the kind of each.
+fn cells<'b>(record: &'b [u8], columns: &[Column], found: &mut Vec<Cell<'b>>) -> Option<()> {
     let (mut header, mut body) = record.split_at_checked(varint(&mut { record })?)?;
     varint(&mut header)?;
-    let mut found = Vec::with_capacity(columns.len());
     for &Column(has_floats, has_bools, ..) in columns {
         let kind = varint(&mut header)?;
         let size = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0].get(kind).copied();
@@ -211,5 +302,5 @@ fn cells<'b>(record: &'b [u8], columns: &[Column]) -> Option<Vec<Cell<'b>>> {
             _ => Cell::Text(std::str::from_utf8(bytes).ok()?),
         });
     }
-    (header.is_empty() && body.is_empty()).then_some(found)
+    (header.is_empty() && body.is_empty()).then_some(())
 }

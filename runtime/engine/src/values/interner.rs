@@ -8,11 +8,12 @@
 use crate::values::scalar::Scalar;
 use crate::values::word::{
     cmp_at_sight, cmp_int_float, handle_of, handle_word, mix, same_words, short_str, small_float,
-    small_int, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG, TRUE,
+    small_int, Mixer, Text, Value, Word, FALSE, FLOAT, INT, OBJ, SCALAR, SHORT, TAG, TRUE,
 };
-use hashbrown::HashTable;
+use hashbrown::{HashMap, HashTable};
 use std::cmp::Ordering;
 use std::hint::black_box;
+use std::sync::atomic::{self, AtomicU64};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Obj {
@@ -53,6 +54,8 @@ const WORDS_PER_VALUE: usize = 16;
 const SWEEP_FLOOR: usize = 1 << 14;
 /// Look at no less than this many values in each tick of a sweep.
 const SWEEP_STEP: usize = 1 << 12;
+/// A string or bytes of this length is long. A journal holds such a value only once.
+const LONG: usize = 1 << 11;
 
 #[derive(Clone, Default)]
 pub struct Interner {
@@ -69,6 +72,8 @@ pub struct Interner {
     fresh: usize,
     /// The weight of the values and rows that the last sweep kept.
     kept: usize,
+    /// A number for each long value. Unlike a word, it never stands for another one in this process.
+    serials: HashMap<Word, u64, Mixer>,
 }
 
 fn has_bit(bits: &[u64], place: usize) -> bool {
@@ -77,6 +82,9 @@ fn has_bit(bits: &[u64], place: usize) -> bool {
 
 fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut hash = mix(seed ^ bytes.len() as u64);
+    if bytes.len() >= LONG {
+        return hash_long(hash, bytes);
+    }
     let mut chunks = bytes.chunks_exact(8);
     for chunk in &mut chunks {
         let mut word = [0u8; 8];
@@ -87,6 +95,18 @@ fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let rest = chunks.remainder();
     word[..rest.len()].copy_from_slice(rest);
     mix(hash ^ u64::from_le_bytes(word))
+}
+
+/// Hash several words side by side, because each step waits for the one before.
+#[inline(never)]
+fn hash_long(seed: u64, bytes: &[u8]) -> u64 {
+    let (mut lanes, mut blocks) = ([seed; 8], bytes.chunks_exact(64));
+    for block in &mut blocks {
+        for (lane, word) in lanes.iter_mut().zip(block.chunks_exact(8)) {
+            *lane = mix(*lane ^ u64::from_le_bytes(word.try_into().expect("it has 8 bytes")));
+        }
+    }
+    hash_bytes(lanes.iter().fold(seed, |hash, lane| mix(hash ^ lane)), blocks.remainder())
 }
 
 impl Interner {
@@ -192,12 +212,42 @@ impl Interner {
     pub fn str(&mut self, value: &str) -> Word {
         short_str(value.as_bytes()).unwrap_or_else(|| {
             let hash = hash_bytes(3, value.as_bytes());
-            self.intern(
+            let word = self.intern(
                 hash,
                 |obj| matches!(obj, Obj::Str(text) if **text == *value),
                 |_| Obj::Str(value.into()),
-            )
+            );
+            self.numbered(word, value.len())
         })
+    }
+
+    /// Touch the place of a string in the table. Before many are interned, the waits then overlap.
+    pub fn expect_str(&self, value: &str) {
+        if value.len() < LONG && short_str(value.as_bytes()).is_none() {
+            black_box(self.table.find(hash_bytes(3, value.as_bytes()), |_| true));
+        }
+    }
+
+    /// Give a value a serial number if it is long and has none.
+    #[inline(always)]
+    fn numbered(&mut self, word: Word, length: usize) -> Word {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        if length >= LONG {
+            let next = || NEXT.fetch_add(1, atomic::Ordering::Relaxed);
+            self.serials.entry(word).or_insert_with(next);
+        }
+        word
+    }
+
+    /// Return the serial number and the length of a long value.
+    #[inline(always)]
+    pub fn long(&self, word: Word) -> Option<(u64, usize)> {
+        let length = match self.object(handle_of(word)?) {
+            Obj::Str(text) => text.len(),
+            Obj::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        };
+        (length >= LONG).then(|| (self.serials[&word], length))
     }
 
     /// Return the word of a string that may not be valid UTF-8.
@@ -212,11 +262,12 @@ impl Interner {
 
     pub fn bytes(&mut self, value: &[u8]) -> Word {
         let hash = hash_bytes(4, value);
-        self.intern(
+        let word = self.intern(
             hash,
             |obj| matches!(obj, Obj::Bytes(bytes) if **bytes == *value),
             |_| Obj::Bytes(value.into()),
-        )
+        );
+        self.numbered(word, value.len())
     }
 
     /// Return the word of a scalar that its type has.
@@ -352,6 +403,7 @@ impl Interner {
     pub fn forget_unmarked(&mut self) {
         let marks = &self.marks;
         self.table.retain(|&mut handle| has_bit(marks, handle as usize));
+        self.serials.retain(|&word, _| handle_of(word).is_some_and(|h| has_bit(marks, h as usize)));
     }
 
     /// Go on with the sweep, faster if values come faster.

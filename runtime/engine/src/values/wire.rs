@@ -8,6 +8,7 @@ use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::scalar::Scalar;
 use crate::values::word::{bool_word, is_small_int, Text, Value, Word, NONE};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 pub const VERSION: u8 = 1;
@@ -126,28 +127,48 @@ pub fn put_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
     }
 }
 
-/// The mark of sets in `put_exact`. `runtime/store/changes.py` reads it.
+/// The marks of sets, and of references to long values. `runtime/store/changes.py` reads them.
 pub const SET: u8 = 1;
+pub const REFERENCE: u8 = 0;
 
-/// Like `put_word`, but the reader can tell sets from tuples.
-pub fn put_exact(out: &mut Vec<u8>, interner: &Interner, word: Word) {
+/// The long values that were written as references, by their serial numbers.
+pub type Referred = BTreeMap<u64, Word>;
+
+/// Like `put_word`, but the reader can tell sets from tuples. With `referred`, a long value becomes
+/// a reference: its serial number and its length.
+fn put_exact(out: &mut Vec<u8>, interner: &Interner, word: Word, referred: Option<&mut Referred>) {
     match interner.value(word) {
-        Value::Tuple(items) => put_exact_row(out, interner, items),
+        Value::Tuple(items) => put_exact_row(out, interner, items, 0, referred),
         Value::Set(items) => {
             let mut content = Vec::new();
-            put_exact_row(&mut content, interner, items);
+            put_exact_row(&mut content, interner, items, 0, referred);
             put_length(out, content.len(), (0, 0), [Some(0xC7), Some(0xC8), Some(0xC9)]);
             out.push(SET);
             out.extend_from_slice(&content);
         }
-        _ => put_word(out, interner, word),
+        _ => match (referred, interner.long(word)) {
+            (Some(referred), Some((serial, length))) => {
+                referred.insert(serial, word);
+                out.extend_from_slice(&[0xC7, 12, REFERENCE]);
+                out.extend_from_slice(&serial.to_le_bytes());
+                out.extend_from_slice(&(length as u32).to_le_bytes());
+            }
+            _ => put_word(out, interner, word),
+        },
     }
 }
 
-pub fn put_exact_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
+/// Write a row. Its first `key` values have no references, so that equal keys have equal bytes.
+pub fn put_exact_row(
+    out: &mut Vec<u8>,
+    interner: &Interner,
+    row: &[Word],
+    key: usize,
+    mut referred: Option<&mut Referred>,
+) {
     put_array(out, row.len());
-    for &word in row {
-        put_exact(out, interner, word);
+    for (place, &word) in row.iter().enumerate() {
+        put_exact(out, interner, word, referred.as_deref_mut().filter(|_| place >= key));
     }
 }
 
@@ -190,7 +211,8 @@ pub struct Frames {
     start: Vec<u8>,
     channels: Vec<(Vec<u8>, usize, Vec<u8>)>,
     size: usize,
-    pub done: Vec<Vec<u8>>,
+    /// The frames, each in parts. Joining them here would be one more copy.
+    pub done: Vec<Vec<Vec<u8>>>,
 }
 
 impl Frames {
@@ -227,15 +249,13 @@ impl Frames {
         if self.channels.is_empty() {
             return;
         }
-        let mut frame = self.start.clone();
-        frame.reserve(self.size);
-        put_map(&mut frame, self.channels.len());
-        for (name, count, rows) in self.channels.drain(..) {
-            frame.extend_from_slice(&name);
-            put_array(&mut frame, count);
-            frame.extend_from_slice(&rows);
+        let mut parts = vec![self.start.clone()];
+        put_map(&mut parts[0], self.channels.len());
+        for (mut name, count, rows) in self.channels.drain(..) {
+            put_array(&mut name, count);
+            parts.extend([name, rows]);
         }
-        self.done.push(frame);
+        self.done.push(parts);
     }
 }
 

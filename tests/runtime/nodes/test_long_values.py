@@ -1,0 +1,112 @@
+"""A journal holds a long value once, and loses none."""
+
+from __future__ import annotations
+
+import os
+import random
+import shutil
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bloomish import Any as AnyType
+from bloomish import Key, Program, _, compile, input, table, variables
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.store import database, journal, net, tables
+from bloomish.runtime.store.store import Store
+
+pytestmark = pytest.mark.usefixtures("quiet_log")
+with_engine = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+key, old, value = variables("key old value")
+
+
+class Copies(Program):
+    put = input(key=int, value=AnyType)
+    plain = table(key=Key(int), value=AnyType, durable=True)
+    nested = table(key=Key(int), pair=AnyType, values=AnyType, durable=True)
+
+    plain(key, value) <+- put(key, value)  # fmt: skip
+    nested(key, (key, value), {value}) <+- put(key, value)  # fmt: skip
+
+
+class Keyed(Copies):
+    by_value = table(value=Key(AnyType), key=Key(int), durable=True)
+
+    by_value(old, key) <- Copies.put(key, _) & by_value(old, key)  # fmt: skip
+    by_value(value, key) <+ Copies.put(key, value)  # fmt: skip
+
+
+class Writer:
+    """An evaluator and its store."""
+
+    def __init__(self, folder: Path, program: type[Program], which: str = "auto") -> None:
+        self.program = compile(program).program
+        self.store = Store(folder / "x-0.sqlite", "x-0", self.program, Values())
+        self.node = make_evaluator(self.program, node="x-0", which=which)
+
+    def put(self, key: int, value: object) -> None:
+        self.node.insert("put", [(key, value)])
+        self.store.apply(self.node.series(0.0, 10, 1e6).packed)
+
+
+@pytest.mark.parametrize("which", ["reference", pytest.param("engine", marks=with_engine)])
+def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
+    which: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Values come back after the engine has freed them, and after their journal was emptied."""
+    monkeypatch.setattr(journal, "ROOM", 300_000)
+    draw, live, now = random.Random(3), tmp_path / "live", dict[int, Any]()
+    live.mkdir()
+    writer = Writer(live, Keyed, which)
+
+    def check(folder: Path) -> None:
+        with closing(Store(folder / "x-0.sqlite", "x-0", writer.program, Values())) as store:
+            found = {name: set(rows) for name, rows in (store.tables() or {}).items()}
+        assert found == {
+            "plain": set(now.items()),
+            "nested": {(k, (k, v), frozenset({v})) for k, v in now.items()},
+            "by_value": {(v, k) for k, v in now.items()},
+        }
+
+    for step in range(300):
+        text = f'{draw.randrange(9)}é"\n' * draw.choice((1, 409, 410, 20_000))
+        place, new = draw.randrange(4), draw.choice((text, text.encode()))
+        now[place] = new
+        writer.put(place, new)
+        if draw.random() < 0.7 or step % 20 == 0:
+            writer.store.commit()
+        if step % 20 == 0:
+            with monkeypatch.context() as patch:
+                for module in (database, journal, net, tables) if step % 40 else ():
+                    patch.setattr(module, "ENGINE", False)
+                check(shutil.copytree(live, tmp_path / str(step)))
+    writer.store.commit()
+    writer.store.close()
+    check(live)
+
+
+@with_engine
+def test_a_journal_holds_a_long_value_once(tmp_path: Path) -> None:
+    writer, text = Writer(tmp_path, Copies), "x" * 100_000
+    for place, new in ((1, text), (2, text), (1, ""), (2, "")):
+        writer.put(place, new)
+        writer.store.commit()
+    assert (tmp_path / "x-0.1.journal").read_bytes().count(text.encode()) == 1
+    writer.store.close()
+
+
+@with_engine
+def test_a_long_value_that_the_journal_has_lost_does_not_reach_sqlite(tmp_path: Path) -> None:
+    writer = Writer(tmp_path, Copies)
+    writer.put(1, "x" * 100_000)
+    writer.store.commit()
+    with (tmp_path / "x-0.1.journal").open("r+b") as file:
+        os.pwrite(file.fileno(), b"y", 50_000)
+    with pytest.raises(database.StoreError, match="has lost a value"):
+        writer.store.copy()
+    writer.store.close()
+    with pytest.raises(database.StoreError, match="commit 1 was acknowledged"):
+        Writer(tmp_path, Copies)
