@@ -19,7 +19,7 @@ from bisect import bisect_left
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Generator, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import takewhile
+from itertools import islice
 from secrets import token_hex
 from typing import Any, NamedTuple, Protocol
 
@@ -44,7 +44,7 @@ SLOW = 0.01
 PATIENCE = 20.0
 """After so many seconds without a change, a client gets an empty answer.  It may have left."""
 REST = 4
-"""After answering clients, the node has so many times as long for other work."""
+"""If answering followers took 1 ms, the next answers wait 4 ms.  So they cannot starve ticks."""
 STEP = 1000
 """How many sorted rows are sent at once."""
 LEAST: Key = ()
@@ -100,6 +100,14 @@ class _Question:
     until: float
 
 
+class _Tick(NamedTuple):
+    """What one tick has done to an object."""
+
+    changes: list[Change]
+    size: int
+    time: float
+
+
 class _Followed:
     """The recent changes of one object, and those who wait for more."""
 
@@ -110,7 +118,7 @@ class _Followed:
         self.questions: list[_Question] = []
         self.last = 0
         """Numbers the ticks that have changed the object."""
-        self._history: deque[tuple[int, list[Change], int, float]] = deque()
+        self._history: deque[_Tick] = deque()
         self._size = 0
         self.rows: SortedRows | None = None
         self.sorting = False
@@ -120,10 +128,10 @@ class _Followed:
         """Remember the changes of a tick, and forget old ones."""
         now, size = time.monotonic(), len(pack([row for _, row in changes]))
         size += OVERHEAD * len(changes)
-        while self._history and (self._size > HISTORY or self._history[0][3] < now - KEPT):
-            self._size -= self._history.popleft()[2]
+        while self._history and (self._size > HISTORY or self._history[0].time < now - KEPT):
+            self._size -= self._history.popleft().size
         self.last += 1
-        self._history.append((self.last, changes, size, now))
+        self._history.append(_Tick(changes, size, now))
         self._size += size
         if self.rows is not None:
             _apply(changes, self.rows)
@@ -132,8 +140,8 @@ class _Followed:
         """Return the changes after a tick, in order; None if some are forgotten."""
         if not 0 <= self.last - after <= len(self._history):
             return None
-        ticks = [*takewhile(lambda tick: tick[0] > after, reversed(self._history))]
-        return [change for tick in reversed(ticks) for change in tick[1]]
+        ticks = [*islice(reversed(self._history), self.last - after)]
+        return [change for tick in reversed(ticks) for change in tick.changes]
 
 
 def _apply(changes: list[Change], rows: SortedRows) -> None:
