@@ -109,6 +109,9 @@ def naming(
     parts = [part or _same for part in found]
     make = _maker(core, near) if isinstance(core, ir.TupleOf) and is_record else tuple
 
+    if not any(found):
+        return lambda value: None if value is None else make(value)
+
     def items(value: Any) -> Any:
         if value is None:  # the bottom of a Max, Min or Lex
             return None

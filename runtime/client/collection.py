@@ -43,22 +43,20 @@ class CollectionInfo:
 
     @cached_property
     def _may_hold_dicts(self) -> tuple[bool, ...]:
-        return tuple(_holds(column.type, "MapUnion") for column in self.columns)
+        """For each column: whether it may.  Empty if none does."""
+        found = tuple(_holds(column.type, "MapUnion") for column in self.columns)
+        return found if any(found) else ()
 
     @cached_property
-    def _forms(self) -> tuple[Any, ...]:
+    def forms(self) -> tuple[Conform, ...]:
         """For each column: what turns a received value into one of its type.  Empty if nothing."""
-        types = [column.type for column in self.columns]
-        if not any(
-            _holds(type_, "SetUnion", "Antichain") or naming(type_, {}, {}) for type_ in types
-        ):
-            return ()
-        return tuple(map(_form, types))
+        found = [_form(column.type) for column in self.columns]
+        return tuple(form or (lambda value: value) for form in found) if any(found) else ()
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:
         """Return the rows with dicts as lists of pairs, because maps travel as pairs."""
         may_hold_dicts = self._may_hold_dicts
-        if not any(may_hold_dicts):
+        if not may_hold_dicts:
             return rows
         return [
             [
@@ -72,7 +70,7 @@ class CollectionInfo:
 
     def received(self, rows: list[Row]) -> list[Row]:
         """Return received rows with sets, records and Enums where they belong."""
-        forms = self._forms
+        forms = self.forms
         if not forms:
             return rows
         return [tuple(form(value) for form, value in zip(forms, row, strict=True)) for row in rows]
@@ -97,16 +95,19 @@ def _type(plain: Any) -> ir.Type:
     return ir.TupleOf(parts) if name == "tuple" else ir.Lattice(name, parts)
 
 
-def _form(type_: ir.Type) -> Conform:
-    """Return the function that turns a received value into one of its type."""
-    conform, named = Values().conform(type_), naming(type_, {}, {})
+def _form(type_: ir.Type) -> Conform | None:
+    """Return the function that turns a received value into one of its type, if it needs one."""
+    named = naming(type_, {}, {})
+    if not _holds(type_, "SetUnion", "Antichain"):
+        return named
+    conform = Values().conform(type_)
     return conform if named is None else lambda value: named(conform(value))
 
 
 def _holds(type_: ir.Type, *lattices: str) -> bool:
     """Return whether a type has one of these lattices in it."""
     if isinstance(type_, ir.Plain):
-        return False
+        return type_.of is not None and _holds(type_.of, *lattices)
     if isinstance(type_, ir.TupleOf):
         return any(_holds(item, *lattices) for item in type_.items)
     core = structure(type_)

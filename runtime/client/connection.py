@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import Any, Protocol
 
 from bloomish.runtime.client.errors import NodeUnavailable
@@ -16,7 +17,7 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.network.tls import wrong_name
 
-_REPLY = int(Kind.REPLY)  # a member of an Enum takes long to look up
+_REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum takes long to look up
 
 
 class Receiver(Protocol):
@@ -24,6 +25,9 @@ class Receiver(Protocol):
 
     def replied(self, number: int, error: str | None, result: Any) -> None:
         """Handle the answer to a request."""
+
+    def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Any]) -> None:
+        """Handle the answers to several questions."""
 
     def updated(self, number: int, tick: int, added: Any, removed: Any, first: bool) -> None:
         """Handle rows that a `watch` or `contents` request has asked for."""
@@ -57,6 +61,8 @@ class NodeConnection(FramedConnection):
         """Whether the client may go on at another replica."""
         self.heard = False
         """Whether something has arrived since `keep_watch` looked last."""
+        self.unconfirmed = 0
+        """How many bytes have arrived since the session last confirmed its answers."""
         self._writable = asyncio.Event()
         self._writable.set()
 
@@ -69,7 +75,7 @@ class NodeConnection(FramedConnection):
                 self.protocol_error(wrong)
                 return
         self.allow_large_frames()  # WELCOME names all columns of the program
-        self.send(hello(self._cluster, "", self.node, 0))
+        self.send(hello(self._cluster, "", self.node, 0, batches=True))
 
     async def writable(self) -> None:
         """Wait until the connection can take more data."""
@@ -86,6 +92,7 @@ class NodeConnection(FramedConnection):
     def buffer_updated(self, nbytes: int) -> None:
         """Note the sign of life, and pass on the frames."""
         self.heard = True
+        self.unconfirmed += nbytes
         super().buffer_updated(nbytes)
 
     def give_up(self, reason: str) -> None:
@@ -100,6 +107,8 @@ class NodeConnection(FramedConnection):
             kind = message[0]
             if kind == _REPLY:
                 self._receiver.replied(*message[1:])
+            elif kind == _ANSWERS:
+                self._receiver.answered(*message[1:])
             elif kind == Kind.WELCOME and not self.welcome.done():
                 self.welcome.set_result(message[1])
             elif kind == Kind.UPDATE:

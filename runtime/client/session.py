@@ -12,6 +12,9 @@ nothing are sent again in any case.
 
 Another replica has no notes either.  A cluster that was restored from a backup ends the session,
 because it has lost what the client has seen.  A process that is a fork begins a session of its own.
+
+The questions of one turn of the event loop are a *batch*: they are numbered, packed and sent
+together.  In all other respects, each of them is a request of its own.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from math import inf
 from secrets import token_hex
+from time import monotonic
 from typing import Any
 
 from bloomish.runtime.client.connection import NodeConnection, Receiver
@@ -31,8 +35,10 @@ from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
 
-CONFIRM = 64
-"""How many answers a client confirms together, so that the node can forget them."""
+CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
+"""After so many answers, or bytes, a client confirms its answers.  The node then forgets them."""
+BATCH, BATCH_OF_READS = 512, 32
+"""The most questions in a batch.  Reads leave earlier, so that both sides work at the same time."""
 QUESTION_MAXIMUM = MIB
 """How many bytes a question may have.  Much longer ones would hold up a log for all others."""
 WHY = 0.1
@@ -58,6 +64,8 @@ class _Request:
     """Whether it does no harm if the request takes effect twice."""
     read_only: bool = False
     """Whether it changes nothing."""
+    timeout: float | None = None
+    number: int = 0
     sent: bool = False
     deadline: float = inf
     """When the caller stops waiting."""
@@ -81,6 +89,8 @@ class Session:
         self._last_number = 0
         self._identity: str | None = None
         self._closed = False
+        self.time = monotonic
+        """The clock of the event loop."""
         self._begin()
 
     def _begin(self) -> None:
@@ -93,6 +103,10 @@ class Session:
         self._connection: NodeConnection | None = None
         self._ready = False
         """Whether requests can be sent now."""
+        self._takes_batches = False
+        """Whether the node understands `ask_all`."""
+        self._batch: list[_Request] = []
+        """The questions that have no number yet."""
         self._requests: dict[int, _Request] = {}
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
@@ -133,7 +147,9 @@ class Session:
         """Use a new connection.  It may have failed already."""
         self._connection, self._problem, self._reconnecting = connection, "", None
         self._loop = asyncio.get_running_loop()
+        self.time = self._loop.time
         self._welcomed(connection.welcome.result())
+        self._takes_batches = connection.welcome.result().get("batches", False)
         connection.gathers = True
         self._ready = connection.open
         if self._watching is not None:
@@ -244,32 +260,60 @@ class Session:
     def _next_number(self) -> int:
         if self._process != os.getpid():
             self._after_fork()
+        self._send_batch()  # requests keep their order
         self._last_number += 1
         return self._last_number
 
     def request(self, verb: str, *arguments: object) -> asyncio.Future[Any]:
         """Send a request and return its future result."""
-        return self._request(self._next_number(), verb, arguments).answer
+        return self._request(self._next_number(), verb, arguments)
 
-    def _request(
-        self,
-        number: int,
-        verb: str,
-        arguments: Sequence[object],
-        repeatable: bool = False,
-        read_only: bool = False,
-    ) -> _Request:
-        answer: asyncio.Future[Any] = asyncio.Future(loop=self._loop)
-        request = _Request(verb, arguments, answer, repeatable or read_only, read_only)
+    def _request(self, number: int, verb: str, arguments: Sequence[object]) -> asyncio.Future[Any]:
+        request = _Request(verb, arguments, asyncio.Future(loop=self._loop), False)
         if self._problem:
             _fail(request, self._problem)
-            return request
-        body = _packed(number, request)
-        self._requests[number] = request
-        if self._ready and self._connection is not None:
-            request.sent = True
-            self._connection.send(body)
-        return request
+        else:
+            self._submit(number, (request,), _packed(number, request))
+        return request.answer
+
+    def _submit(self, first: int, requests: Sequence[_Request], body: bytes) -> None:
+        """Wait for the answers to the requests of one message, and send that if possible."""
+        connection = self._connection if self._ready else None
+        known, sent = self._requests, connection is not None
+        for number, request in enumerate(requests, first):
+            request.number, request.sent, known[number] = number, sent, request
+        if connection is not None:
+            connection.send(body)
+
+    def _send_batch(self) -> None:
+        """Give numbers to the questions that wait, and send them."""
+        if not self._batch:
+            return
+        batch, self._batch = [one for one in self._batch if not one.answer.done()], []
+        if self._problem or not batch:
+            for request in batch:
+                _fail(request, self._problem)
+            return
+        now, deadline = self.time(), inf
+        for request in batch:
+            if request.timeout is not None:
+                request.deadline = now + request.timeout
+                if request.deadline < deadline:
+                    deadline = request.deadline
+        if deadline < self._deadline:
+            self._set_timer(deadline)
+        first = self._last_number + 1
+        self._last_number += len(batch)
+        if len(batch) > 1 and self._takes_batches and (body := _packed_together(first, batch)):
+            self._submit(first, batch, body)
+        else:
+            for number, request in enumerate(batch, first):
+                try:
+                    self._submit(number, (request,), _packed(number, request))
+                except RequestFailed as fault:
+                    request.answer.set_exception(fault)
+        if self._connection is not None:
+            self._connection.flush()
 
     async def ask(
         self,
@@ -280,18 +324,26 @@ class Session:
         read_only: bool,
     ) -> tuple[str, Row]:
         """Insert a question, and return the output that answers it, with the row."""
-        number = self._next_number()
-        request = self._request(number, "ask", (collection, row, False), repeatable, read_only)
+        if self._process != os.getpid():
+            self._after_fork()
+        answer: asyncio.Future[Any] = asyncio.Future(loop=self._loop)
         if timeout is not None:
-            request.deadline = request.answer.get_loop().time() + timeout
-            if request.deadline < self._deadline:
-                self._set_timer(request.deadline)
+            timeout += 0.0  # what is no number fails here, and not the whole batch
+        request = _Request(
+            "ask", (collection, row, False), answer, repeatable or read_only, read_only, timeout
+        )
+        batch = self._batch
+        if not batch:
+            answer.get_loop().call_soon(self._send_batch)
+        batch.append(request)
+        if len(batch) >= (BATCH_OF_READS if read_only else BATCH):
+            self._send_batch()
         try:
-            return await request.answer  # type: ignore[no-any-return]
+            return await answer  # type: ignore[no-any-return]
         except TimeoutError:
             assert timeout is not None
             if request.sent:
-                self.request("give_up", number)
+                self.request("give_up", request.number)
             reason = f"{collection}: no answer within {timeout:g} s"
             if cause := await self._why_no_answer(timeout * WHY):
                 reason += f", because {cause}"
@@ -300,8 +352,8 @@ class Session:
             fault.cause = cause
             raise fault from None
         except asyncio.CancelledError:
-            if request.answer.cancelled() and request.sent:
-                self.request("give_up", number)
+            if answer.cancelled() and request.sent:
+                self.request("give_up", request.number)
             raise
 
     def _set_timer(self, deadline: float) -> None:
@@ -341,7 +393,7 @@ class Session:
         number = self._next_number()
         rows = self._contents[number] = []
         try:
-            await self._request(number, verb, arguments).answer
+            await self._request(number, verb, arguments)
         finally:
             del self._contents[number]
         return rows
@@ -388,9 +440,7 @@ class Session:
         if request is None:
             return
         if request.verb in EFFECTS:
-            self._answers += 1
-            if self._answers % CONFIRM == 0:
-                self.request("confirm", self._answers)
+            self._count_answer()
         if request.answer.done():
             return
         if error is None:
@@ -398,6 +448,24 @@ class Session:
         else:
             request.answer.set_exception(RequestFailed(error))
             request.answer.exception()  # or asyncio complains if nobody waits for it
+
+    def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
+        """Handle the answers to several questions.  For `confirm`, they count as one."""
+        take = self._requests.pop
+        for number, row in zip(numbers, rows, strict=True):
+            request = take(number, None)
+            if request is not None and not request.answer.done():
+                request.answer.set_result((output, row))
+        self._count_answer()
+
+    def _count_answer(self) -> None:
+        self._answers += 1
+        connection = self._connection
+        if connection is None:
+            return
+        if self._answers % CONFIRM == 0 or connection.unconfirmed > CONFIRM_BYTES:
+            connection.unconfirmed = 0
+            self.request("confirm", self._answers)
 
     # -- the end
 
@@ -425,6 +493,7 @@ class Session:
         if self._reconnecting is not None:
             self._reconnecting.cancel()
         if not self._closed:
+            self._send_batch()
             self._end("the connection to the node is closed")
         if self._connection is not None:
             self._connection.close()
@@ -459,6 +528,15 @@ def _packed(number: int, request: _Request) -> bytes:
             "  help: keep long data in a file or a database, and share its name"
         )
     return body
+
+
+def _packed_together(first: int, questions: Sequence[_Request]) -> bytes:
+    """Return the message of a batch; nothing if its questions must be judged one by one."""
+    try:
+        body = pack((_REQUEST, first, "ask_all", [one.arguments for one in questions]))
+    except (TypeError, ValueError, OverflowError, RecursionError):
+        return b""
+    return body if len(body) <= QUESTION_MAXIMUM else b""
 
 
 def unsendable(fault: Exception) -> RequestFailed:

@@ -66,9 +66,11 @@ class Caller:
     ) -> Ok[Any]:
         """Call an operation or a query.  `named` has arguments, and the options of the call."""
         signature = self._signature(name)
-        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
-        own = "session" not in named
-        token = self.token if own else Token.read(named.pop("session"))
+        key, latest, own, token = None, False, True, self.token
+        if named:
+            key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
+            if "session" in named:
+                own, token = False, Token.read(named.pop("session"))
         arguments = signature.arguments(values, named)
         if key is not None or latest is not False or timeout != 10.0:
             _check_options(signature, key, latest, timeout)
@@ -87,13 +89,14 @@ class Caller:
                 gone = token.needs.keys() - lost.token.needs.keys()
                 self.token = self.token.without(gone) if lost.token.position else NEW
             raise
-        self.token |= answer.token
+        if answer.token is not self.token:
+            self.token |= answer.token
         return answer
 
     async def retry(self, attempts: Attempts, timeout: float) -> Ok[Any]:
         """Make attempts until one has an answer, or the time is over."""
         name, read_only = attempts.signature.name, attempts.signature.is_query
-        time = asyncio.get_running_loop().time
+        time = self._session.time
         end, left = time() + timeout, timeout
         while True:
             session = self._session

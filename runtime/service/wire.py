@@ -20,6 +20,7 @@ from bloomish.runtime.service.tokens import NEW, Token
 
 DECIDE = f"{SERVING}.decide"
 _SIMPLE = frozenset({str, int, float, bool, bytes})
+_new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
 
@@ -40,6 +41,7 @@ class Signature:
         self._names = self._input.names[OWN_COLUMNS:]
         self._forms = [Values().conform(one.type) for one in self.parameters]
         self._returns = collections.get(f"{SERVING}.returns.{name}")
+        self._row = self._returns.forms[0] if self._returns and self._returns.forms else None
 
     @property
     def returns(self) -> dict[str, ir.Type]:
@@ -54,14 +56,16 @@ class Signature:
             if len(values) > len(self._names) or set(rest) != set(named):
                 raise RequestFailed(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
             values = (*values, *(named[name] for name in rest))
-        found = []
-        for name, form, value in zip(self._names, self._forms, values, strict=True):
-            try:
+        found: list[Any] = []
+        try:
+            for form, value in zip(self._forms, values):  # noqa: B905, because that takes time
                 found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
-            except Misfit as misfit:
-                raise RequestFailed(f"{self.name}: the argument `{name}`: {misfit}") from None
-            except RecursionError:
-                raise RequestFailed(f"{self.name}: `{name}` is nested too deeply") from None
+        except Misfit as misfit:
+            name = self._names[len(found)]
+            raise RequestFailed(f"{self.name}: the argument `{name}`: {misfit}") from None
+        except RecursionError:
+            name = self._names[len(found)]
+            raise RequestFailed(f"{self.name}: `{name}` is nested too deeply") from None
         return tuple(found)
 
     def id_of(self, key: str, arguments: Sequence[object]) -> str:
@@ -74,9 +78,10 @@ class Signature:
 
     def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
         """Return the rows of an answer as named tuples."""
-        if self._returns is None:
+        if self._returns is None or not ranked:
             return []
-        return [row for (row,) in self._returns.received([(row,) for _, row in ranked])]
+        named = self._row or tuple
+        return [named(row) for _, row in ranked]
 
 
 def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
@@ -123,8 +128,8 @@ class Attempts:
 
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""
-        attempt = (self.id, self._given, self.unanswered)
-        option = self._latest if self.signature.is_query else attempt
+        is_query = self.signature.is_query
+        option = self._latest if is_query else (self.id, self._given, self.unanswered)
         return [request, self._token.sendable(), option, *self.arguments]
 
     def no_reply(self) -> None:
@@ -137,15 +142,18 @@ class Attempts:
         Raise what the caller of the service is to see.
         """
         _, (outcome, reason, rows), parts = reply
+        token = self._token
+        if outcome == records.OK:
+            if parts != token.sendable():
+                token = _token_of(parts) | token
+            return _new(Ok, (self.id, self.signature.rows(rows), token))
         name = self.signature.name
         if outcome in (records.RETRY, records.UNKNOWN):
             self.problem = reason
             if outcome == records.UNKNOWN:
                 self.no_reply()
             return None
-        token = _token_of(parts) | self._token
-        if outcome == records.OK:
-            return Ok(self.id, self.signature.rows(rows), token)
+        token = _token_of(parts) | token
         if outcome == records.REFUSED:
             raise Refused(reason, rows, token)
         if outcome == records.FULL:
