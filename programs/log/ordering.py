@@ -359,13 +359,12 @@ class Windowed(Submitting):
 
     target = scratch(replica=Address)
     near = scratch(block=int)
-    taken = scratch(number=int)         # the target has it already, without a message
 
     near(block) <= Submitting.oldest(block)
     near(block + 1) <= Submitting.oldest(block)
     Ordering.submission(replica, session, number, low, command) <~ (
         near(block) & Submitting.blocks(block, number)
-        & Submitting.outstanding(number, low, command) & target(replica) & notin(taken(number))
+        & Submitting.outstanding(number, low, command) & target(replica)
         & Submitting.sender(session)
     )
 
@@ -505,19 +504,20 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
 class ReplicatedPeer(Replicated, Windowed):
     """A replica that also sends commands.
 
-    A leader takes its own commands in the tick in which they come, and needs no message for that.
+    A leader needs no message for its own commands. It takes each in the tick in which it comes, and
+    the older ones when it has become the leader.
     """
 
-    Windowed.target(replica) <= Replicated.log.detector.leader(replica)
+    Windowed.target(replica) <= Replicated.log.detector.leader(replica) & (replica != here)
     Replicated.own(session) <= Submitting.sender(session)
     Replicated.incoming(session, number, low, command) <= (
-        Submitting.numbered(number, low, command) & Windowed.target(here)
+        Submitting.numbered(number, low, command) & Replicated.log.detector.leader(here)
         & Submitting.sender(session)
     )
-    Windowed.taken(number) <= (
-        Replicated.incoming(session, number, _, _) & Submitting.sender(session)
+    Replicated.incoming(session, number, low, command) <= (
+        Replicated.rising(_) & Submitting.outstanding(number, low, command)
+        & Submitting.sender(session)
     )
-    Windowed.taken(number) <= Replicated.waiting(session, number, _, _) & Submitting.sender(session)
     Submitting.done(number) <= (
         Replicated.applying(_, session, number, _, _) & Submitting.sender(session)
         & notin(Remembering.expired(session))

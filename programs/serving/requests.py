@@ -246,14 +246,13 @@ class Requests(Draining):
     # --- 3. into the log. A call has at most one command under way
 
     askers = table(request=str, id=str, since=float)
-    waiting = scratch(request=str, id=str, since=float)
+    joining = scratch(request=str, id=str)
     arriving = scratch(id=Key(str), call=Call)
     lined_up = scratch(id=str, call=Call, looked=int, behind=int, since=float)
     submitting = scratch(id=str, call=Call, looked=int, clock=float)
     leaves_queue = scratch(id=str)
 
-    waiting(request, call.id, now()) <= fresh(request, call) & notin(accepted(call.id, _, _, _))
-    waiting <= askers
+    joining(request, call.id) <= fresh(request, call) & notin(accepted(call.id, _, _, _))
     arriving(call.id, max_(call)) <= (
         fresh(_, call) & notin(accepted(call.id, _, _, _))
         & notin(queued(call.id, _, _, _, _)) & notin(submitted(call.id, _))
@@ -287,6 +286,7 @@ class Requests(Draining):
     # --- 4. out of the log. A snapshot may swallow the command, and its result is then unknown
 
     returned = scratch(id=str)
+    waiting = scratch(request=str, id=str, since=float)     # for a command that has returned
     remembered = scratch(request=str, result=Result)
     settled = scratch(request=str, result=Result)
     unsettled = scratch(request=str)
@@ -298,10 +298,11 @@ class Requests(Draining):
     submitted(id_, clock) <- returned(id_) & submitted(id_, clock)
     submitted(id_, clock) <- Base.order.installed(_, _) & submitted(id_, clock)
 
+    waiting(request, id_, since) <= returned(id_) & askers(request, id_, since)
+    waiting(request, id_, now()) <= returned(id_) & joining(request, id_)
     remembered(request, result) <= askers(request, id_, _) & Base.answers(id_, result, _, _, _)
     settled(request, min_(result)) <= (
-        returned(id_) & Base.decided(id_, result) & waiting(request, id_, _)
-        & notin(Base.answers(id_, _, _, _, _))
+        waiting(request, id_, _) & Base.decided(id_, result) & notin(Base.answers(id_, _, _, _, _))
     )
     unsettled(request) <= (
         Base.order.log.detector.beat(_) & askers(request, id_, _) & notin(remembered(request, _))
@@ -314,9 +315,7 @@ class Requests(Draining):
     finished(request) <= remembered(request, _)
     finished(request) <= settled(request, _)
     finished(request) <= unsettled(request)
-    askers(request, id_, since) <+ (
-        fresh(request, _) & waiting(request, id_, since) & notin(finished(request))
-    )
+    askers(request, id_, now()) <+ joining(request, id_) & notin(finished(request))
     askers(request, id_, since) <- finished(request) & askers(request, id_, since)
 
     # --- answers. Those from the view depend on this replica's pending calls

@@ -38,6 +38,9 @@ class Changes:
 
     masked: Scratch | None
     rows: Scratch | None
+    dropped: Scratch | None = None
+    replaces: bool = False
+    """Whether each of `rows` takes the place of the stored one.  Then only `dropped` must go, too."""
 
 
 def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.TupleExpr:
@@ -51,11 +54,11 @@ def apply(
     """Add the rules that change a table of the base."""
     row = fresh("v", len(service.collections[table].columns))
     stored = atom(table, *row)
-    if changes.masked is not None:
+    if (going := changes.dropped if changes.replaces else changes.masked) is not None:
         key = row[: service.key_size(table)]
-        out.rule(stored, changes.masked(tag, *key), *guard, stored, op="<-")
+        out.rule(stored, going(tag, *key), *guard, stored, op="<-")
     if changes.rows is not None:
-        out.rule(stored, changes.rows(tag, *row), *guard, op="<+")
+        out.rule(stored, changes.rows(tag, *row), *guard, op="<+-" if changes.replaces else "<+")
 
 
 def folded(

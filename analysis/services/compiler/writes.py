@@ -10,6 +10,7 @@ from bloomish.analysis.services.compiler.builder import (
     ANY,
     CALL,
     INT,
+    STR,
     WILD,
     Scratch,
     absent,
@@ -21,6 +22,9 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.reading import Reader, head_of
 from bloomish.analysis.services.compiler.states import Changes, packed_write
 from bloomish.analysis.services.compiler.views import aggregates_of
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import ID, Written, part
+from bloomish.ir.walk import variables_of
 
 Body = list[ir.Literal]
 LARGEST = 1 << 62
@@ -31,6 +35,30 @@ LARGEST_EARLY_ADD = 1 << 31
 def _beyond(value: ir.Expr, limit: int) -> ir.Condition:
     above, below = ir.Binary(">", value, ir.Const(limit)), ir.Binary("<", value, ir.Const(-limit))
     return ir.Condition(ir.Binary("or", above, below))
+
+
+def _has_one_value(service: Written, rule: ir.Rule) -> bool:
+    """Return whether the call and a key decide the row that a rule writes, so none conflict."""
+    if rule.head not in service.tables or aggregates_of(rule):
+        return False
+    size, before = service.key_size(rule.head), -1
+    columns = service.collections[rule.head].columns[:size]
+    # A key may be made of a value, as a float is of an int.  Then two values may give the same.
+    known = {
+        arg.name
+        for arg, column in zip(rule.args, columns, strict=False)
+        if isinstance(arg, ir.Var) and column.type in (INT, STR)
+    }
+    while len(known) > before:
+        before = len(known)
+        for one in filter(is_positive, rule.body):
+            name = one.collection
+            is_call = any(name in (call, part(call, ID)) for call in service.operations)
+            if is_call or name in service.tables:
+                key = () if is_call else one.args[: service.key_size(name)]
+                if WILD not in key and all(variables_of(arg) <= known for arg in key):
+                    known.update(arg.name for arg in one.args if isinstance(arg, ir.Var))
+    return all(variables_of(arg) <= known for arg in rule.args[size:])
 
 
 class Writes:
@@ -51,6 +79,8 @@ class Writes:
         self._row = fresh("v", len(self._columns))
         self.key = self._row[: self._size]
         self._made: dict[str, Scratch] = {}
+        coming = [rule for rule in rules if rule.op != "<-"]
+        self._has_one_value = len(coming) == 1 and _has_one_value(self._service, coming[0])
         for number, rule in enumerate(rules):
             _, kind = self._service.write_of(rule) or ("", "put")
             if kind == "drop":
@@ -122,16 +152,19 @@ class Writes:
             after = ir.Binary("+", before, row[-1])
             out.rule(sums(CALL, *key, after), added, self._stored(*key, before))
         masking = [name for name in ("put", "add") if name in made and row != key]
-        for name in masking:
-            out.rule(self._scratch("masked", keys=True)(CALL, *key), made[name](CALL, *row))
-        if masking and "drop" in made:
-            out.rule(made["masked"](CALL, *key), made["drop"](CALL, *key))
+        replaces = bool(masking) and "merge" not in made
+        if masking and (not replaces or "insert" in made or self._service.invariants):
+            masked = self._scratch("masked", keys=True)(CALL, *key)
+            for name in masking:
+                out.rule(masked, made[name](CALL, *row))
+            if "drop" in made:
+                out.rule(masked, made["drop"](CALL, *key))
         coming = [made[name] for name in ("put", "insert", "merge", "sum") if name in made]
         if len(coming) > 1:
             for rows in coming:
                 out.rule(self._scratch("rows")(CALL, *row), rows(CALL, *row))
         rows_ = made.get("rows") or next(iter(coming), None)
-        return Changes(made.get("masked") or made.get("drop"), rows_)
+        return Changes(made.get("masked") or made.get("drop"), rows_, made.get("drop"), replaces)
 
     def conflicts(self) -> Iterator[Body]:
         """Yield bodies that bind `key` to each key with a conflict."""
@@ -140,7 +173,7 @@ class Writes:
         differ = test("!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :]))
         if "variants" in made:
             yield [made["variants"](CALL, *row, WILD), made["variants"](CALL, *other, WILD), differ]
-        elif row != key and ("put" in made or "insert" in made):
+        elif row != key and ("put" in made or "insert" in made) and not self._has_one_value:
             assert self.changes.rows is not None
             yield [self.changes.rows(CALL, *row), self.changes.rows(CALL, *other), differ]
         if "insert" in made:
