@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from bloomish.ir import Span
+from bloomish.ir import Program, Span
 from bloomish.ir.text import row_text
 from bloomish.runtime.selection import Selection
 
@@ -138,6 +138,7 @@ class Evaluator(Protocol):
 
     node: str
     name: str  # "engine" or "reference"
+    program: Program
 
     # -- rows in
 
@@ -161,14 +162,14 @@ class Evaluator(Protocol):
     def tick(self, now: float = 0.0) -> Tick:
         """Take the arrived rows and run the rules.  Raise TickFailed and change nothing then."""
 
-    def series(self, now: float, limit: int, patience: float) -> Series:
+    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
         """Take a tick, and further ticks while each wants another one.
 
         There are at most `limit` ticks, and none starts after `patience` seconds.  The series
         also ends
 
         - before a tick that fails,
-        - after a tick that sends rows to this node itself,
+        - after a tick that sends rows to this node itself, or with `until_sent` to anybody,
         - after a tick whose rows must not share a frame with those of another tick.
 
         If the first tick fails, raise TickFailed and change nothing.
@@ -213,6 +214,9 @@ class Evaluator(Protocol):
 
         This includes rows that the end of the tick clears, and leaves out rows of `<+`.
         """
+
+    def count(self, collection: str) -> int:
+        """Return how many rows `contents` has."""
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         """Return the steps of each selection from `contents`.

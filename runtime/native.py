@@ -93,7 +93,7 @@ class NativeEvaluator:
     insert_file: Callable[[str, str, str], int]
     receive: Callable[[bytes], Received]
     tick: Callable[..., Tick]
-    series: Callable[[float, int, float], Series]
+    series: Callable[..., Series]
     probe: Callable[[float, Sequence[Arrival]], TickFailed | None]
     arrivals: Callable[[], list[Arrival]]
     set_arrivals: Callable[[Sequence[Arrival]], None]

@@ -159,16 +159,9 @@ class ClientRequests:
         """Tell the evaluator which outputs nobody watches, because listing rows takes time."""
         self._node.evaluator.hide(self._watchable.difference(self._watchers))
 
-    @property
-    def busy(self) -> bool:
-        """Whether the outcome of the next tick concerns a client."""
-        return bool(self._inserts or self._watchers or self._undecided or self._questions)
-
     def concerned_by(self, done: Series) -> bool:
         """Return whether clients will be told something about these ticks."""
-        if done.shown and (self._watchers or self._questions):
-            return True
-        return bool(self._inserts)
+        return bool(self._inserts or (done.shown and (self._watchers or self._questions)))
 
     @property
     def connections(self) -> int:
@@ -530,8 +523,10 @@ class ClientRequests:
 
     def after_ticks(
         self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
-    ) -> Callable[[], None]:
-        """Return what tells the clients of these ticks.  Call it when they are committed."""
+    ) -> Callable[[], None] | None:
+        """Return what tells the clients of these ticks, if any.  Call it when they are committed."""
+        if not (ticks or rejected or self._inserts or self._undecided):
+            return None
         inserts, self._inserts = self._inserts, []
         decided = self._take_decided() if self._undecided else ()
 

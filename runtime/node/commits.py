@@ -55,12 +55,6 @@ class Commits:
         """Whether the other thread works on a commit."""
         return self._syncing is not None
 
-    def write(self, syncing: bool = False) -> None:
-        """Hand the writes of the core to the store."""
-        for packed in self._core.writes(syncing):
-            if self._store is not None:
-                self._store.apply(packed)
-
     def commit(self, wait: bool) -> Frames:
         """Commit all ticks so far.  Return the acknowledgements, which must pass `leave`.
 
@@ -70,7 +64,9 @@ class Commits:
         is_needed = core.must_sync or core.delivery.unfinished
         if wait or (self._syncing is not None and time.monotonic() - self._syncing > AHEAD):
             self._finish()
-        self.write(syncing=True)
+        for packed in core.writes(syncing=True):
+            if store is not None:
+                store.apply(packed)
         self._is_due = False
         if store is not None and store.uncommitted:
             last, self._is_due = store.number, self._syncing is not None
@@ -79,7 +75,8 @@ class Commits:
             if is_needed and self._syncing is not None:
                 self._needed = last + 1 + self._is_due
         acknowledgements = core.synced()
-        self._release()
+        if self.is_holding or self._syncing is not None:
+            self._release()
         return acknowledgements
 
     def go_on(self) -> bool:

@@ -201,26 +201,32 @@ class Core:
     def _series(self, now: float) -> Series:
         """Take a tick and the ticks that it wants.
 
-        If the rows of the first tick need no sync, they leave before that of later ticks.
+        If the first rows that they send need no sync, these leave before that of later ticks.
         """
         seconds = SERIES_SECONDS if self._timer else _FOR_EVER
         if not self._has_disk:
             return self.evaluator.series(now, self._limit, seconds)
-        first = self.evaluator.series(now, 1, seconds)
-        self._write(first)
-        if not first.again or self._limit == 1:
+        first = self.evaluator.series(now, self._limit, seconds, True)
+        if first.packed or not self.tick_number:
+            self._write(first)
+        if not (first.again and first.rows_out) or first.count == self._limit:
             return first
-        if first.rows_out and not self.must_sync:
+        if not self.must_sync:
             self._held = self.evaluator.frames()
+            if self._votes and not first.packed:  # a leader asks for votes, and casts its own next
+                self._leave_early(first)
         try:
-            more = self.evaluator.series(now, self._limit - 1, seconds)
+            more = self.evaluator.series(now, self._limit - first.count, seconds)
         except TickFailed:
             return first  # the next series starts with this tick and reports the failure
         self._write(more)
         if self._held and self.must_sync:
-            self._release_early()
-            self._rows_early, first.rows_out = first.rows_out, 0
+            self._leave_early(first)
         return followed(first, more)
+
+    def _leave_early(self, done: Series) -> None:
+        self._release_early()
+        self._rows_early, done.rows_out = done.rows_out, 0
 
     def _whole_series(self, now: float) -> Series:
         """Take ticks until nothing changes, so that one commit has all effects of a row.

@@ -20,7 +20,7 @@ import time
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
-from functools import partial
+from functools import cached_property, partial
 from secrets import token_hex
 from typing import Any
 
@@ -191,6 +191,10 @@ class Node:
         self._trace_receives: list[tracing.Receive] = []
         self._trace_sends: list[tracing.Send] = []
 
+    @cached_property
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()  # each such call is a system call
+
     # -- life
 
     def begin(self) -> None:
@@ -311,7 +315,7 @@ class Node:
         """Take a tick at the end of the event loop's turn, so that other arrivals share it."""
         if not self._tick_wanted:
             self._tick_wanted = True
-            asyncio.get_running_loop().call_soon(self._tick)
+            self._loop.call_soon(self._tick)
 
     # -- a tick
 
@@ -333,23 +337,27 @@ class Node:
         self._tick_wanted = self._has_new_rows = False
         core, now, began = self.core, time.time(), time.monotonic()
         ready = core.tick(now, self.clients.concerned_by)
-        self.latencies.tick.add(time.monotonic() - began)
-        done = ready.done
+        ended = time.monotonic()
+        self.latencies.tick.add(ended - began)
+        done, counters, is_traced = ready.done, self.counters, self._trace is not None
         rejected = self._report(ready)
-        if ready.sync is Sync.NOW or (ready.sync is Sync.SOON and self._trace is not None):
-            self._commit(wait=False)
-        elif ready.sync is Sync.SOON:
-            self._commits.write()
-            self._commit_soon()
+        if ready.sync is not Sync.NO:
+            if ready.sync is Sync.NOW or is_traced:
+                self._commit(wait=False)
+            elif not self._commit_scheduled:
+                self._commit_soon()
         # What the node could forget is committed now, or else `Commits.leave` holds what leaves.
         self.tick_number = done.number
-        counters = self.counters
         counters.ticks += done.count
         counters.rows_in += done.rows_in
         frames = core.frames(ready)
+        tell = self.clients.after_ticks(done.shown, rejected)
+        if tell and not is_traced:
+            self._commits.leave(tell)  # clients wait for their answers, and peers mostly do not
         if done.rows_out or ready.rows_early:
             counters.rows_out += done.rows_out + ready.rows_early
-            self._send(frames)
+            if frames:
+                self._send(frames)
             if core.commits_series:
                 self._repeat.sent_something()
             if self._resend is not None:
@@ -357,26 +365,27 @@ class Node:
         if self._invariants:
             for tick in done.shown:
                 self._report_violations(tick)
-        if self._trace is not None:
+        if is_traced:
             self._trace_tick(done.shown[0] if done.shown else Tick(done.number), now)
-        if self.clients.busy:
-            self._commits.leave(self.clients.after_ticks(done.shown, rejected))
+            if tell:
+                self._commits.leave(tell)
         if self._switches and done.shown:
             self._follow_log(done.shown)
         if ready.again or self._delivery.waiting:
             self.wake()
-        if done.again or done.shown or done.packed or rejected or self._says_news(frames):
-            self._last_progress = time.monotonic()
+        is_news = done.again or done.shown or done.packed or rejected
+        if is_news or (frames and self._says_news(frames, ended)):
+            self._last_progress = ended
 
-    def _says_news(self, frames: Sequence[tuple[str, bytes]]) -> bool:
+    def _says_news(self, frames: Sequence[tuple[str, bytes]], now: float) -> bool:
         """Return whether the node sends more than signs of life.
 
         A busy node looks only now and then, because that takes time.
         """
         heartbeats = self.core.logs.heartbeats
-        if not frames or not heartbeats:
-            return bool(frames)
-        return time.monotonic() - self._last_progress > LOOK_AGAIN and not all(
+        if not heartbeats:
+            return True
+        return now - self._last_progress > LOOK_AGAIN and not all(
             body.startswith(START_OF_ROWS) and heartbeats.issuperset(channels_in_frame(body))
             for _, body in frames
         )
@@ -403,7 +412,7 @@ class Node:
         self._suspended = set(views)
         self.clients.end_suspended_watches()
         if views and self._retry is None:
-            self._retry = asyncio.get_running_loop().call_later(RETRY, self._try_suspended)
+            self._retry = self._loop.call_later(RETRY, self._try_suspended)
 
     def _try_suspended(self) -> None:
         self._retry = None
@@ -473,7 +482,7 @@ class Node:
             self.counters.commits > before or self._commits.is_syncing
         ):
             self._tidy_scheduled = True
-            asyncio.get_running_loop().call_later(TIDY_DELAY, self._tidy)
+            self._loop.call_later(TIDY_DELAY, self._tidy)
         if acknowledgements and self.stopped is None:
             self._send(acknowledgements)
 
@@ -491,7 +500,7 @@ class Node:
         if not self._commit_scheduled:
             self._commit_scheduled = True
             self._commits_when_scheduled = self.counters.commits
-            asyncio.get_running_loop().call_later(COMMIT_DELAY, self._commit_due)
+            self._loop.call_later(COMMIT_DELAY, self._commit_due)
 
     def _commit_due(self) -> None:
         self._commit_scheduled = False
@@ -519,7 +528,7 @@ class Node:
             self.stop(f"cannot commit: {fault}")
             return
         if self._tidy_scheduled:
-            asyncio.get_running_loop().call_later(TIDY_PAUSE, self._tidy)
+            self._loop.call_later(TIDY_PAUSE, self._tidy)
 
     def copy_of_store(self) -> bytes:
         """Return the node's store as one file, with all that is committed."""
@@ -721,7 +730,7 @@ class Node:
 
     def table_sizes(self) -> dict[str, int]:
         """Return the number of rows in each table."""
-        count = getattr(self.evaluator, "count", lambda name: len(self.evaluator.contents(name)))
+        count = self.evaluator.count
         return {c.name: count(c.name) for c in self.program.collections if c.kind == "table"}
 
     def status(self) -> dict[str, Any]:

@@ -234,7 +234,7 @@ class ReferenceEvaluator:
             shown.update({name: [] for name in shown if name in self._hidden})
         return tick
 
-    def series(self, now: float, limit: int, patience: float) -> Series:
+    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
         return series(self.tick, now, limit, patience)
 
     def probe(self, now: float, arrivals: Sequence[Arrival]) -> TickFailed | None:
@@ -298,6 +298,9 @@ class ReferenceEvaluator:
             raise KeyError(f"no collection {collection!r}")
         relation = self._state.contents.get(collection)
         return relation.ordered() if relation is not None else []
+
+    def count(self, collection: str) -> int:
+        return len(self.contents(collection))
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         copies: dict[str, list[Row]] = {}

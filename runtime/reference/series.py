@@ -26,16 +26,14 @@ def alone(tick: Tick) -> Series:
 
 
 def followed(first: Series, then: Series) -> Series:
-    """Join two series whose durable changes have been stored already."""
-    return Series(
-        then.number,
-        then.again,
-        rows_in=first.rows_in + then.rows_in,
-        rows_out=first.rows_out + then.rows_out,
-        count=first.count + then.count,
-        shown=first.shown + then.shown,
-        packed=first.packed or then.packed,
-    )
+    """Add a series to the one before it.  Their durable changes have been stored already."""
+    first.number, first.again = then.number, then.again
+    first.rows_in += then.rows_in
+    first.rows_out += then.rows_out
+    first.count += then.count
+    first.shown += then.shown
+    first.packed = first.packed or then.packed
+    return first
 
 
 def series(tick: Callable[[float], Tick], now: float, limit: int, patience: float) -> Series:

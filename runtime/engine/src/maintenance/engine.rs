@@ -251,13 +251,14 @@ impl Engine {
     /// `patience`.
     ///
     /// Stop after a tick that sends to this node, or whose rows must not share a frame with those
-    /// of a later tick. Stop before a tick that would fail, unless it is the first.
+    /// of a later tick. With `until_sent`, stop after any tick that sends. Stop before a tick that would fail, unless it is the first.
     pub fn run(
         &mut self,
         py: Python<'_>,
         now: f64,
         limit: usize,
         patience: Duration,
+        until_sent: bool,
     ) -> Run<Series> {
         let begun = Instant::now();
         let mut series = Series::default();
@@ -271,7 +272,7 @@ impl Engine {
             series.again = outcome.again;
             series.rows_in += outcome.rows_in;
             series.rows_out += outcome.rows_out;
-            let sealed = outcome.rows_out > 0 && !self.may_mix();
+            let sealed = outcome.rows_out > 0 && (until_sent || !self.may_mix());
             if outcome.is_shown() {
                 series.shown.push(outcome);
             }

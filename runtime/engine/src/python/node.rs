@@ -479,17 +479,18 @@ impl Node {
         }
     }
 
-    #[pyo3(signature = (now, limit, patience))]
+    #[pyo3(signature = (now, limit, patience, until_sent = false))]
     fn series<'py>(
         &mut self,
         py: Python<'py>,
         now: f64,
         limit: usize,
         patience: f64,
+        until_sent: bool,
     ) -> PyResult<Bound<'py, PyAny>> {
         let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
         self.engine.sweep();
-        match self.engine.run(py, now, limit, patience) {
+        match self.engine.run(py, now, limit, patience, until_sent) {
             Ok(series) => {
                 let mut shown = Vec::with_capacity(series.shown.len());
                 for outcome in &series.shown {
