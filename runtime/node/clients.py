@@ -524,7 +524,7 @@ class ClientRequests:
     def after_ticks(
         self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
     ) -> Callable[[], None] | None:
-        """Return what tells the clients of these ticks, if any.  Call it when they are committed."""
+        """Return what tells clients of these ticks, if any.  Call it when they are committed."""
         if not (ticks or rejected or self._inserts or self._undecided):
             return None
         inserts, self._inserts = self._inserts, []

@@ -40,7 +40,7 @@ class Changes:
     rows: Scratch | None
     dropped: Scratch | None = None
     replaces: bool = False
-    """Whether each of `rows` takes the place of the stored one.  Then only `dropped` must go, too."""
+    """Whether each of `rows` takes the place of the stored one.  Then only `dropped` go, too."""
 
 
 def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.TupleExpr:
