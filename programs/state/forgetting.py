@@ -12,10 +12,12 @@ A deleted row is a *tombstone*: a value that is greater than those that it delet
 - A replica that was removed has missed deletions. If it comes back with its disk, its word does not
   count for rows that are as old as those. Such rows get a new tombstone, unless they are its own
   writes that never got out.
+- A replica may write while it is no member. Nobody tells it of deletions then. So the members keep
+  the tombstones of the keys that it has written, until it is added.
 
 A program that embeds this one derives `replicas`, `dead`, and `told` from `tell`. It inserts its
-writes into `rows` with stamps above `horizon`, and a tombstone for each row of `bury`. A `grave` is
-whatever it needs to make a tombstone.
+writes into `rows` with stamps above `horizon`, and names them in `written`. It inserts a tombstone
+for each row of `bury`. A `grave` is whatever it needs to make a tombstone.
 
 Source: Wuu, Bernstein, "Efficient Solutions to the Replicated Log and Dictionary Problems" (PODC
 1984), for forgetting what everybody is known to know.
@@ -39,6 +41,7 @@ class Shared(Program):
     replicas = scratch(node=Address)
     dead = scratch(key=Any, stamp=float, grave=Any)
     told = scratch(key=Any, stamp=float, writer=Address, grave=Any)     # `grave` would delete it
+    written = scratch(key=Any, stamp=float)
     bury = scratch(key=Any, grave=Any)
 
     rows = table(key=Key(Any), value=Any, durable=True)
@@ -78,6 +81,15 @@ class Shared(Program):
     horizon(stamp) <= greeted(_, _, _, stamp)
     missed(node, stamp) <= warn(_, node, stamp)
 
+    # --- the keys that replicas have written while they were no members
+
+    wrote = channel(to=Address, node=Address, key=Any, durable=True)
+    outside = table(key=Any, node=Address, durable=True)
+
+    wrote(node, here, key) <~ written(key, _) & others(node)
+    outside(key, node) <+ wrote(_, node, key) & notin(replicas(node))
+    outside(key, node) <- outside(key, node) & replicas(node)
+
     # --- all members store a tombstone, and then forget it
 
     store = channel(to=Address, view=Any, key=Any, stamp=float, grave=Any, durable=True)
@@ -85,6 +97,7 @@ class Shared(Program):
     forget = channel(to=Address, key=Any, grave=Any, durable=True)
     answers = table(key=Any, grave=Any, node=Address, view=Any)
     leads = scratch(view=Any)
+    held_back = scratch(key=Any)
     awaited = scratch(key=Any, grave=Any)
     forgotten = scratch(key=Any)
 
@@ -96,8 +109,9 @@ class Shared(Program):
     bury(key, grave) <= store(_, _, key, _, grave) & notin(forgotten(key))
     horizon(stamp) <= store(_, _, _, stamp, _)
     missed(node, stamp) <= store(_, _, _, stamp, _) & known(node) & notin(replicas(node))
+    held_back(key) <= outside(key, node) & notin(replicas(node))
     stored(field(view, 0, Address), here, view, key, grave) <~ (
-        store(_, view, key, _, grave) & members(view)
+        store(_, view, key, _, grave) & members(view) & notin(held_back(key))
     )
     answers(key, grave, node, view) <= stored(_, node, view, key, grave)
     answers(key, grave, node, view) <- answers(key, grave, node, view) & notin(leads(view))
@@ -141,6 +155,7 @@ class Shared(Program):
     )
     lacks = channel(to=Address, node=Address, key=Any, since=float)
     echoed = table(stamp=Max(float), durable=True)      # own writes up to here have come back
+    unshared = table(key=Key(Any), stamp=Max(float), durable=True)      # but these have not
     denials = table(key=Any, since=float, node=Address, outdated=bool)
     asking = scratch(node=Address, key=Any, since=float)
     outdated = scratch(key=Any, since=float, node=Address)
@@ -148,12 +163,18 @@ class Shared(Program):
 
     echoed <= [(0.0,)]
     echoed(stamp) <= told(_, stamp, here, _)
+    unshared(key, stamp) <+ written(key, stamp) & others(_)
+    unshared(key, stamp) <- told(key, limit, _, _) & unshared(key, stamp) & (stamp <= limit)
+    unshared(key, stamp) <- forgotten(key) & unshared(key, stamp)
     asking(node, key, since) <= (
         doubts(key, since, _, _, _, _) & others(node) & notin(denials(key, since, node, _))
     )
     check(node, here, key, since) <~ asking(node, key, since)
     has(node, here, key, since, echo, value) <~ (
-        check(_, node, key, since) & rows(key, value) & echoed(echo)
+        check(_, node, key, since) & rows(key, value) & echoed(echo) & notin(unshared(key, _))
+    )
+    has(node, here, key, since, 0.0, value) <~ (
+        check(_, node, key, since) & rows(key, value) & unshared(key, _)
     )
     lacks(node, here, key, since) <~ check(_, node, key, since) & notin(rows(key, _))
     outdated(key, since, node) <= (

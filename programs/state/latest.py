@@ -46,6 +46,7 @@ class Latest(Program):
     shared.rows(map, key, (time, here, value)) <+ (
         put(_, map, key, value) & shared.times(map, key, time)
     )
+    shared.written(map, key, time) <= shared.times(map, key, time)
     done(request) <+ put(request, _, _, _)
     written(request) <= done(request)
 

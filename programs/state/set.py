@@ -49,6 +49,9 @@ class Set(Program):
     shared.rows(name, item, owner, 0, added) <+ (
         remove(_, name, item) & shared.rows(name, item, owner, added, removed) & (added > removed)
     )
+    shared.written(name, item, owner, number * 1.0) <= (
+        shared.numbers(name, item, number) & shared.me(owner)
+    )
     done(request) <+ add(request, _, _)
     done(request) <+ remove(request, _, _)
     changed(request) <= done(request)

@@ -4,7 +4,9 @@ No replica waits for another one. A row that is new to a replica goes to all oth
 these messages gets lost. If a replica starts without its disk, the others send it all that they
 have.
 
-A program that embeds `Shared` says what its keys are, and inserts into `rows`. Nobody deletes rows.
+A program that embeds `Shared` says what its keys are, and which lattices its values are. It inserts
+into `rows`. Nobody deletes rows. Without a lattice, replicas could keep different values for a key,
+so `bloomish check` flags this class alone.
 
 Source: Shapiro et al., "Conflict-Free Replicated Data Types" (SSS 2011); Demers et al., "Epidemic
 Algorithms for Replicated Database Maintenance" (PODC 1987), for telling what is new.

@@ -60,6 +60,13 @@ def offered(node: Asking, question: str, what: str) -> str:
     return question
 
 
+def checked_name(name: str) -> str:
+    """Return the name of an object, or raise RequestFailed."""
+    if not isinstance(name, str):
+        raise RequestFailed(f"{name!r} cannot be a name\n  help: use text, such as {str(name)!r}")
+    return name
+
+
 def checked_seconds(name: str, seconds: float, zero: bool = True, endless: bool = False) -> float:
     """Return a duration, or raise RequestFailed."""
     is_number = isinstance(seconds, (int, float)) and not isinstance(seconds, bool)
@@ -71,10 +78,10 @@ def checked_seconds(name: str, seconds: float, zero: bool = True, endless: bool 
     return float(seconds)
 
 
-def checked_count(name: str, count: int, least: int = 1) -> int:
+def checked_count(name: str, count: int, least: int = 1, most: int = (1 << 62) - 1) -> int:
     """Return a whole number, or raise RequestFailed."""
-    if type(count) is not int or not least <= count < 1 << 62:
+    if isinstance(count, bool) or not isinstance(count, int) or not least <= count <= most:
         raise RequestFailed(
-            f"`{name}` cannot be {count!r}\n  help: give a whole number from {least} on"
+            f"`{name}` cannot be {count!r}\n  help: give a whole number from {least} to {most}"
         )
     return count

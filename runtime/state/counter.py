@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bloomish.runtime.state.asking import Asking
+from bloomish.runtime.state.asking import Asking, checked_name
 
 
 class Counter:
@@ -10,7 +10,7 @@ class Counter:
 
     def __init__(self, node: Asking, name: str) -> None:
         self._node = node
-        self.name = name
+        self.name = checked_name(name)
 
     async def add(self, amount: int = 1) -> None:
         """Add a number, which may be negative."""

@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from typing import Any, NamedTuple
 
-from bloomish.runtime.state.asking import Asking, checked_count
+from bloomish.runtime.state.asking import Asking, checked_count, checked_name
 from bloomish.runtime.state.keys import Keys
 from bloomish.runtime.state.shareable import checked_key, received_value
 from bloomish.runtime.state.view import Changes, View
@@ -33,7 +33,7 @@ class Entries:
 
     def __init__(self, node: Asking, name: str) -> None:
         self._node = node
-        self.name = name
+        self.name = checked_name(name)
 
     async def get(self, key: Any, default: Any = None) -> Any:
         """Return the value of a key."""

@@ -65,9 +65,9 @@ async def leased(
 
     With a `timeout`, `ask_once` comes first.  It gets the thing only if that is free.
     """
-    if not ttl >= SHORTEST:
+    if not (isinstance(ttl, (int, float)) and ttl >= SHORTEST):
         raise RequestFailed(
-            f"{what}: a lease of {ttl:g} s is too short\n  help: `ttl` is at least {SHORTEST:g}"
+            f"{what}: a lease cannot last {ttl!r} seconds\n  help: `ttl` is at least {SHORTEST:g}"
         )
     loop = asyncio.get_running_loop()
     pause = ttl / RENEWALS

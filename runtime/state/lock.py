@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Any, NamedTuple
 
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.state.asking import Asking, offered
+from bloomish.runtime.state.asking import Asking, checked_name, offered
 from bloomish.runtime.state.lease import GOODBYE, Leased, leased
 from bloomish.runtime.state.view import View
 
@@ -46,7 +46,7 @@ class Lock:
         timeout: float | None = None,
     ) -> None:
         self._node = node
-        self.name = name
+        self.name = checked_name(name)
         self.ttl = ttl
         self.timeout = timeout
         self.owner = owner or node.address

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Mapping
 from typing import Any
 
+from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.state.asking import checked_seconds, offered
 from bloomish.runtime.state.entries import Entries
 from bloomish.runtime.state.shareable import checked_key, checked_value
@@ -50,10 +51,7 @@ class Map(Entries):
 
         None stands for a key that is not there.
         """
-        before, after = (
-            tuple((checked_key(key), checked_value(value)) for key, value in pairs.items())
-            for pairs in (expected or {}, changes)
-        )
+        before, after = _pairs("expected", expected or {}), _pairs("changes", changes)
         return bool((await self._change(before, after, ttl)).collection == "map.changed")
 
     def _change(self, before: object, after: object, ttl: float | None) -> Awaitable[Any]:
@@ -62,3 +60,11 @@ class Map(Entries):
         question = offered(self._node, "map.change_for", "a key that expires")
         ttl = checked_seconds("ttl", ttl, zero=False)
         return self._node.ask(question, self.name, ttl, before, after)
+
+
+def _pairs(name: str, items: Mapping[Any, Any]) -> tuple[tuple[Any, Any], ...]:
+    if not hasattr(items, "items"):
+        raise RequestFailed(
+            f"`{name}` cannot be a {type(items).__name__}\n  help: give a dict from keys to values"
+        )
+    return tuple((checked_key(key), checked_value(value)) for key, value in items.items())

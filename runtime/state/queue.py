@@ -9,7 +9,13 @@ from secrets import token_hex
 from typing import Any, NamedTuple
 
 from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable
-from bloomish.runtime.state.asking import Asking, checked_count, checked_seconds, offered
+from bloomish.runtime.state.asking import (
+    Asking,
+    checked_count,
+    checked_name,
+    checked_seconds,
+    offered,
+)
 from bloomish.runtime.state.lease import GOODBYE, Leased, leased
 from bloomish.runtime.state.shareable import checked_value, received_value
 
@@ -43,7 +49,7 @@ class Queue:
 
     def __init__(self, node: Asking, name: str) -> None:
         self._node = node
-        self.name = name
+        self.name = checked_name(name)
 
     async def put(self, job: Any, *, delay: float = 0.0) -> None:
         """Add a job, which is any value of a map.  It joins the queue after `delay` seconds."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from bloomish.runtime.state.asking import Asking
+from bloomish.runtime.state.asking import Asking, checked_name
 from bloomish.runtime.state.shareable import checked_key
 
 
@@ -13,7 +13,7 @@ class Set:
 
     def __init__(self, node: Asking, name: str) -> None:
         self._node = node
-        self.name = name
+        self.name = checked_name(name)
 
     async def add(self, item: Any) -> None:
         """Add an item."""

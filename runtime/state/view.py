@@ -27,6 +27,8 @@ COPIED = 10_000
 """A watch that does not show the current rows keeps a copy of them if there are at most so many."""
 RETRY = 0.2
 """Seconds between two attempts of a watch to reach a node."""
+WITH_RANGES = frozenset({"map.size", "latest.size", "lock.attempt"})
+"""These collections came with the release whose nodes can filter rows."""
 
 Changes = AsyncGenerator[Sequence[Row], None]
 Result = TypeVar("Result")
@@ -67,7 +69,20 @@ class View:
             latest = True  # this may be another replica
 
     async def _request(self, verb: str, *arguments: object) -> list[Row]:
-        return await _known(self.node._rows(verb, self.view, self.name, *self.keys, *arguments))
+        return await self._known(
+            self.node._rows(verb, self.view, self.name, *self.keys, *arguments)
+        )
+
+    async def _known(self, answer: Awaitable[Result]) -> Result:
+        """Return an answer.  Raise `_EarlierRelease` if a node with old rules gives none."""
+        try:
+            return await answer
+        except NodeUnavailable:
+            raise
+        except RequestFailed:
+            if WITH_RANGES.isdisjoint(self.node.collections):
+                raise _EarlierRelease from None
+            raise
 
     def _has(self, row: Row) -> bool:
         return row[0] == self.name and self.keys.has(row[1])
@@ -82,7 +97,7 @@ class View:
         Those that come together are yielded at once.
         """
         with suppress(_EarlierRelease):
-            async with aclosing(self._filtered(begun and await _known(begun))) as found:
+            async with aclosing(self._filtered(begun and await self._known(begun))) as found:
                 async for rows in found:
                     yield rows
         watch = self.node.changes(self.view)
@@ -143,15 +158,6 @@ class View:
                 if self.node.closed:
                     raise
             await asyncio.sleep(RETRY)
-
-
-async def _known(answer: Awaitable[Result]) -> Result:
-    try:
-        return await answer
-    except RequestFailed as fault:
-        if str(fault).startswith("unknown request"):
-            raise _EarlierRelease from None
-        raise
 
 
 def _apply(changes: Sequence[Row], copy: dict[Any, Row] | None) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 from bloomish.analysis.load import load_coordinated
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
-from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.evaluator import Row, Tick
 from bloomish.runtime.simulation.linearizability.history import HistoryEvent
 from bloomish.runtime.simulation.linearizability.linearizable import HistoryVerdict, linearizable
@@ -112,12 +112,9 @@ class SimulatedClient:
         named = {column.name: value for column, value in zip(columns, row, strict=True)}
         return SimpleNamespace(collection=output, **named)
 
-    async def _rows(self, verb: str, *arguments: object) -> list[Row]:
-        raise RequestFailed(f"unknown request {verb!r}")  # like a node of an earlier release
-
-    async def contents(self, collection: str) -> list[Row]:
-        """Return all rows of a collection."""
-        return self._world.rows(self.address, collection)
+    async def _rows(self, verb: str, view: str, name: str, *range_: object) -> list[Row]:
+        assert (verb, *range_) == ("range", None, None, None, False)  # all rows, once
+        return [row[1:] for row in self._world.rows(self.address, view) if row[0] == name]
 
 
 def with_bug(structure: str, difference: str, module: str = "") -> SimulatedCluster:

@@ -8,6 +8,7 @@ import random
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,6 +16,7 @@ import pytest
 from bloomish import ChangesMissed, LeaseLost, RequestFailed, TimedOut, connect, join
 from bloomish.runtime.node import ranges, sorted_rows
 from bloomish.runtime.state import view
+from bloomish.runtime.state.map import Map
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import async_test
 
@@ -231,6 +233,12 @@ def test_bad_arguments_are_refused(state: Any) -> None:
         lambda: mails.put(1, delay=-1),
         lambda: mails.take(max_attempts=0).__enter__(),
         lambda: state.lock("bad", timeout=-1).__enter__(),
+        *(lambda ttl=ttl: state.lock("bad", ttl=ttl).__enter__() for ttl in (0, None, "3")),
+        lambda: state.lock(1),
+        lambda: state.queue(None),
+        lambda: flags.change([("a", 1)]),
+        lambda: state.leaderboard("bad").top(-1),
+        lambda: state.leaderboard("bad").report("ada", -(1 << 63)),
         lambda: state.limiter("bad", 0),
         lambda: state.limiter("bad", 1, per=0),
         lambda: state._rows("range", "map.change", "bad", None, None, None, False),
@@ -238,3 +246,24 @@ def test_bad_arguments_are_refused(state: Any) -> None:
         with pytest.raises(RequestFailed, match="help: |has no ranges"):
             call()
     assert not flags.items() and mails.counts() == (0, 0, 0)
+
+
+@async_test
+async def test_a_node_of_an_earlier_release_is_known_by_its_collections() -> None:
+    class Old:
+        collections: dict[str, None] = {"map.item": None}
+
+        async def ask(self, *values: object, **options: object) -> Any:
+            return SimpleNamespace(items=())
+
+        async def _rows(self, *arguments: object) -> Any:
+            raise RequestFailed("in any words")
+
+        async def contents(self, collection: str) -> Any:
+            return [("flags", "a", 1), ("flags", "b", 2), ("other", "a", 3)]
+
+    node: Any = Old()
+    assert await Map(node, "flags").items(prefix="a") == {"a": 1}
+    node.collections = {"map.item": None, "map.size": None}
+    with pytest.raises(RequestFailed, match="in any words"):
+        await Map(node, "flags").items()

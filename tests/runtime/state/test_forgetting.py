@@ -61,7 +61,7 @@ def assert_all_have(world: Any, wanted: set[object]) -> None:
     assert not world.violations
     for node in world.nodes:
         assert keys(world, node) == wanted
-        for table in ("doubts", "denials", "answers"):
+        for table in ("doubts", "denials", "answers", "outside", "unshared"):
             assert not world.rows(node, f"shared.{table}")
 
 
@@ -130,6 +130,8 @@ def test_a_removed_replica_comes_back_with_its_own_writes_only(kind: str) -> Non
         await asyncio.sleep(2)
         if number == 2:
             await put(kind, node, "unshared")
+            await asyncio.sleep(5)
+            await put(kind, node, "late")  # it is above the horizon, so it comes back first
             return
         world.insert(node.address, "leave", [("replica-2", True)])
         await asyncio.sleep(1)
@@ -144,4 +146,26 @@ def test_a_removed_replica_comes_back_with_its_own_writes_only(kind: str) -> Non
     world = serve(
         cluster(kind), "partition replica-2|replica-0,replica-1 1-9", 0, instance, count=3
     )
-    assert_all_have(world, {("kept", 0), ("kept", 1), ("kept", 2), "unshared"})
+    assert_all_have(world, {("kept", 0), ("kept", 1), ("kept", 2), "unshared", "late"})
+
+
+def test_what_a_replica_writes_before_it_is_added_stays_deleted(kind: str) -> None:
+    async def instance(node: Any, number: int) -> None:
+        world = node._world
+        if number == 2:
+            await asyncio.sleep(1)
+            await put(kind, node, "kept")
+            await put(kind, node, "gone")
+            return
+        world.insert(node.address, "leave", [("replica-2", True)])
+        await asyncio.sleep(2)
+        assert keys(world, node.address) == {"gone", "kept"}
+        await put(kind, node, "other")
+        for key in ("gone", "other"):
+            await put(kind, node, key, False)
+        await asyncio.sleep(3)
+        assert "other" not in keys(world, node.address)
+        world.insert(node.address, "leave", [("replica-2", False)])
+        await asyncio.sleep(3)
+
+    assert_all_have(serve(cluster(kind), "", 0, instance, count=3), {"kept"})

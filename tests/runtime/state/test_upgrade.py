@@ -1,6 +1,7 @@
-"""The shared state of release 0.2.0 is updated node by node, and then changes its members."""
+"""The shared state of an earlier release is updated node by node, and then changes its members."""
 
 import asyncio
+import itertools
 import json
 import subprocess
 import sys
@@ -18,8 +19,9 @@ NAMES = sorted(SharedState.nodes)
 
 @pytest.mark.campaign
 @pytest.mark.timeout(900)
-def test_a_new_client_works_before_during_and_after_an_update(tmp_path):
-    commit = json.loads((HERE / "0.2.0" / "release.json").read_text())["commit"]
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+def test_a_new_client_works_before_during_and_after_an_update(release, tmp_path):
+    commit = json.loads((HERE / release / "release.json").read_text())["commit"]
     old, file = check_out(commit, tmp_path / "old"), cluster_file(SharedState, tmp_path)
     processes = {}
 
@@ -62,11 +64,23 @@ def test_a_new_client_works_before_during_and_after_an_update(tmp_path):
                     rows = await nodes[name].select(f"{kind}.shared.rows")
                     assert {row[1] for row in rows} == wanted
 
+        async def keep_writing():
+            for number in itertools.count():
+                with suppress(NodeUnavailable):
+                    await nodes[NAMES[number % 3]].map("stream").put(number, number)
+                    acknowledged.add(number)
+                await asyncio.sleep(0.2)
+
         await write(0)
+        acknowledged, writing = set(), asyncio.create_task(keep_writing())
         async with first.queue("jobs").take(ttl=900) as job, first.lock("lock", ttl=900):
             for number, name in enumerate(NAMES, 1):
-                with pytest.raises(RequestFailed, match="help: update bloomish on all replicas"):
-                    await first.map("flags").put("a", 1, ttl=1)
+                if release == "0.2.0":
+                    with pytest.raises(RequestFailed, match="help: update bloomish on all"):
+                        await first.map("flags").put("a", 1, ttl=1)
+                else:
+                    await first.map("timed").put(number, 1, ttl=9000)
+                    await first.queue("timed").put(number, delay=9000)
                 await stop(name)
                 start(name)
                 await nodes[name].status()
@@ -75,6 +89,15 @@ def test_a_new_client_works_before_during_and_after_an_update(tmp_path):
                 await write(number)
             assert await first.lock("lock").holder() == NAMES[0]
         assert job.value == 0 and await first.queue("jobs").counts() == (3, 0, 0)
+        assert not writing.done()
+        writing.cancel()
+        for node in nodes.values():
+            assert acknowledged and acknowledged <= (await node.map("stream").items()).keys()
+        if release != "0.2.0":
+            assert await first.queue("timed").counts() == (0, 0, 3)
+            assert [row[:2] for row in await first.select("map.expiring")] == [
+                ("timed", number) for number in (1, 2, 3)
+            ]
         await eventually(lambda: only({0, 1, 2, 3}))
 
         await stop(NAMES[2])
