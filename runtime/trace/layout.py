@@ -49,6 +49,8 @@ class Diagram:
     cuts: list[list[Any]] = field(default_factory=list)
     """[first moment, last moment, text] of a partition"""
     collections: list[str] = field(default_factory=list)
+    columns: dict[str, Mapping[str, Sequence[str]]] = field(default_factory=dict)
+    """The names of the columns, by the names of node and collection."""
     rows: list[str] = field(default_factory=list)
     """The text of each row that a table or an output has held."""
     changes: list[list[Any]] = field(default_factory=list)
@@ -97,6 +99,7 @@ def layout(records: Iterable[Record]) -> Diagram:
             diagram.title = record.cluster or record.target
             diagram.began = record.time
             diagram.nodes += [node for node in record.nodes if node not in diagram.nodes]
+            diagram.columns |= record.columns
             same += record.replicas
             continue
         if record.node and record.node not in diagram.nodes:

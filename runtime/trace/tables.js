@@ -98,7 +98,9 @@ function tableOf(node, collection, state, same) {
     more.onclick = () => { opened.add(key); showTables(chosen.moment, chosen.node, false); };
     list.append(element("li", "more", "", more));
   }
-  return element("div", "table", "", title, list);
+  const columns = run.columns[run.nodes[node]]?.[name];
+  const header = rows.length && Array.isArray(columns) ? [element("div", "columns", columns.join(", "))] : [];
+  return element("div", "table", "", title, ...header, list);
 }
 /** What a node did at a moment, as short lines. */
 function happenings(node, moment) {

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bloomish import ir
 from bloomish.runtime.evaluator import Evaluator, Row
-from bloomish.runtime.trace.trace import Replicas, Rows
+from bloomish.runtime.trace.trace import Columns, Replicas, Rows
 
 ROWS = 2_000
 """A table with more rows is no longer followed: comparing it at every tick would take too long."""
@@ -52,6 +52,18 @@ class TableChanges:
             added[name] = [row for row in now if row not in old]
             removed[name] = [row for row in before if row not in new]
         return added, removed
+
+
+def columns(members: Sequence[tuple[str, ir.Program]]) -> Columns:
+    """Return the names of the columns of each node's tables and outputs."""
+    return {
+        node: {
+            one.name: [column.name for column in one.columns]
+            for one in program.collections
+            if one.kind in ("table", "output")
+        }
+        for node, program in members
+    }
 
 
 def replicas(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:

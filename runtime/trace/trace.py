@@ -83,6 +83,10 @@ class Replicas:
     """Does the program itself say so, with `converged(collection)`?"""
 
 
+Columns = Mapping[str, Mapping[str, Sequence[str]]]
+"""The names of the columns, by node and collection."""
+
+
 @dataclass(frozen=True, slots=True)
 class RunRecord:
     """The first record of a trace: which program ran on which nodes."""
@@ -94,6 +98,7 @@ class RunRecord:
     seed: int = 0
     cluster: str = ""
     replicas: Sequence[Replicas] = ()
+    columns: Columns = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +153,8 @@ def to_line(record: Record) -> str:
                 {"collection": one.collection, "nodes": list(one.nodes), "stated": one.stated}
                 for one in record.replicas
             ]
+        if record.columns:
+            out["columns"] = record.columns
     elif isinstance(record, TickRecord):
         out = {"kind": "tick", "node": record.node, "tick": record.tick, "time": record.time}
         parts: dict[str, object] = {
@@ -196,6 +203,7 @@ def from_line(line: str | bytes) -> Record:
                     Replicas(one["collection"], tuple(one["nodes"]), one["stated"])
                     for one in data.get("replicas", ())
                 ),
+                data.get("columns", {}),
             )
         if kind == "tick":
             return TickRecord(

@@ -194,6 +194,7 @@ def test_the_page_opens_at_the_violation_and_shows_the_tables(
     opened(browser, lost_write, "#at=8")
     assert texts(column(browser, "client-0"), ".table li") == ["1", "2"]
     assert texts(column(browser, "backup-0"), ".table li") == ['1, "milk"']
+    assert texts(column(browser, "backup-0"), ".columns") == ["number, value"]
     assert "crashed" in column(browser, "primary-0").text
 
 

@@ -9,7 +9,7 @@ from bloomish.runtime.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage
-from bloomish.runtime.trace.tables import TableChanges, replicas
+from bloomish.runtime.trace.tables import TableChanges, columns, replicas
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, RunRecord, Send, TickRecord
 
 
@@ -35,9 +35,16 @@ class TraceRecorder:
         programs = {member.node: member.program for member in cluster.members}
         kind: ir.Kind = "scratch" if cluster.synchronous else "table"
         self._tables = {node: TableChanges(program, kind) for node, program in programs.items()}
-        same = tuple(replicas([*programs.items()]))
+        members = [*programs.items()]
         self.records.append(
-            RunRecord(cluster.target, cluster.nodes, "simulator", seed=seed, replicas=same)
+            RunRecord(
+                cluster.target,
+                cluster.nodes,
+                "simulator",
+                seed=seed,
+                replicas=tuple(replicas(members)),
+                columns=columns(members),
+            )
         )
 
     def inserted(self, node: str, collection: str, rows: Sequence[Row]) -> None:

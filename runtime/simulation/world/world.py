@@ -296,6 +296,9 @@ class World:
                 self.at(self.now, self._switch_version, node, node.incarnation, version)
         if self.recorder is not None:
             self.recorder.ticked(node.name, tick, self.now)
+            for one in rejected:
+                text = f"{one.collection}{one.row!r}: {one.reason}"
+                self.recorder.happened("rejected", node.name, self.now, text)
         if frames:
             self._send(node, frames)
         if self.recorder is not None:
