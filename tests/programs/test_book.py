@@ -92,10 +92,23 @@ def test_the_claim_holds_under_the_faults_of_its_page(
     assert not report["rejected"] or system.name in OF_THE_STORE, report["why_rejected"]
 
 
+def expects_what_breaks(system: System) -> bool:
+    """Return whether a story says what the collection must show that `broken.py` breaks."""
+    (name,) = re.findall(r'(?m)^BREAKS = "(.*)"$', (system.folder / "broken.py").read_text())
+    return any(re.search(rf"\b{name}\s*\(", path.read_text()) for path in system.story_files)
+
+
 @pytest.mark.slow
-@runnable
+@pytest.mark.parametrize(
+    "system",
+    [one for one in SYSTEMS if one.has("system") and expects_what_breaks(one)],
+    ids=lambda system: system.name,
+)
 def test_the_broken_program_violates_the_claim(system: System) -> None:
-    """Play the stories without what they expect, so that only the program's properties judge."""
+    """Play the stories without what they expect, so that only the program's properties judge.
+
+    For the other systems, `bloomish book` has shown this: only a property can fail there.
+    """
     cluster = cluster_of(system.target("broken"))
     failures = (
         failure.collection
@@ -111,7 +124,8 @@ def test_a_story_that_once_went_wrong_goes_as_told(path: Path) -> None:
     system = replace(find_system(path.parent.name), story=path)
     cluster = cluster_of(system.target())
     (story,) = system.stories(cluster)
-    assert not play(story, cluster).failures
+    played = play(story, cluster)
+    assert not played.failures and played.world and not played.world.rejected_rows
 
 
 def test_the_systems_stand_in_the_order_in_which_they_are_taught() -> None:

@@ -144,12 +144,16 @@ def _set_exercise(system: System, player: Player, page: Path | None) -> None:
 
 
 def _tell_broken(system: System, player: Player, page: Path | None) -> bool:
-    """Play the stories with one change, and return whether that breaks what it should."""
+    """Play the stories with one change until that breaks what it should; return whether it does."""
     broken = system.module("broken")
     click.echo(f"\nNow change one rule. {(broken.__doc__ or '').strip()}")
     click.echo(broken.DIFFERENCE.strip("\n"))
     cluster = cluster_of(system.target("broken"))
-    runs = [player(story, cluster) for story in system.stories(cluster)]
+    runs = []
+    for story in system.stories(cluster):
+        runs.append(player(story, cluster))
+        if any(failure.collection == broken.BREAKS for failure in runs[-1].failures):
+            break
     failures = [failure for run in runs for failure in run.failures]
     breaks = [failure for failure in failures if failure.collection == broken.BREAKS]
     unexpected = [failure for failure in failures if failure.line and failure not in breaks]
