@@ -1,4 +1,7 @@
-"""`make site` builds a site without broken links, which works offline and below any path."""
+"""`make site` builds a site without broken links, which works offline and below any path.
+
+The tests of the playground follow each other, so that its Python starts once for all of them.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +27,11 @@ from tests.pages import ROOT
 pytestmark = pytest.mark.timeout(400)  # any test may be the one that builds the site
 
 REQUESTS = "return performance.getEntriesByType('resource').map(one => one.name)"
+SHOWS = """
+    const [selector, text] = arguments;
+    return [...document.querySelectorAll(selector)]
+        .some(one => one.checkVisibility() && one.innerText.includes(text));
+"""
 
 
 class Quiet(SimpleHTTPRequestHandler):
@@ -72,13 +80,10 @@ def errors(browser: Any) -> list[str]:
 
 def until(browser: Any, selector: str, text: str, seconds: int = 60) -> None:
     """Wait until an element that matches the selector holds a text."""
-    from selenium.common.exceptions import StaleElementReferenceException
     from selenium.webdriver.support.ui import WebDriverWait
 
-    WebDriverWait(browser, seconds, ignored_exceptions=[StaleElementReferenceException]).until(
-        lambda browser: any(
-            text in one.text for one in browser.find_elements("css selector", selector)
-        )
+    WebDriverWait(browser, seconds, poll_frequency=0.25).until(
+        lambda browser: browser.execute_script(SHOWS, selector, text)
     )
 
 
@@ -104,18 +109,6 @@ def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str)
     assert listed == [system.name for system in systems()]
     for page in (ROOT / "docs").glob("*/*.md"):
         assert f"{site}/{page.relative_to(ROOT).with_suffix('.html')}" in links
-
-
-def test_the_program_stands_beside_the_run_with_colours_and_names(browser: Any, site: str) -> None:
-    browser.get(f"{site}/playground.html#counter")
-    until(browser, ".run li", "up=")
-    program, run = (browser.find_element("css selector", one).rect for one in (".program", ".run"))
-    assert program["x"] + program["width"] <= run["x"] and max(program["y"], run["y"]) < 400
-    assert browser.find_elements("css selector", ".program .editor .keyword")
-    until(browser, ".table-counts th", "owner")
-    browser.get(f"{site}/playground.html#raft")
-    until(browser, "button[aria-pressed=true]", "space-time diagram")
-    assert browser.find_element("css selector", "#play iframe").is_displayed()
 
 
 def test_search_finds_a_page_without_another_host(browser: Any, site: str) -> None:
@@ -156,6 +149,22 @@ def drag(browser: Any, message: Any, right: int, down: int) -> None:
     for _ in range(5):
         steps = steps.move_by_offset(right // 5, down // 5)
     steps.release().perform()
+
+
+def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str) -> None:
+    """The first picture is there at once; then the simulator runs in the browser."""
+    browser.get(f"{site}/index.html")
+    until(browser, ".conclusion", "differ")
+    button = "#hello section:nth-child({}) li button"
+    browser.find_element("css selector", button.format(2)).click()
+    until(browser, ".conclusion", "by luck", seconds=120)
+    browser.find_element("css selector", button.format(3)).click()
+    until(browser, ".conclusion", "differ")
+    assert "World!Hello" in browser.find_element("css selector", "#hello section.odd").text
+    browser.find_element("xpath", "//button[text()='a set']").click()
+    until(browser, ".conclusion", "whatever you delay")
+    assert [name for name in browser.execute_script(REQUESTS) if not name.startswith(site)] == []
+    assert not errors(browser)
 
 
 def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
@@ -202,12 +211,11 @@ def test_a_program_that_never_ends_is_stopped(browser: Any, site: str) -> None:
         const patient = window.patient = setTimeout;
         window.setTimeout = (act, time, ...more) => patient(act, Math.min(time, 1000), ...more);
     """
-    browser.get(f"{site}/playground.html#gossip")
+    browser.get(f"{site}/playground.html#reliable_broadcast")
     until(browser, "#play details", "1 verdict", seconds=120)
     browser.execute_script(hasty)
     program = text_of(browser, "program")
-    endless = 'rumours(rumour + "!") <= rumours(rumour)'
-    write(browser, "program", program.replace("rumours <= hear", f"rumours <= hear\n    {endless}"))
+    write(browser, "program", f"{program}\nwhile True:\n    pass\n")
     until(browser, ".conclusion.odd", "takes too long")
     browser.execute_script("window.setTimeout = window.patient")
     write(browser, "program", program)
@@ -218,7 +226,7 @@ def test_a_program_that_never_ends_is_stopped(browser: Any, site: str) -> None:
 def test_visitors_drag_messages_to_another_time_or_off_the_picture(browser: Any, site: str) -> None:
     browser.get(f"{site}/playground.html#two_phase_set")
     messages = "section:nth-child(2) ol li"
-    until(browser, messages, "tell(")
+    until(browser, messages, "tell(item=")
     until(
         browser, ".program details pre", "\n", seconds=120
     )  # the verdict, which moves what is below it
@@ -248,20 +256,20 @@ def test_visitors_solve_an_exercise(browser: Any, site: str) -> None:
     assert not errors(browser)
 
 
-def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str) -> None:
-    """The first picture is there at once; then the simulator runs in the browser."""
-    browser.get(f"{site}/index.html")
-    until(browser, ".conclusion", "differ")
-    button = "#hello section:nth-child({}) li button"
-    browser.find_element("css selector", button.format(2)).click()
-    until(browser, ".conclusion", "by luck", seconds=120)
-    browser.find_element("css selector", button.format(3)).click()
-    until(browser, ".conclusion", "differ")
-    assert "World!Hello" in browser.find_element("css selector", "#hello section.odd").text
-    browser.find_element("xpath", "//button[text()='a set']").click()
-    until(browser, ".conclusion", "whatever you delay")
-    assert [name for name in browser.execute_script(REQUESTS) if not name.startswith(site)] == []
-    assert not errors(browser)
+def test_the_program_stands_beside_the_run_with_colours_and_names(browser: Any, site: str) -> None:
+    browser.get(f"{site}/playground.html#counter")
+    until(browser, ".run li", "up=")
+    program, run = (browser.find_element("css selector", one).rect for one in (".program", ".run"))
+    assert program["x"] + program["width"] <= run["x"] and max(program["y"], run["y"]) < 400
+    assert browser.find_elements("css selector", ".program .editor .keyword")
+    until(browser, ".table-counts th", "owner")
+    browser.get(f"{site}/playground.html#raft")
+    until(browser, "button[aria-pressed=true]", "space-time diagram")
+    diagram = browser.find_element("css selector", "#play iframe")
+    assert diagram.is_displayed()
+    browser.switch_to.frame(diagram)
+    until(browser, ".columns", "i, t, text")
+    browser.switch_to.default_content()
 
 
 def processor_times(browser: Any) -> dict[int, float]:
@@ -275,7 +283,8 @@ def test_the_playground_is_ready_soon_on_a_warm_load(browser: Any, site: str) ->
 
     Processor time hardly depends on what else the machine does.  Most of it is Pyodide's own start.
     """
-    for _ in ("cold", "warm"):
+    is_warm = browser.current_url.startswith(f"{site}/playground.html")
+    for _ in range(1 if is_warm else 2):
         browser.get("about:blank")
         before = processor_times(browser)
         browser.get(f"{site}/playground.html")

@@ -20,7 +20,7 @@ import bloomish
 from bloomish import BloomishError
 from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
 from bloomish.programs.book.lib.changed import changed_text
-from bloomish.runtime.simulation.story.scene import Scene, picture, scene
+from bloomish.runtime.simulation.story.scene import Scene, picture, play_text, scene
 from website.titles import title
 
 PACKAGE = "bloomish.programs."
@@ -59,7 +59,8 @@ def hello() -> dict[str, object]:
         }
         for table, (label, what) in WAYS.items()
     ]
-    first = scene((system.folder / "story.txt").read_text(), cluster_of(system.target()))
+    story = (system.folder / "story.txt").read_text()
+    first = scene(play_text(story, cluster_of(system.target())))
     return {"target": system.target(), "ways": ways, "scene": first}
 
 
@@ -102,10 +103,10 @@ def _data(system: System) -> dict[str, object]:
     stories = {path.stem: path.read_text(encoding="utf-8") for path in system.story_files}
     data["stories"] = stories
     if stories:
-        story, cluster = next(iter(stories.values())), cluster_of(target)
-        data["scene"] = first = scene(story, cluster)
+        played = play_text(next(iter(stories.values())), cluster_of(target))
+        data["scene"] = first = scene(played)
         if _is_large(first) and system.name != HELLO:
-            data["picture"] = picture(story, cluster)
+            data["picture"] = picture(played)
     for change in ("broken", "solution"):
         if system.has(change):
             changed = _change(system.module(change), files)
@@ -124,7 +125,7 @@ def _telling(system: System, change: str, stories: Mapping[str, str]) -> str:
     if change == "broken" and len(stories) > 1:
         cluster = cluster_of(system.target(change))
         for name, text in stories.items():
-            if scene(text, cluster)["failures"]:
+            if play_text(text, cluster).failures:
                 return name
     return next(iter(stories))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import TypedDict
 
 from bloomish import ir
@@ -16,7 +17,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
-from bloomish.runtime.trace.trace import EventRecord, Rows, Send, TickRecord
+from bloomish.runtime.trace.trace import EventRecord, Rows, RunRecord, Send, TickRecord
 
 SHOWN = ("table", "output", "invariant")
 
@@ -63,10 +64,15 @@ class Scene(TypedDict):
     failures: list[Wrong]
 
 
-def scene(story: str, cluster: SimulatedCluster) -> Scene:
-    """Play the text of a story, and return what happened."""
-    played = play(parse_story(story, "story.txt", cluster), cluster)
+def play_text(story: str, cluster: SimulatedCluster) -> Played:
+    """Play the text of a story."""
+    return play(parse_story(story, "story.txt", cluster), cluster)
+
+
+def scene(played: Played) -> Scene:
+    """Return what happened in a simulated run."""
     assert played.world is not None
+    cluster = played.world.cluster
     heard = _heard(played, cluster)
     nodes = [
         Node(
@@ -84,17 +90,29 @@ def scene(story: str, cluster: SimulatedCluster) -> Scene:
     return Scene(
         nodes=nodes,
         differ=_differ(cluster, nodes),
-        failures=[
-            Wrong(collection=one.collection, text=one.text, line=one.line)
-            for one in played.failures
-        ],
+        failures=list(_wrong(played)),
     )
 
 
-def picture(story: str, cluster: SimulatedCluster) -> str:
-    """Play the text of a story, and return the page that `bloomish trace` draws of the run."""
-    played = play(parse_story(story, "story.txt", cluster), cluster)
-    return page(layout(played.records))
+def _wrong(played: Played) -> Iterator[Wrong]:
+    """Yield the failures of a run.  If a row was rejected, that is their likely cause."""
+    for one in played.records if played.failures else ():
+        if isinstance(one, EventRecord) and one.what == "rejected":
+            yield Wrong(collection="", text=f"{one.node} rejected {one.text}", line=0)
+            break
+    for failure in played.failures:
+        yield Wrong(collection=failure.collection, text=failure.text, line=failure.line)
+
+
+def picture(played: Played) -> str:
+    """Return the page that `bloomish trace` draws of a run.
+
+    It compares only the tables that the program calls `converged`.  Others may differ on purpose.
+    """
+    first, *records = played.records
+    assert isinstance(first, RunRecord)
+    stated = [one for one in first.replicas if one.stated]
+    return page(layout([replace(first, replicas=stated), *records]))
 
 
 def _heard(played: Played, cluster: SimulatedCluster) -> dict[str, list[Message]]:

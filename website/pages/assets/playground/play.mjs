@@ -277,6 +277,7 @@ async function begin() {
   view(Boolean(system.picture));
   whole.srcdoc = system.picture ?? "";
   explanation.open = system.exercise;
+  report.textContent = "…"; // not that of the system before
   verdict.open = !system.exercise;
   judged.textContent = system.exercise ? "What does bloomish check say? Guess first." : "What bloomish check says of it";
   texts = { ...system.texts };

@@ -19,7 +19,8 @@ import bloomish.programs
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.nodes import Span
-from bloomish.runtime.simulation.story.scene import Scene, picture, scene
+from bloomish.runtime.simulation.story.play import Played
+from bloomish.runtime.simulation.story.scene import Scene, picture, play_text, scene
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
@@ -55,8 +56,7 @@ def play(asked: Mapping[str, Any]) -> dict[str, Any]:
 
 def draw(asked: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the run as `bloomish trace` does."""
-    cluster = _cluster(asked["target"], _texts(asked["texts"]))
-    return {"picture": picture(asked["story"], cluster)}
+    return {"picture": picture(_played(asked["target"], _texts(asked["texts"]), asked["story"]))}
 
 
 def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
@@ -123,7 +123,12 @@ def _texts(texts: Mapping[str, str]) -> Texts:
 
 @lru_cache(maxsize=4)
 def _scene(target: str, texts: Texts, story: str) -> Scene:
-    return scene(story, _cluster(target, texts))
+    return scene(_played(target, texts, story))
+
+
+@lru_cache(maxsize=2)
+def _played(target: str, texts: Texts, story: str) -> Played:
+    return play_text(story, _cluster(target, texts))
 
 
 @lru_cache(maxsize=4)
