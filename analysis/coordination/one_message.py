@@ -10,8 +10,9 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Encoder, Moment, Relation
+from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Moment, Relation
 from bloomish.analysis.logic.formulas import TRUE
+from bloomish.analysis.logic.integers import IntegerEncoder
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.checks.ephemeral import SOURCES
@@ -34,7 +35,7 @@ class _Tick:
 
     def __init__(self, system: System, role: str, source: str | None) -> None:
         self.system, self.role, self.source = system, role, source
-        self.encoder = Encoder(integers=True)
+        self.encoder = IntegerEncoder()
         checker = RuleChecker(system.program(role))
         self.moment = Moment(checker, self._read, self.encoder.theory.constant(), 0)
         self._relations: dict[str, Relation] = {}

@@ -40,7 +40,7 @@ from bloomish.analysis.logic.values import (
     is_ordered,
     parts,
 )
-from bloomish.checks.type_relations import ANY, BOOL, INT
+from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, firmness, is_positive, ranged
 from bloomish.ir.errors import ProgramError
@@ -72,6 +72,9 @@ class Clause(NamedTuple):
 
     def where(self, condition: Term) -> Clause:
         return self._replace(condition=and_(self.condition, condition))
+
+    def terms(self, places: Sequence[int]) -> list[Term]:
+        return [self.row[i].term for i in places]
 
     def some(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
         """Return that there is a match in which the clause's `own` terms equal the `given` ones.
@@ -121,12 +124,14 @@ def cell_places(collection: ir.Collection) -> list[int]:
 class Encoder:
     """Translates rules into one theory.  `nodes` has the nodes of the roles that are known."""
 
-    def __init__(self, integers: bool = False, nodes: Mapping[str, Sequence[str]] = {}) -> None:
-        self.theory = Theory()
-        self.values = Values(self.theory, integers)
-        self.nodes = nodes
-        self.lean = not integers
-        """Whether to save variables and axioms.  Services do not: it could change their classes."""
+    scope = Scope
+    whole: Sort = "Real"
+    lean = True
+    """Whether to save variables and axioms, and to know more aggregates."""
+
+    def __init__(self, nodes: Mapping[str, Sequence[str]] = {}) -> None:
+        self.theory, self.nodes = Theory(), nodes
+        self.values = Values(self.theory, self.whole)
         self._bests: dict[object, Function] = {}
 
     def sorts(self, collection: ir.Collection) -> list[Sort]:
@@ -138,7 +143,7 @@ class Encoder:
         return self.theory.unknown((expr, tick), (), self._clock_sort(expr))
 
     def _clock_sort(self, expr: ir.Expr) -> Sort:
-        return self.values.whole if isinstance(expr, ir.TickNumber) else "Real"
+        return self.whole if isinstance(expr, ir.TickNumber) else "Real"
 
     def is_node(self, role: str, address: Term) -> Term:
         if role in self.nodes:
@@ -155,7 +160,7 @@ class Encoder:
             x = self.theory.variable()
             member = self.theory.unknown("in", [self._roster(role), x], "Bool")
             self.theory.assume(forall([x], equal(member, self.is_node(role, x))))
-            self.theory.assume(equal(size, number(len(self.nodes[role]), self.values.whole)))
+            self.theory.assume(equal(size, number(len(self.nodes[role]), self.whole)))
         return size
 
     # --------------------------------------------------------------- relations
@@ -190,7 +195,7 @@ class Encoder:
     def union(self, collection: ir.Collection, clauses: Sequence[Clause]) -> Relation:
         """Return the relation with the rows of all clauses, in which cells are merged."""
         clauses = [clause for clause in clauses if clause.condition != FALSE]
-        keys = [[clause.row[i].term for i in plain_places(collection)] for clause in clauses]
+        keys = [clause.terms(plain_places(collection)) for clause in clauses]
         xs = self.theory.variables(self.sorts(collection))
         has = or_(*(clause.some(key, xs) for clause, key in zip(clauses, keys, strict=True)))
 
@@ -309,7 +314,7 @@ class Encoder:
                 return self.clock(expr, moment.tick)
             return self.theory.unknown((expr, moment.tick, rule.name), variables, "Real")
 
-        scope = Scope(self.values, moment.checker, types, outside)
+        scope = self.scope(self.values, moment.checker, types, outside)
         holds: dict[int, Term] = {}
         joined: dict[tuple[ir.Expr, ir.Type], Term] = {}  # a join needs no second variable
         given: list[tuple[int, ir.Expr, Value, ir.Type]] = []
@@ -454,13 +459,15 @@ class Encoder:
     def _aggregate(self, rule: ir.Rule, place: int, matches: Clause, scope: Scope) -> Value:
         theory, values, arg = self.theory, self.values, rule.args[place]
         assert isinstance(arg, ir.Aggregate)
-        if arg.name == "index":
-            raise Unsupported("it uses `index`")
         plain = [scope.value(one) for one in rule.args if not isinstance(one, ir.Aggregate)]
         group = [term for value in plain for term in values.terms(value)]
         xs = theory.variables(term.sort for term in group)
         operands = [scope.value(one) for one in (arg.value, arg.by) if one is not None]
         exact = all(is_ordered(one.type) and one.bottom == FALSE for one in operands)
+        if arg.name == "index":
+            if not exact or not self.lean:
+                raise Unsupported("it uses `index`")
+            return self._rank(matches, *(one.term for one in operands))
         if exact and arg.name in ("min", "max", "argmin", "argmax"):
             for one in reversed(operands):  # first the best `by`, then the best value among these
                 least = arg.name.endswith("min")
@@ -476,10 +483,8 @@ class Encoder:
             element = [*matches.variables, *element]
         if all(term.sort == "Bool" for term in element):
             element.append(number(0))  # each real must name a set of its own, so there must be many
-        bag, ws = (
-            theory.function((x.sort for x in xs), "Real"),
-            theory.variables(term.sort for term in element),
-        )
+        bag = theory.function((x.sort for x in xs), "Real")
+        ws = theory.variables(term.sort for term in element)
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
         theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
         sorts = [w.sort for w in ws]
@@ -491,6 +496,10 @@ class Encoder:
             name = "size" if arg.name == "count" else "sum"
             return Value(values.total(name, bag(*group), sorts), INT)
         type_ = operands[0].type if exact and arg.name in ("choose", "sum") else ANY
+        if self.lean and arg.name == "sum" and type_ in (FLOAT, DECIMAL):
+            return Value(values.total(type_, bag(*group), sorts), type_)
+        if self.lean and arg.name == "avg" and exact and operands[0].type in (INT, FLOAT):
+            type_ = FLOAT
         key = (scope.checker.schema.program.name, rule, place, *(one.type for one in operands))
         result = theory.function(["Real", *(x.sort for x in xs)], values.sort(type_), key)
         if theory.first_time((key, *sorts)):
@@ -502,6 +511,19 @@ class Encoder:
             chosen = matches.some(group + element, [*xs, result(bag(*xs), *xs)])
             theory.assume(forall(xs, implies(matches.some(group, xs), chosen)))
         return Value(result(bag(*group), *group), type_)
+
+    def _rank(self, matches: Clause, value: Term, *per: Term) -> Value:
+        """Return how many different values of the matches with the same `per` are less."""
+        if value.sort == "Bool":
+            raise Unsupported("it uses `index` on bools")
+        theory = self.theory
+        *xs, x, w = theory.variables(term.sort for term in (*per, value, value))
+        bag = theory.function((one.sort for one in (*xs, x)), "Real")
+        less = and_(compare("<", w, x), matches.some([*per, value], [*xs, w]))
+        theory.assume(
+            forall([*xs, x, w], equal(theory.unknown("in", [bag(*xs, x), w], "Bool"), less))
+        )
+        return Value(self.values.total("size", bag(*per, value), ["Real"]), INT)
 
     def bound_count(
         self, rule: ir.Rule, place: int, counted: Clause, size: Term, ints: Sequence[Term]

@@ -20,12 +20,12 @@ from bloomish.analysis.logic.formulas import (
     implies,
     is_positive_number,
     not_,
-    number,
     or_,
 )
 from bloomish.analysis.logic.values import Unsupported, Value, Values, carrier, is_ordered, parts
 from bloomish.checks.expression_types import COMPARISONS, Clash, ExpressionChecker
-from bloomish.checks.type_relations import ANY, BOOL, FLOAT, INT, NUMBERS, STR, constant
+from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT, NUMBERS, STR, constant
+from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import expr_text
 
 OPERATORS = {"gt": ">", "gt_eq": ">=", "lt": "<", "lt_eq": "<=", "plus": "+", "minus": "-"}
@@ -104,7 +104,8 @@ class Scope:
                 optional = isinstance(declared.result, ir.Lattice)
                 optional &= is_ordered(carrier(declared.result))
                 operands = [*map(self.value, args)]
-                return values.unknown((declared.path, name), operands, declared.result, optional)
+                key: object = (self.checker, name)  # another role may mean another function
+                return values.unknown(key, operands, declared.result, optional)
             case ir.Field(of, place, type_):
                 whole = self.value(of)
                 if isinstance(whole.type, ir.TupleOf) and is_ordered(whole.type):
@@ -151,61 +152,41 @@ class Scope:
         bottom, numbers = or_(left.bottom, right.bottom), types <= {*NUMBERS}
         if op == "!=":
             return Value(not_(self._binary("==", left, right).term), BOOL)
-        if op in COMPARISONS and not (numbers or (len(types) == 1 and is_ordered(left.type))):
+        by_value = numbers or (types == {INT, DECIMAL} and values.whole == "Real")
+        if op in COMPARISONS and not (by_value or (len(types) == 1 and is_ordered(left.type))):
             unknown = values.unknown(op, [left, right], BOOL).term
             return Value(or_(values.same(left, right), unknown) if op == "==" else unknown, BOOL)
         if op == "==":
             return Value(values.same(left, right._replace(type=left.type)), BOOL)
         if op in COMPARISONS:
             return Value(and_(not_(bottom), _order(op, left, right)), BOOL)
-        if types == {INT} and (exact := self._whole(op, left.term, right.term)):
-            return Value(exact, INT, bottom)
-        if numbers and (scaled := self._scaled(op, left, right)):
-            return scaled._replace(bottom=bottom)
+        if (known := self.arithmetic(op, left, right)) is not None:
+            return known._replace(bottom=bottom)
         result = ANY if not numbers else FLOAT if op == "/" or FLOAT in types else INT
         unknown_value = values.unknown(op, [left, right], STR if types == {STR} else result)
         return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
 
-    def _scaled(self, op: str, left: Value, right: Value) -> Value | None:
-        """Return a product with a positive number, or a quotient by one.  Both keep the order."""
-        values, theory = self.values, self.values.theory
-        if op == "*" and is_positive_number(left.term):
+    def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
+        """Return what is known of a result.  With a positive constant, most keep the order."""
+        theory, types = self.values.theory, (left.type, right.type)
+        if op in ("+", "*") and is_positive_number(left.term) and types != (INT, INT):
             left, right = right, left
-        if (
-            op not in ("*", "/", "//")
-            or values.whole == "Int"
-            or not is_positive_number(right.term)
-        ):
-            return None
-        whole = op != "/" and left.type == right.type == INT
-        if whole and op == "*":
+        whole = types == (INT, INT) and op != "/"
+        scaled = any(is_positive_number(one.term) for one in (left, right))
+        if whole and (op in ("+", "-") or (op == "*" and scaled)):
             return Value(apply(op, left.term, right.term, sort="Real"), INT)
+        one, other = (getattr(type_, "name", "") for type_ in types)
+        result = "int" if whole else "float" if {*types} <= {*NUMBERS} else None
+        result = result or ARITHMETIC.get((one, op, other))
+        if not result or op not in ("+", "-", "*", "/", "//") or not is_positive_number(right.term):
+            return None
         key = (op, left.type, right.type, right.term)
         scale = theory.function(["Real"], "Real", key)
         if theory.first_time(key):
             x, y = theory.variables(["Real", "Real"])
             rises = implies(compare("<=", x, y), compare("<=", scale(x), scale(y)))
             theory.assume(forall([x, y], rises, [scale(x), scale(y)]))
-        return Value(scale(left.term), INT if whole else FLOAT)
-
-    def _whole(self, op: str, a: Term, b: Term) -> Term | None:
-        """Return arithmetic on ints as Python computes it, or None if it is unknown."""
-        sort = self.values.whole
-        if op in ("+", "-") or (op == "*" and sort == "Int"):
-            return apply(op, a, b, sort=sort)
-        if sort != "Int" or op == "/":
-            return None
-
-        def negative(term: Term) -> Term:
-            return apply("-", term, sort=sort)
-
-        zero = number(0, sort)
-        top, low = (if_(compare("<", b, zero), negative(x), x) for x in (a, b))
-        down = apply("div", top, low, sort=sort)
-        if op == "div":
-            up = negative(apply("div", negative(top), low, sort=sort))
-            return if_(compare("<", top, zero), up, down)
-        return down if op == "//" else apply("-", a, apply("*", b, down, sort=sort), sort=sort)
+        return Value(scale(left.term), ir.Plain(result))
 
     def _method(
         self, name: str, receiver: ir.Expr, args: Sequence[ir.Expr], result: ir.Type
@@ -231,7 +212,8 @@ class Scope:
                 there = Value(not_(values.is_bottom(found, entry[1])), BOOL)
                 return found if name == "at" else there
         optional = is_ordered(carrier(result))
-        return values.unknown((".", name, declared), [own, *given], result, optional)
+        owner = self.checker if isinstance(declared, ir.Lattice) else None
+        return values.unknown((owner, name, declared), [own, *given], result, optional)
 
 
 def _order(op: str, left: Value, right: Value) -> Term:

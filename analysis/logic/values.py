@@ -40,7 +40,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
 from bloomish.checks.type_relations import constant as type_of
-from bloomish.ir.scalars import BY_CLASS, BY_NAME, EXACT
+from bloomish.ir.scalars import BY_CLASS
 from bloomish.lattices.structure import expand, takes_none
 
 INFINITY = 10**400
@@ -97,17 +97,6 @@ def _inside(type_: ir.Type) -> ir.Type:
     return carrier(type_)
 
 
-def scalar_near(name: str, point: Fraction) -> object:
-    """Return the value of a type in `scalars.TABLE` whose number is near to one of a model."""
-    scalar = BY_NAME[name]
-    try:
-        if scalar.cls is Decimal:
-            return scalar.normal(EXACT.scaleb(round(point * 10**6), -6))
-        return scalar.of_number(round(point))
-    except (ValueError, OverflowError):
-        return scalar.example(0)
-
-
 def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
     """Return the arguments of a `SetUnion` or `MapUnion` with ordered elements or keys, or ().
 
@@ -119,11 +108,10 @@ def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
 
 
 class Values:
-    """Makes and compares values.  Ints are reals, unless `integers` is set."""
+    """Makes and compares values.  `whole` is the sort of ints."""
 
-    def __init__(self, theory: Theory, integers: bool = False) -> None:
-        self.theory = theory
-        self.whole: Sort = "Int" if integers else "Real"
+    def __init__(self, theory: Theory, whole: Sort) -> None:
+        self.theory, self.whole = theory, whole
         self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
 
     def sort(self, type_: ir.Type) -> Sort:
@@ -134,6 +122,15 @@ class Values:
         """Return any value of a column, made of terms from `make`; None only with `bottom`."""
         optional = bottom and is_chain(type_) and type_ != ir.Lattice("Bool")
         return Value(make(self.sort(type_)), carrier(type_), make("Bool") if optional else FALSE)
+
+    def function_of(
+        self, name: Hashable, args: Sequence[Term], type_: ir.Type, bottom: bool = True
+    ) -> Value:
+        """Return any value of a column that depends only on a name and on these terms."""
+        parts = iter(range(2))
+        return self.of_type(
+            type_, lambda sort: self.theory.unknown((name, next(parts)), args, sort), bottom
+        )
 
     def constant(self, value: object, type_: ir.Type) -> Value:
         """Return a constant as a value of a column."""
@@ -275,24 +272,22 @@ class Values:
 
     def entry(self, whole: Value, key: Term) -> Value:
         """Return the value of a key in a map, which is the bottom if the key is missing."""
-        places = iter(range(2))
-        return self.of_type(
-            parts(whole.type, "MapUnion")[1],
-            lambda sort: self.theory.unknown(
-                ("at", whole.type, next(places)), [whole.term, key], sort
-            ),
-        )
+        type_ = parts(whole.type, "MapUnion")[1]
+        return self.function_of(("at", whole.type), [whole.term, key], type_)
 
     def set_of(self, elements: Sequence[Value], type_: ir.Type) -> Value:
         name = self.unknown("set", elements, type_)
         return name._replace(atoms=lambda x: or_(*(equal(x, one.term) for one in elements)))
 
-    def total(self, name: str, bag: Term, sorts: Sequence[Sort]) -> Term:
-        """Return the "size" of a finite set of tuples, or the "sum" of their last items, ints."""
+    def total(self, name: Hashable, bag: Term, sorts: Sequence[Sort]) -> Term:
+        """Return the "size" of a finite set of tuples, or the "sum" of their last items, ints.
+
+        Any other name is a sum that is rounded.
+        """
         theory = self.theory
         total = theory.function(["Real"], self.whole, (name, *sorts))
         if theory.first_time((name, *sorts)):
-            self._totals.append((total, sorts))
+            self._totals += [(total, sorts)] if name in ("size", "sum") else []
             (i, j), w = theory.variables(["Real", "Real"]), theory.variables(sorts)
             in_i, in_j = (theory.unknown("in", [one, *w], "Bool") for one in (i, j))
             zero, one = number(0, self.whole), number(1, self.whole)

@@ -1,6 +1,6 @@
 """The proofs behind green verdicts.  docs/explanation/proofs.md says why they are sound.
 
-`normal` reads the program, `core` has the proofs that need no solver, `ticks` and `obligations` the
-questions about one node, and `rest` those about several nodes.  `prover` puts them together to
-facts, and `words` to verdicts.  `search` says what to try, and is not trusted.
+`kernel` checks each step of a proof.  The steps are in `facts`, `obligations` and `rest`.  They
+read the normal form (`normal`, `forms`), the forms of rules (`core`) and their formulas (`origins`,
+`ticks`).  `prover`, `search`, `proof` and `words` look for proofs, and are not trusted.
 """

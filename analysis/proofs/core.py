@@ -9,13 +9,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from functools import cached_property
-from typing import NamedTuple
+from contextlib import suppress
+from typing import NamedTuple, cast
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.analysis.logic.values import carrier
-from bloomish.analysis.proofs.normal import REMOVING, Place, Promise, Role, greatest
+from bloomish.analysis.proofs.normal import REMOVING, Place, Promise, Role
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ANY, BOOL, NUMBERS
 from bloomish.ir.binding import assigned, is_positive, ranged
@@ -24,10 +23,9 @@ from bloomish.lattices.methods import NoSuchMethod, method_of
 from bloomish.lattices.structure import expand, has_any
 
 TRUTH = ir.Lattice("Bool")
+RISING = (("count", "Max"), ("max", "Max"), ("min", "Min"))
 MIXING = ("intersect", "difference", "group_count")
 """Methods that take 1, 1.0 and True for one value, and keep any of them."""
-Fixed = Mapping[int, ir.Expr]
-"""The values of some columns, as expressions of the rule that waits for a seal."""
 
 
 class Shape(NamedTuple):
@@ -42,161 +40,116 @@ class Shape(NamedTuple):
 
 
 class Falls(Exception):
-    """A rule uses a lattice value in a way that does not rise with it."""
+    """A rule does not rise with what it reads."""
 
 
-class Core:
-    """Finds the monotone rules of a role."""
+def shape(role: Role, rule: ir.Rule) -> Shape | None:
+    """Return the shape of a rule, or None if it is not monotone by its form."""
+    if id(rule) not in role.known:
+        role.known[id(rule)] = None, rule  # a shape that needs itself is none
+        with suppress(Falls, NoSuchMethod):
+            role.known[id(rule)] = _shape(role, rule), rule
+    return cast("Shape | None", role.known[id(rule)][0])
 
-    def __init__(self, role: Role) -> None:
-        self.role = role
-        self._shapes: dict[ir.Rule, Shape | None] = {}
 
-    def shapes(self, place: Place) -> list[Shape] | None:
-        """Return the shapes of the rules of a place, or None if one of them is not monotone."""
-        found = [shape for rule in place.rules if (shape := self.shape(rule))]
-        return found if len(found) == len(place.rules) and not place.opaque else None
+def shapes(place: Place) -> list[Shape] | None:
+    """Return the shapes of the rules of a place, or None if one of them is not monotone."""
+    found = [one for rule in place.rules if (one := shape(place.role, rule))]
+    return found if len(found) == len(place.rules) and not place.opaque else None
 
-    @cached_property
-    def lasting(self) -> set[Place]:
-        """The places that never lose a row, whatever else is promised."""
-        places = [place for place in self.role.places.values() if not place.passing]
-        sure = {
-            place for place in places if place.constant or (place.table and not place.loses_rows)
-        }
-        rising = {
-            place: [read for shape in shapes for read in shape.reads]
-            for place in places
-            if (shapes := self.shapes(place)) is not None and not any(s.promises for s in shapes)
-        }
-        return greatest(sure | rising.keys(), lambda place: () if place in sure else rising[place])
 
-    def shape(self, rule: ir.Rule) -> Shape | None:
-        if rule not in self._shapes:
-            self._shapes[rule] = None
-            try:
-                self._shapes[rule] = self._shape(rule)
-            except (Falls, NoSuchMethod):
-                return None
-        return self._shapes[rule]
+def _shape(role: Role, rule: ir.Rule) -> Shape:
+    places = role.places
+    if rule.op in REMOVING or is_volatile(rule) or places[rule.head].opaque:
+        raise Falls
+    grouped = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+    group = [rule.args[i] for i in group_of(rule.args)] if grouped else None
+    atoms = (atom for atom in atoms_of(rule) if not places[atom.collection].constant)
+    found = [(atom, _sealed(role, rule, atom, group)) for atom in atoms]
+    changing = [atom for atom, sealed in found if sealed is None]
+    passing = [atom for atom in changing if places[atom.collection].passing]
+    timers = [atom for atom in passing if places[atom.collection].kind == "periodic"]
+    if any(a.negated for a in changing) or not all(is_ignored(rule, a.args[0]) for a in timers):
+        raise Falls
+    reads = (p for atom, one in found for p in (one.reads if one else [places[atom.collection]]))
+    promises = {promise for _, sealed in found if sealed for promise in sealed.promises}
+    cells = _Cells(role, rule, changing, promises)
+    if changing:
+        cells.check()
+    repeated = len(passing) == 1 and (timers or not grouped)
+    repeated = repeated and _repeats(places[passing[0].collection])
+    alone = sum(not atom.negated for atom, _ in found) == 1 and cells.is_linear()
+    return Shape(tuple(reads), frozenset(promises), bool(passing) and not (repeated or alone))
 
-    def _shape(self, rule: ir.Rule) -> Shape | None:
-        places = self.role.places
-        if rule.op in REMOVING or is_volatile(rule) or places[rule.head].opaque:
-            return None
-        grouped = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-        group = [rule.args[i] for i in group_of(rule.args)] if grouped else None
-        reads: list[Place] = []
-        promises: set[Promise] = set()
-        changing: list[ir.Atom] = []
-        waited = False  # whether the rule reads something that is not there from the start
-        for atom in atoms_of(rule):
-            if places[atom.collection].constant:
-                continue
-            sealed = self._sealed(rule, atom, group)
-            if sealed is None and atom.negated:
-                return None
-            reads += sealed.reads if sealed else [places[atom.collection]]
-            promises |= sealed.promises if sealed else set()
-            changing += [] if sealed else [atom]
-            waited |= sealed is not None and not atom.negated
-        passing = [atom for atom in changing if places[atom.collection].passing]
-        if any(self._is_timer(atom) and not is_ignored(rule, atom.args[0]) for atom in passing):
-            return None
-        cells = _Cells(self.role, rule, changing, promises)
-        if changing:
-            cells.check()
-        repeated = len(passing) == 1 and self._repeats(places[passing[0].collection])
-        repeated &= not grouped or all(map(self._is_timer, passing))
-        alone = len(changing) == 1 and not waited and cells.is_linear()
-        return Shape(tuple(reads), frozenset(promises), bool(passing) and not (repeated or alone))
 
-    def _is_timer(self, atom: ir.Atom) -> bool:
-        return self.role.places[atom.collection].collection.kind == "periodic"
+def _repeats(place: Place) -> bool:
+    """Return whether a passing place shows each of its rows again whenever a timer fires."""
+    found = None if place.arrives or place.cells else shapes(place)
+    if found is None or any(rule.op != "<=" for rule in place.rules):
+        return place.kind == "periodic"
+    reads = (read for one in found for read in one.reads)
+    kept = all(p.kind == "periodic" or (p.table and not p.loses_rows) for p in reads)
+    return kept and not any(one.joins for one in found)
 
-    def _repeats(self, place: Place) -> bool:
-        """Return whether a passing place shows each of its rows again whenever a timer fires."""
-        if place.collection.kind == "periodic":
-            return True
-        shapes = self.shapes(place)
-        if place.arrives or shapes is None or cell_places(place.collection):
-            return False
-        reads = [read for shape in shapes for read in shape.reads]
-        return (
-            all(rule.op == "<=" for rule in place.rules)
-            and not any(s.joins for s in shapes)
-            and all(
-                read.collection.kind == "periodic" or (read.table and not read.loses_rows)
-                for read in reads
-            )
-        )
 
-    # ------------------------------------------------------------------- seals
+def _sealed(
+    role: Role, rule: ir.Rule, atom: ir.Atom, group: list[ir.HeadArg] | None
+) -> Shape | None:
+    """Return what an atom rests on, if its rows are complete when the rule fires.
 
-    def _sealed(self, rule: ir.Rule, atom: ir.Atom, group: list[ir.HeadArg] | None) -> Shape | None:
-        """Return what an atom rests on, if its rows are complete when the rule fires.
+    With aggregates, they must be complete for the whole `group`.
+    """
+    place = role.places[atom.collection]
+    seen: set[tuple[Place, str]] = set()
 
-        With aggregates, they must be complete for the whole `group`.
-        """
-        place, role = self.role.places[atom.collection], self.role
+    def is_fixed(arg: ir.Expr) -> bool:
+        named = isinstance(arg, ir.Var) and (group is None or arg in group)
+        return named or isinstance(arg, ir.Const)
 
-        def is_fixed(arg: ir.Expr) -> bool:
-            named = isinstance(arg, ir.Var) and (group is None or arg in group)
-            return named or isinstance(arg, ir.Const)
-
-        names = [column.name for column in place.collection.columns]
-        for assumed in role.program.assumptions:
-            if (assumed.kind, assumed.collection) == ("sealed", place.name) and not place.passing:
-                whole = atom.negated or group is not None
-                if whole and all(is_fixed(atom.args[names.index(name)]) for name in assumed.key):
-                    return Shape((place,), frozenset([assumed]), False)
-        waits = [
-            (guard, seal)
-            for guard in rule.body
-            for seal in role.seals
-            if is_positive(guard) and guard.collection == seal[1].name
-            if all(map(is_fixed, guard.args)) and not (seal[0].passing or seal[1].passing)
-        ]
-        fixed = {i: atom.args[i] for i in plain_places(place.collection)}
-        if waits and self._is_complete(place, fixed, waits, set()):
-            reads = tuple(one for _, seal in waits for one in seal[:2])
-            return Shape(reads, frozenset(seal[2] for _, seal in waits), False)
-        return None
-
-    def _is_complete(
-        self,
-        place: Place,
-        fixed: Fixed,
-        waits: list[tuple[ir.Atom, tuple[Place, Place, ir.Guard]]],
-        seen: set[object],
-    ) -> bool:
+    def is_complete(place: Place, fixed: Mapping[int, ir.Expr]) -> bool:
         """Return whether the rows with these values follow from sealed rows alone."""
-        if place.constant or (place, *fixed.items()) in seen:
+        if place.constant or (place, repr(fixed)) in seen:
             return True
-        seen.add((place, *fixed.items()))
+        seen.add((place, repr(fixed)))
+        names = [column.name for column in place.collection.columns]
         for guard, (rows, complete, _) in waits:
-            names = [column.name for column in place.collection.columns]
-            if place in (rows, complete) and all(
-                fixed.get(names.index(column.name)) == arg
-                for column, arg in zip(complete.collection.columns, guard.args, strict=True)
-            ):
+            columns = complete.collection.columns if place in (rows, complete) else None
+            own = columns is not None and tuple(fixed.get(names.index(c.name)) for c in columns)
+            if repr(own) == repr(guard.args):  # as nodes, 1 equals True
                 return True
-        shapes = self.shapes(place) if place.table and not place.arrives else None
-        copies = shapes is not None and all(one.table for s in shapes for one in s.reads)
+        found = shapes(place) if place.table and not place.arrives else None
+        copies = found is not None and all(one.table for s in found for one in s.reads)
         if not (place.is_view or copies) or any(rule.op != "<=" for rule in place.rules):
             return False
         for rule in place.rules:
             known = {rule.args[i]: fixed[i] for i in group_of(rule.args) if i in fixed}
-            for atom, below in zip(atoms_of(rule), self.role.read(rule), strict=True):
-                args = ((i, atom.args[i]) for i in plain_places(below.collection))
+            for atom, below in zip(atoms_of(rule), role.read(rule), strict=True):
+                args = ((i, atom.args[i]) for i in below.plain)
                 inner = {
                     i: known[arg] if isinstance(arg, ir.Var) else arg
                     for i, arg in args
                     if isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg in known)
                 }
-                if not self._is_complete(below, inner, waits, seen):
+                if not is_complete(below, inner):
                     return False
         return True
+
+    for one in role.written.assumptions if atom.negated or group is not None else ():
+        if (one.kind, one.collection) == ("sealed", place.name) and not place.passing:
+            columns = zip(place.collection.columns, atom.args, strict=True)
+            if all(is_fixed(arg) for column, arg in columns if column.name in one.key):
+                return Shape((place,), frozenset([one]), False)
+    waits = [
+        (guard, seal)
+        for seal in role.seals
+        for guard in rule.body
+        if is_positive(guard) and guard.collection == seal[1].name
+        if all(map(is_fixed, guard.args)) and not (seal[0].passing or seal[1].passing)
+    ]
+    if waits and is_complete(place, {i: atom.args[i] for i in place.plain}):
+        reads = tuple(one for _, seal in waits for one in seal[:2])
+        return Shape(reads, frozenset(seal[2] for _, seal in waits), False)
+    return None
 
 
 def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
@@ -207,20 +160,12 @@ def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
 def to_all(role: Role, rule: ir.Rule) -> str:
     """Return the role whose roster gives a rule an address that it uses for nothing else."""
     to = rule.args[0]
-    named = (
-        role.places[a.collection].collection
-        for a in rule.body
-        if is_positive(a) and a.args == (to,)
-    )
     picks = any(isinstance(arg, ir.Aggregate) and arg.name == "choose" for arg in rule.args)
-    if (
-        not isinstance(to, ir.Var)
-        or [*walk(rule)].count(to) != 2
-        or picks
-        or mentions(rule, ir.Random)
-    ):
+    alone = isinstance(to, ir.Var) and [*walk(rule)].count(to) == 2
+    if not alone or picks or mentions(rule, ir.Random):
         return ""
-    return next((one.role for one in named if one.kind == "roster"), "")
+    named = (role.places[a.collection] for a in rule.body if is_positive(a) and a.args == (to,))
+    return next((one.collection.role for one in named if one.kind == "roster"), "")
 
 
 class _Cells:
@@ -245,22 +190,17 @@ class _Cells:
     def check(self) -> None:
         rule, bound = self.rule, [arg for atom in atoms_of(self.rule) for arg in atom.args]
         for atom in self.changing:
-            collection = self.role.places[atom.collection].collection
-            for place in cell_places(collection):
-                arg, type_ = atom.args[place], collection.columns[place].type
-                if not is_ignored(rule, arg):
+            for arg, type_ in zip(atom.args, self.role.places[atom.collection].types, strict=True):
+                if isinstance(type_, ir.Lattice) and not is_ignored(rule, arg):
                     if not isinstance(arg, ir.Var) or bound.count(arg) > 1:
                         raise Falls
-                    assert isinstance(type_, ir.Lattice)
                     self.rising[arg.name] = type_
                     self.used += 1
-        tests = [*self._tests()]
-        for test in tests:
+        for test in [*self._tests()]:
             self.tested |= not self._is_fixed(test)
             self._into(test, TRUTH)
-        if not all(self._is_fixed(arg) for arg in bound if not isinstance(arg, ir.Var)):
-            raise Falls
-        if any(not self._is_fixed(atom) for atom in atoms_of(rule) if atom.negated):
+        compared = (arg for arg in bound if not isinstance(arg, ir.Var))
+        if not all(map(self._is_fixed, (*compared, *(a for a in atoms_of(rule) if a.negated)))):
             raise Falls
         self._head()
 
@@ -289,9 +229,8 @@ class _Cells:
                 raise Falls
 
     def _each(self, each: ir.Each, known: set[str]) -> None:
-        if not all(variables_of(x) <= known or isinstance(x, ir.Var) for x in each.items):
-            raise Falls
-        if not all(map(self._is_fixed, each.items)):
+        ready = all(variables_of(x) <= known or isinstance(x, ir.Var) for x in each.items)
+        if not ready or not all(map(self._is_fixed, each.items)):
             raise Falls
         if not self._is_fixed(each.source):
             self.tested, source, last = True, expand(self._lattice(each.source)), each.items[-1]
@@ -305,29 +244,20 @@ class _Cells:
     def _head(self) -> None:
         rule = self.rule
         grouped = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-        for arg, column in zip(
-            rule.args, self.role.places[rule.head].collection.columns, strict=True
-        ):
+        for arg, type_ in zip(rule.args, self.role.places[rule.head].types, strict=True):
             if not isinstance(arg, ir.Aggregate):
-                if grouped and not self._is_fixed(arg):
-                    raise Falls
-                self._into(arg, column.type)
-                continue
-            wanted = {"count": "Max", "max": "Max", "min": "Min"}.get(arg.name)
-            if not isinstance(column.type, ir.Lattice) or column.type.name != wanted:
+                self._into(arg, BOOL if grouped else type_)
+            elif not isinstance(type_, ir.Lattice) or (arg.name, type_.name) not in RISING:
                 raise Falls
-            if arg.name == "count":
-                if not self._is_fixed(arg):
-                    raise Falls
-                self.distributes = False
             elif arg.value is not None:
-                self._into(arg.value, column.type)
+                self._into(arg.value, BOOL if arg.name == "count" else type_)
+            self.distributes &= not isinstance(arg, ir.Aggregate) or arg.name != "count"
 
     def _is_fixed(self, node: ir.HeadArg | ir.Literal) -> bool:
         return variables_of(node).isdisjoint(self.rising)
 
     def _into(self, expr: ir.Expr, type_: ir.Type) -> None:
-        """Check that an expression does not change, or rises as a value of this type."""
+        """Check that an expression does not change, or rises in this type if that is a lattice."""
         if self._is_fixed(expr):
             return
         if not isinstance(type_, ir.Lattice):
@@ -355,11 +285,10 @@ class _Cells:
             case ir.Method(name, receiver, args):
                 own = self._lattice(receiver)
                 method = method_of(self.role.checker.schema.lattices, own, name)
-                signs = (*method.polarity[1:], *"0" * len(args))
-                for arg, sign, type_ in zip(
-                    args, signs, (*method.parameters(own), *[BOOL] * len(args)), strict=False
-                ):
-                    self._into(arg, type_ if sign == "+" else BOOL)
+                signed = zip(method.polarity[1:], method.parameters(own), strict=False)
+                rising = {i: type_ for i, (sign, type_) in enumerate(signed) if sign == "+"}
+                for i, arg in enumerate(args):
+                    self._into(arg, rising.get(i, BOOL))
                 self.distributes &= method.kind == "morphism" and all(map(self._is_fixed, args))
                 if name in MIXING and has_any(own):
                     self.promises.add(self.role.places[self.rule.head].collection)
@@ -391,11 +320,8 @@ class _Cells:
         if op == "|" or (op in ("and", "or") and own == TRUTH) or (op == "+" and number):
             self._into(right, own)
             return own
-        above = (
-            isinstance(right, ir.Const)
-            and isinstance(right.value, (int, float))
-            and right.value > 0
-        )
+        factor = right.value if isinstance(right, ir.Const) else None
+        above = isinstance(factor, (int, float)) and factor > 0
         if number and ((op == "-" and fixed) or (op in ("*", "/", "//") and above)):
             return own
         # Among values of `Any`, a Decimal is greater than every int, and yet compares by its value.

@@ -1,399 +1,350 @@
-"""Exact forms that the normal form rewrites: facts of the first tick, frame rules, cursors."""
+"""Exact forms that the normal form rewrites.  What differs from a form stays as it is.
+
+Constants such as 1, 1.0 and True are equal as nodes of a rule.  So no form compares constants that
+stand in a column of `Any`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import NamedTuple
+from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import PICKING, cell_places
+from bloomish.analysis.logic.clauses import PICKING
 from bloomish.analysis.logic.values import is_ordered
+from bloomish.checks.type_relations import INT
+from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 
-KEPT = "kept by a frame rule"
-"""The `doc` of a channel or input that keeps its rows."""
-EVER = "@ever"
-"""Ends the name of a made-up table with all rows that a buffer or queue ever gets."""
+if TYPE_CHECKING:
+    from bloomish.analysis.proofs.normal import Place, Role
+
+
+def rewrite(role: Role) -> None:
+    for form in (_first_tick, _frame, _timed, _without_repeats, _maxima, _cursor, _queue):
+        for place in [*role.places.values()]:
+            form(place)
 
 
 def are_names(args: Sequence[ir.HeadArg]) -> bool:
     return all(isinstance(arg, ir.Var) for arg in args) and len(set(args)) == len(args)
 
 
-def with_first_tick(program: ir.Program) -> ir.Program:
+def head_of(rule: ir.Rule, negated: bool = False) -> ir.Atom:
+    """Return the head of a rule as an atom."""
+    return ir.Atom(rule.head, cast("tuple[ir.Expr, ...]", rule.args), negated)
+
+
+def without_own(rule: ir.Rule) -> ir.Rule:
+    """Return `t(x) <+ body` for `t(x) <+ body & notin(t(x))`."""
+    known = head_of(rule, negated=True) if are_names(rule.args) else None
+    return _with(rule, known) if known in rule.body else rule
+
+
+def _with(rule: ir.Rule, old: ir.Literal | None, *new: ir.Literal) -> ir.Rule:
+    """Return a rule with other literals in place of one."""
+    return replace(rule, body=tuple(x for one in rule.body for x in (new if one == old else [one])))
+
+
+def _now(rule: ir.Rule) -> list[ir.Atom]:
+    return [atom for atom in rule.body if is_positive(atom) and atom.at is None]
+
+
+def _substituted(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule:
+    args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
+    return replace(rule, args=args, body=tuple(transform.literal(x, values.get) for x in rule.body))
+
+
+def _scratch(role: Role, name: str, columns: Sequence[ir.Column]) -> Place:
+    return role.add(ir.Collection(name, "scratch", tuple(replace(c, key=False) for c in columns)))
+
+
+def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
+    """Return rules that derive the same rows, with the bodies of the first view that is read."""
+
+    def copies(view: Place, maker: ir.Rule) -> bool:
+        atoms = (zip(a.args, role.places[a.collection].types, strict=True) for a in _now(maker))
+        columns = {*zip(maker.args, view.types, strict=True)}
+        plain = maker.op == "<=" and are_names(maker.args) and not mentions(maker, ir.Random)
+        return plain and columns <= {pair for atom in atoms for pair in atom}
+
+    totals = (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name not in PICKING)
+    for atom in _now(rule) if not any(totals) and not mentions(rule, ir.Random) else ():
+        view = role.places[atom.collection]
+        if view.kind != "scratch" or view.table or view.cells or view.facts or view.timed:
+            continue
+        if not all(isinstance(arg, (ir.Var, ir.Wild)) for arg in atom.args) or view.opaque:
+            continue
+        if all(copies(view, one) and one.name not in role.sleepless for one in view.makers):
+            inlined = []
+            for maker in view.makers:
+                pairs = zip(maker.args, atom.args, strict=True)
+                names: dict[ir.HeadArg, ir.Expr] = {
+                    ir.Var(name): ir.Var(f"{name} in {view}") for name in variables_of(maker)
+                }
+                names |= {own: arg for own, arg in pairs if arg != ir.Wild()}
+                inlined.append(_with(rule, atom, *_substituted(maker, names).body))
+            return inlined or [rule]
+    return [rule]
+
+
+def _first_tick(reader: Place) -> None:
     """Let `p(x)@1` read a constant, if only facts fill `p` in the first tick."""
-    early = {rule.head for rule in program.rules if rule.op == "<="}
-    read = {
-        a.collection
-        for rule in program.rules
-        for a in rule.body
-        if isinstance(a, ir.Atom) and a.at == 1
-    }
-    known = {
-        c.name: replace(c, name=f"{c.name}@1", kind="const")
-        for c in program.collections
-        if c.name in read - early and c.kind == "scratch"
-    }
+    role = reader.role
 
-    def constant(literal: ir.Literal) -> ir.Literal:
-        if isinstance(literal, ir.Atom) and literal.at == 1 and literal.collection in known:
-            return replace(literal, collection=known[literal.collection].name, at=None)
-        return literal
+    def constant(atom: ir.Literal) -> ir.Literal:
+        if not isinstance(atom, ir.Atom) or atom.at != 1:
+            return atom
+        old = role.places[atom.collection]
+        if old.kind != "scratch" or any(rule.op == "<=" for rule in old.makers):
+            return atom
+        first = role.add(replace(old.collection, name=f"{old}@1", kind="const"))
+        first.facts = old.facts + [row for one in old.timed if one.at == 1 for row in one.rows]
+        return replace(atom, collection=first.name, at=None)
 
-    first = (f for f in program.facts if f.collection in known and f.at in (None, 1))
-    return (
-        replace(
-            program,
-            collections=(*program.collections, *known.values()),
-            rules=tuple(
-                replace(rule, body=tuple(map(constant, rule.body))) for rule in program.rules
-            ),
-            facts=(*program.facts, *(ir.Facts(known[f.collection].name, f.rows) for f in first)),
-        )
-        if known
-        else program
-    )
+    for i, rule in enumerate(reader.makers):
+        if any(atom.at for atom in atoms_of(rule)):
+            reader.makers[i] = replace(rule, body=tuple(map(constant, rule.body)))
 
 
-def with_tables(program: ir.Program) -> ir.Program:
-    """Make a table of each collection with a rule `p(x) <+ p(x)`; a `notin` there deletes."""
-    rules, collections = list(program.rules), {c.name: c for c in program.collections}
-    always = {facts.collection for facts in program.facts if facts.at is None}
-    for rule in program.rules:
-        own, head = ir.Atom(rule.head, rule.args), collections[rule.head]  # type: ignore[arg-type]
-        if rule.op != "<+" or own not in rule.body or not are_names(rule.args):
-            continue
-        rest = [literal for literal in rule.body if literal != own]
-        lost = [replace(a, negated=False) for a in rest if isinstance(a, ir.Atom) and a.negated]
-        if head.kind not in ("scratch", "channel") or head.doc == KEPT or len(lost) < len(rest):
-            continue
-        deletes = (
-            program.notation == "dedalus" and not cell_places(head) and head.name not in always
-        )
-        if deletes or not lost:
-            kind = "table" if head.kind == "scratch" else head.kind
-            collections[head.name] = replace(head, kind=kind, doc=KEPT)
-            rules.remove(rule)
-            rules += (replace(rule, op="<-", body=(own, atom)) for atom in lost)
-    return replace(program, collections=tuple(collections.values()), rules=tuple(rules))
+def _frame(place: Place) -> None:
+    """Make a table of a collection with a rule `p(x) <+ p(x)`.  In Dedalus, a `notin` deletes."""
+    deletes = place.role.written.notation == "dedalus" and not place.cells and not place.facts
+    for rule in [*place.makers] if place.kind in ("scratch", "channel") else ():
+        if rule.op == "<+" and head_of(rule) in rule.body and are_names(rule.args):
+            rest = _with(rule, own := head_of(rule)).body
+            lost = [replace(a, negated=False) for a in rest if isinstance(a, ir.Atom) and a.negated]
+            if len(lost) == len(rest) and (deletes or not lost) and not place.table:
+                place.table = True
+                place.makers.remove(rule)
+                place.makers += (replace(rule, op="<-", body=(own, atom)) for atom in lost)
 
 
-def without_repeats(program: ir.Program) -> ir.Program:
-    """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing.
+def _timed(place: Place) -> None:
+    """Say what becomes of rules and facts that name a tick."""
+    for rule in place.makers:
+        if any(atom.at is not None for atom in atoms_of(rule)):
+            place.opaque = f"{rule.name} reads a collection at a tick"
+    for facts in place.timed:
+        if facts.at == 1 and place.table:
+            place.facts += facts.rows
+        elif place.role.written.notation == "dedalus":  # its nodes take all ticks
+            place.arrives = True
+        else:
+            place.opaque = f"{place} has facts at a tick"
 
-    If `t` copies a view that has this test, it gets the rules of the view.
-    """
-    losing = {rule.head for rule in program.rules if rule.op in ("<-", "<+-")}
-    tables = {c.name for c in program.collections if c.kind == "table" and not cell_places(c)}
+
+def _without_repeats(table: Place) -> None:
+    """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing."""
 
     def plain(rule: ir.Rule) -> list[ir.Rule]:
-        if rule.op != "<+" or rule.head not in tables - losing or not are_names(rule.args):
-            return [rule]
-        own = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
-        copied = [replace(one, head=rule.head, op="<+") for one in _copied(program, rule)]
-        if any(replace(own, args=one.args) in one.body for one in copied):  # type: ignore[arg-type]
-            return [*map(_without_own, copied)]
-        return [_without_own(rule)]
+        inlined = _inlined(table.role, rule)
+        shorter = [*map(without_own, inlined)]
+        return shorter if shorter != inlined else [without_own(rule)]
 
-    return replace(program, rules=tuple(one for rule in program.rules for one in plain(rule)))
+    if table.table and not table.cells and all(r.op in ("<=", "<+") for r in table.makers):
+        table.makers = [x for r in table.makers for x in (plain(r) if r.op == "<+" else [r])]
 
 
-def _without_own(rule: ir.Rule) -> ir.Rule:
-    own = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
-    return replace(rule, body=tuple(literal for literal in rule.body if literal != own))
-
-
-def _copied(program: ir.Program, rule: ir.Rule) -> list[ir.Rule]:
-    """Return the rules of a view, if a rule copies just the rows that these derive."""
-    match rule.body:
-        case [ir.Atom(name, args, negated=False, at=None)] if args == rule.args:
-            collections = {c.name: c for c in program.collections}
-            makers = [one for one in program.rules if one.head == name]
-            types = [[c.type for c in collections[one].columns] for one in (name, rule.head)]
-            exact = (
-                collections[name].kind == "scratch"
-                and types[0] == types[1]
-                and not any(facts.collection == name for facts in program.facts)
-                and all(m.op == "<=" and not mentions(m, ir.Aggregate, ir.Random) for m in makers)
-            )
-            return makers if exact else []
-    return []
-
-
-def with_maxima(program: ir.Program) -> ir.Program:
+def _maxima(table: Place) -> None:
     """Let `t(k, n) <- t(k, n) & t(k, m) & (m > n)` read the greatest `m` of each `k`.
 
     Some `m` is greater just if the greatest is.  So the solver learns that there is a greatest.
     The same goes for the rule of a view that says what to delete.
     """
-    collections, rules = {c.name: c for c in program.collections}, [*program.rules]
-    pruned = {
-        atom.collection: rule.head
-        for rule in program.rules
-        for atom in filter(is_positive, rule.body if rule.op == "<-" else ())
-        if collections[atom.collection].kind == "scratch"
-    }
-    for number, rule in enumerate(program.rules):
-        name = rule.head if rule.op == "<-" else pruned.get(rule.head, "")
-        if not name or cell_places(table := collections[name]) or mentions(rule, ir.Aggregate):
-            continue
-        uses = [*walk(rule)]
-        tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    role = table.role
+
+    def rewritten(rule: ir.Rule) -> ir.Rule:
         sides: dict[ir.Expr, ir.AggregateName] = {}
-        for test in tests:
+        for test in (one.test for one in rule.body if isinstance(one, ir.Condition)):
             if isinstance(test, ir.Binary) and test.op in ("<", ">"):
                 high, low = (test.left, test.right) if test.op == ">" else (test.right, test.left)
                 sides |= {high: "max", low: "min"}
-        for atom in (a for a in rule.body if is_positive(a) and a.collection == table.name):
+        for atom in _now(rule) if sides and not mentions(rule, ir.Aggregate, ir.Random) else ():
             used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
             args = tuple(atom.args[i] for i in used)
-            best = [x for x in args if x in sides and uses.count(x) == 2]
-            if len(best) != 1 or atom.at is not None or not are_names(args):
-                continue
-            if not is_ordered(table.columns[atom.args.index(best[0])].type):
-                continue
-            name = f"{rule.head}@{number}"
-            columns = tuple(replace(table.columns[i], key=False) for i in used)
-            collections[name] = ir.Collection(name, "scratch", columns)
-            head = tuple(ir.Aggregate(sides[x], x) if x in best else x for x in args)
-            body = tuple(ir.Atom(name, args) if one is atom else one for one in rule.body)
-            rules[number] = replace(rule, body=body)
-            rules.append(replace(rule, head=name, op="<=", args=head, body=(atom,)))
-            break
-    return replace(program, collections=tuple(collections.values()), rules=tuple(rules))
+            best = [x for x in args if x in sides and [*walk(rule)].count(x) == 2]
+            if atom.collection == table.name and len(best) == 1 and are_names(args):
+                if is_ordered(table.types[atom.args.index(best[0])]):
+                    columns = [table.collection.columns[i] for i in used]
+                    view = _scratch(role, f"{rule.head}@{len(role.places)}", columns)
+                    head = tuple(ir.Aggregate(sides[x], x) if x in best else x for x in args)
+                    view.makers = [replace(rule, head=view.name, op="<=", args=head, body=(atom,))]
+                    return _with(rule, atom, ir.Atom(view.name, args))
+        return rule
+
+    deleting = [rule for rule in table.makers if rule.op == "<-" and not table.cells]
+    views = (p for rule in deleting for p in role.positives(rule) if p.kind == "scratch")
+    for view in [*dict.fromkeys(view for view in views if not view.table)]:
+        view.makers = [*map(rewritten, view.makers)]
+    table.makers = [rewritten(rule) if rule in deleting else rule for rule in table.makers]
 
 
-class Steps(NamedTuple):
-    """The rows that a cursor passes.  `alone` says that its table has only one cursor."""
+def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool]) -> Place:
+    """Return a new source.  Rules read it instead of two atoms that `joins` accepts."""
+    source = rows.role.add(replace(rows.collection, name=f"{rows}@{picker}", kind="scratch"))
+    source.given, source.needs = True, [rows]
 
-    rows: str
-    cursor: str
-    alone: bool
+    def rewritten(rule: ir.Rule) -> ir.Rule:
+        for one in (atom for atom in _now(rule) if atom.collection == picker.name):
+            for row in (atom for atom in _now(rule) if atom.collection == rows.name):
+                if joins(one, row):
+                    new = replace(row, collection=source.name)
+                    body = (new if x is row else x for x in rule.body if x is not one)
+                    return replace(rule, body=tuple(body))
+        return rule
+
+    for place in rows.role.places.values():
+        place.makers = [*map(rewritten, place.makers)]
+    return source
 
 
-def with_cursors(program: ir.Program) -> tuple[ir.Program, dict[str, Steps]]:
-    """Replace each join of a cursor with its rows by an atom of a new source.
+def _needs_copy(source: Place, key: Sequence[int], rules: Sequence[ir.Rule]) -> None:
+    """Let a source rest on a copy of its table, which has this key and only these rules."""
+    (table,), name = source.needs, f"{source}@ever"
+    columns = tuple(replace(c, key=i in key) for i, c in enumerate(table.collection.columns))
+    collection = replace(table.collection, name=name, columns=columns)
+    makers = [replace(rule, head=name) for rule in rules]
+    copy = replace(table, collection=collection, makers=makers, is_copy=True)
+    table.role.places[name], source.needs = copy, [copy]
+
+
+def _cursor(at: Place) -> None:
+    """Make a source of the join of a cursor with its rows.
 
     A cursor has the rule `at(k, n + 1) <+- at(k, n) & rows(k, n, _)`, and there is one row for each
-    `k` and `n`.  So it passes each row from its start up to the first gap, in one tick.
+    `k` and `n`.  So it passes each row from its start up to the first gap, in one tick.  A buffer
+    may lose the rows that its cursor has reached, and need not declare the number as its key.
     """
-    found: dict[str, Steps] = {}
-    program = replace(program, rules=tuple(_through_view(program, r) for r in program.rules))
-    for written in [rule for rule in program.rules if rule.op == "<+-" and len(rule.body) == 2]:
-        collections, rule = (
-            {c.name: c for c in program.collections},
-            _with_its_key(program, written),
+    role, overwriting = at.role, [rule for rule in at.makers if rule.op == "<+-"]
+    keyed = at.key == [*range(len(at.types) - 1)]
+    if len(overwriting) != 1 or not keyed or at.types[-1:] != [INT] or at.timed:
+        return
+    rule, *more = _inlined(role, overwriting[0])
+    others = [one for one in at.makers if one is not overwriting[0]]
+    if len(at.facts) == 1 and not others:  # a key that the rule only copies is that of the one row
+        key = zip(rule.args[:-1], at.facts[0], strict=False)
+        copied = {x: ir.Const(value) for x, value in key if [*walk(rule)].count(x) == 2}
+        rule = _substituted(rule, {x: copied[x] for x in copied if isinstance(x, ir.Var)})
+    body = sorted(dict.fromkeys(_now(rule)), key=lambda atom: atom.collection != at.name)
+    if more or len(body) != 2 or len(_now(rule)) != len(rule.body) or body[0].collection != at.name:
+        return
+    (own, row), rows = body, role.places[body[1].collection]
+    n, names = own.args[-1], [arg for arg in own.args if not isinstance(arg, ir.Const)]
+    places = [i for i, arg in enumerate(row.args) if arg in names]
+    is_log = any(rows.name in guard.ordered for guard in role.written.guards)
+    unique, overwritten = {*rows.key} <= {*places}, any(r.op == "<+-" for r in rows.makers)
+    starts = (zip(start, own.args[:-1], strict=False) for start in at.facts)
+    if not (
+        rule.args == (*own.args[:-1], ir.Binary("+", n, ir.Const(1)))
+        and are_names(names)
+        and all(x in names or is_ordered(t) for x, t in zip(own.args, at.types, strict=True))
+        and are_names([arg for arg in row.args if arg != ir.Wild()])
+        and {n, *names} <= {*row.args} - {ir.Wild()}
+        and (rows.table and not rows.arrives and rows is not at and not rows.cells)
+        and (is_log or unique or not overwritten)
+        and all(ir.Const(x) == k or k in names for start in starts for x, k in start)
+        and (not others or (not at.facts and len(others) == 1 and _starts(at, others[0], own)))
+    ):
+        return
+
+    def joins(cursor: ir.Atom, other: ir.Atom) -> bool:
+        return all(
+            arg in (model, ir.Wild())
+            if isinstance(model, ir.Const)
+            else are_names([arg]) and arg == other.args[row.args.index(model)]
+            for arg, model in zip(cursor.args, own.args, strict=True)
         )
-        pair = _advanced(program, collections, rule) if written in program.rules else None
-        if pair is None:
-            continue
-        at, rows = pair
-        name = f"{rows.collection}@{at.collection}"
-        source = replace(
-            collections[rows.collection], name=name, kind="scratch", durable=False, doc=""
-        )
-        program = replace(
-            program,
-            collections=(*program.collections, source),
-            rules=tuple(
-                _at_cursor(rule if one == written else one, at, rows, name) for one in program.rules
-            ),
-        )
-        alone = not any(isinstance(arg, ir.Var) for arg in at.args[:-1])
-        program, kept = _with_all_rows(program, at, rows, name)
-        found[name] = Steps(kept, at.collection, alone)
-    return program, found
-
-
-def _through_view(program: ir.Program, rule: ir.Rule) -> ir.Rule:
-    """Let a rule that removes rows read a counter and a table, not the view that joins them."""
-    for atom in filter(is_positive, rule.body if rule.op in ("<-", "<+-") else ()):
-        makers = [one for one in program.rules if one.head == atom.collection]
-        if len(makers) != 1 or makers[0].op != "<=" or atom.at is not None:
-            continue
-        (view,) = makers
-        joined = [one for one in view.body if is_positive(one) and one.at is None]
-        if len(joined) != 2 or len(view.body) != 2 or not are_names(view.args):
-            continue
-        if any(isinstance(x, ir.Aggregate) and x.name not in PICKING for x in rule.args):
-            continue  # one row of the view may stand for several matches
-        collections = {c.name: c for c in program.collections}
-        named: dict[ir.HeadArg, ir.Expr] = dict(zip(view.args, atom.args, strict=True))
-        args = [
-            arg for one in joined for arg in one.args if not isinstance(arg, (ir.Const, ir.Wild))
-        ]
-        counters = {
-            one.head
-            for one in program.rules
-            if one.op == "<+-" and one.args and isinstance(one.args[-1], ir.Binary)
-        }
-        if (
-            collections[view.head].kind == "scratch"
-            and any(one.collection in counters for one in joined)
-            and not any(facts.collection == view.head for facts in program.facts)
-            and not any(cell_places(collections[one.collection]) for one in (atom, *joined))
-            and all(
-                collections[view.head].columns[view.args.index(x)].type == column.type
-                for one in joined
-                for x, column in zip(one.args, collections[one.collection].columns, strict=True)
-                if x in view.args
-            )
-            and all(
-                isinstance(named.get(x), ir.Var) or (named.get(x), args.count(x)) == (ir.Wild(), 1)
-                for x in args
-            )
-        ):
-            inner = (replace(a, args=tuple(named.get(x, x) for x in a.args)) for a in joined)
-            rest = (literal for literal in rule.body if literal != atom)
-            return replace(rule, body=tuple(dict.fromkeys((*rest, *inner))))
-    return rule
-
-
-def _with_all_rows(
-    program: ir.Program, at: ir.Atom, rows: ir.Atom, step: str
-) -> tuple[ir.Program, str]:
-    """Return the program with a table that has all rows that a cursor passes, and its name.
-
-    A buffer may lose the rows that its cursor has reached, and need not declare the number as its
-    key.  Then the table is a new one, which loses nothing and has that key.
-    """
-    table = next(c for c in program.collections if c.name == rows.collection)
-    places = {i for i, arg in enumerate(rows.args) if arg in at.args}
-    own = [rule for rule in program.rules if rule.head == table.name]
-    keyed = places.issuperset(
-        {i for i, column in enumerate(table.columns) if column.key} or range(len(rows.args))
-    )
 
     def is_passed(rule: ir.Rule) -> bool:
-        number = rule.args[rows.args.index(at.args[-1])]
-        key = [rule.args[rows.args.index(x)] if x in rows.args else x for x in at.args[:-1]]
-        for atom in (one for one in rule.body if is_positive(one) and one.at is None):
-            if atom.collection == step and all(atom.args[i] == rule.args[i] for i in places):
-                return rule.op == "<-"
-            if atom.collection == at.collection and [*atom.args[:-1]] == key:
-                tests = (("<", number, atom.args[-1]), (">", atom.args[-1], number))
-                if any(ir.Condition(ir.Binary(*test)) in rule.body for test in tests):
-                    return rule.op == "<-"
-        return False
-
-    passed = [rule for rule in own if rule.op == "<-" and is_passed(rule)]
-    same = keyed and (not passed or any(rule.op == "<+-" for rule in own))
-    if same or any(table.name in guard.ordered for guard in program.guards):
-        return program, table.name
-    name = step + EVER
-    columns = tuple(replace(column, key=i in places) for i, column in enumerate(table.columns))
-    kept = [rule for rule in own if rule not in passed]
-    return with_copy(program, table.name, replace(table, name=name, columns=columns), kept), name
-
-
-def with_copy(
-    program: ir.Program, table: str, copy: ir.Collection, rules: Sequence[ir.Rule]
-) -> ir.Program:
-    """Add a table that has the facts of another one, and some of its rules."""
-    facts = (replace(f, collection=copy.name) for f in program.facts if f.collection == table)
-    return replace(
-        program,
-        collections=(*program.collections, copy),
-        rules=(*program.rules, *(replace(rule, head=copy.name) for rule in rules)),
-        facts=(*program.facts, *facts),
-    )
-
-
-def _with_its_key(program: ir.Program, rule: ir.Rule) -> ir.Rule:
-    """Name the key of a table that has one row, if its only rule just copies that key."""
-    starts = [row for facts in program.facts if facts.collection == rule.head for row in facts.rows]
-    own = [
-        a
-        for a in rule.body
-        if is_positive(a) and (a.collection, a.args[:-1]) == (rule.head, rule.args[:-1])
-    ]
-    uses = [*walk(rule)]
-    copied = all(isinstance(arg, ir.Var) and uses.count(arg) == 2 for arg in rule.args[:-1])
-    if (
-        len(starts) != 1
-        or not own
-        or not copied
-        or sum(r.head == rule.head for r in program.rules) > 1
-    ):
-        return rule
-    key = tuple(map(ir.Const, starts[0][:-1]))
-    body = (
-        replace(own[0], args=(*key, own[0].args[-1])) if one is own[0] else one for one in rule.body
-    )
-    return replace(rule, args=(*key, rule.args[-1]), body=tuple(body))
-
-
-def _advanced(
-    program: ir.Program, collections: Mapping[str, ir.Collection], rule: ir.Rule
-) -> tuple[ir.Atom, ir.Atom] | None:
-    """Return the atoms of the cursor and its rows, if the rule advances a cursor."""
-    body = sorted(filter(is_positive, rule.body), key=lambda atom: atom.collection != rule.head)
-    if len(body) != 2 or len(rule.body) != 2 or any(atom.at is not None for atom in body):
-        return None
-    at, rows = body
-    cursor, table = collections[at.collection], collections[rows.collection]
-    names = [arg for arg in at.args if not isinstance(arg, ir.Const)]
-    if cursor.name != rule.head or cursor is table or table.kind != "table" or not at.args:
-        return None
-    *key, n = at.args
-    used = [arg for arg in rows.args if arg != ir.Wild()]
-    places = {i for i, arg in enumerate(rows.args) if arg in names}
-    unique = {i for i, column in enumerate(table.columns) if column.key} or range(len(rows.args))
-    overwritten = any(one.head == table.name and one.op == "<+-" for one in program.rules)
-    is_log = any(table.name in guard.ordered for guard in program.guards)
-    starts = [row for facts in program.facts if facts.collection == rule.head for row in facts.rows]
-    others = [one for one in program.rules if one.head == rule.head and one.name != rule.name]
-    exact = (
-        rule.args == (*key, ir.Binary("+", n, ir.Const(1)))
-        and [column.key for column in cursor.columns] == [True] * len(key) + [False]
-        and cursor.columns[-1].type == ir.Plain("int")
-        and are_names(names)
-        and are_names(used)
-        and {n, *names} <= {*used}
-        and (is_log or places.issuperset(unique) or not overwritten)
-        and not cell_places(table)
-        and all(facts.at is None for facts in program.facts if facts.collection == rule.head)
-        and all(ir.Const(x) == k or k in names for row in starts for x, k in zip(row, key))  # noqa: B905
-        and (
-            not others or (not starts and len(others) == 1 and _starts(others[0], at, collections))
-        )
-    )
-    return (at, rows) if exact else None
-
-
-def _starts(rule: ir.Rule, at: ir.Atom, collections: Mapping[str, ir.Collection]) -> bool:
-    """Return whether a rule is `at(k, 0) <+ constants(k) & notin(at(k, _))`."""
-    absent = ir.Atom(at.collection, (*rule.args[:-1], ir.Wild()), True)  # type: ignore[arg-type]
-    return (
-        rule.op == "<+"
-        and absent in rule.body
-        and isinstance(rule.args[-1], ir.Const)
-        and all(isinstance(a, ir.Var) or a == b for a, b in zip(at.args, rule.args, strict=True))
-        and all(isinstance(part, (ir.Var, ir.Const, ir.Wild)) for part in walk(rule))
-        and all(
-            literal == absent
-            or (
-                is_positive(literal) and collections[literal.collection].kind in ("const", "roster")
+        *key, number = (rule.args[row.args.index(x)] if x in names else x for x in own.args)
+        return are_names([rule.args[i] for i in places]) and any(
+            all(atom.args[i] == rule.args[i] for i in places)
+            if atom.collection == source.name
+            else (atom.collection, [*atom.args[:-1]]) == (at.name, key)
+            and any(
+                ir.Condition(ir.Binary(*test)) in rule.body  # type: ignore[arg-type]
+                for test in (("<", number, atom.args[-1]), (">", atom.args[-1], number))
             )
-            for literal in rule.body
+            for atom in _now(rule)
         )
+
+    at.makers, at.is_cursor = [replace(rule, body=(own, row)), *others], True
+    source = _source(at, rows, joins)
+    source.sequence = at.name if len(names) == 1 else ""
+    deleting = (one for one in rows.makers if one.op == "<-")
+    passed = [r for r in deleting if is_passed(r) or all(map(is_passed, _inlined(role, r)))]
+    if not is_log and (not unique or (passed and not overwritten)):
+        _needs_copy(source, places, [rule for rule in rows.makers if rule not in passed])
+
+
+def _starts(at: Place, rule: ir.Rule, own: ir.Atom) -> bool:
+    """Return whether a rule is `at(k, 0) <+ constants(k) & notin(at(k, _))`."""
+    absent = ir.Atom(at.name, (*head_of(rule).args[:-1], ir.Wild()), True)
+    rest = _with(rule, absent)
+    return (
+        (rule.op == "<+" and absent in rule.body and isinstance(rule.args[-1], ir.Const))
+        and all(a == b or type(a) is type(b) is ir.Var for a, b in zip(own.args[:-1], absent.args))  # noqa: B905
+        and all(isinstance(part, (ir.Var, ir.Const, ir.Wild)) for part in walk(rule))
+        and len(_now(rest)) == len(rest.body)
+        and all(place.kind in ("const", "roster") for place in at.role.read(rest))
     )
 
 
-def _at_cursor(rule: ir.Rule, at: ir.Atom, rows: ir.Atom, name: str) -> ir.Rule:
-    """Return the rule with one atom of the source for a pair that joins as `at` and `rows` do."""
-    positives = [atom for atom in rule.body if is_positive(atom) and atom.at is None]
-    for cursor in (atom for atom in positives if atom.collection == at.collection):
-        for row in (atom for atom in positives if atom.collection == rows.collection):
-            if all(
-                arg in (model, ir.Wild())
-                if isinstance(model, ir.Const)
-                else isinstance(arg, (ir.Var, ir.Const)) and arg == row.args[rows.args.index(model)]
-                for arg, model in zip(cursor.args, at.args, strict=True)
-            ):
-                rest = (literal for literal in rule.body if literal is not cursor)
-                step = replace(row, collection=name)
-                return replace(rule, body=tuple(step if one is row else one for one in rest))
-    return rule
+def _queue(queue: Place) -> None:
+    """Make a source of the rows that each tick takes from a queue.
+
+        first(min_(id)) <= jobs(id, _)
+        jobs(id, text) <- first(id) & jobs(id, text)
+
+    Only arrivals fill it, so it is empty at rest.  Then each row that it ever had was taken in some
+    tick.  Unlike the steps of a cursor, these rows come in any order.
+    """
+    role, adding = queue.role, [rule for rule in queue.makers if rule.op in ("<=", "<+")]
+    match [rule for rule in queue.makers if rule not in adding]:
+        case [ir.Rule(op="<-") as taking] if queue.kind == "table" and are_names(taking.args):
+            body = _with(taking, head_of(taking)).body
+        case _:
+            return
+    if len(body) != 1 or not is_positive(atom := body[0]) or atom.at is not None or queue.cells:
+        return
+    first = role.places[atom.collection]
+    if len(first.makers) != 1 or first.kind != "scratch" or first.table:
+        return
+    (rule,) = first.makers
+    timers = [a for a in _now(rule) if role.places[a.collection].kind == "periodic"]
+    rest = _with(rule, next((one for one in timers if one.args == (ir.Wild(),)), None))
+    totals = [i for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
+    picked = [
+        x.value if isinstance(x, ir.Aggregate) and x.name in PICKING else x for x in rule.args
+    ]
+    if [one.collection for one in _now(rest)] != [queue.name] or len(rest.body) * len(totals) != 1:
+        return
+    args = _now(rest)[0].args
+    places = [args.index(x) for x in picked if isinstance(x, ir.Var) and x in args]
+
+    def is_outside(one: Place) -> bool:
+        return one.kind in ("channel", "input") and not (one.table or one.makers or one.facts)
+
+    if (
+        (rule.op == "<=" and len(places) == len(picked) and not (first.facts or first.timed))
+        and are_names([arg for arg in args if arg != ir.Wild()])
+        and atom.args == tuple(taking.args[i] for i in places)
+        and first.types == [queue.types[i] for i in places]
+        and {*first.key, *totals} == {*first.plain}
+        and all(any(is_outside(role.places[a.collection]) for a in _now(r)) for r in adding)
+    ):
+        source = _source(
+            first,
+            queue,
+            lambda a, b: are_names(a.args) and [*a.args] == [b.args[i] for i in places],
+        )
+        for place in (source, first):  # they may now have the rows of several ticks at once
+            columns = tuple(replace(column, key=False) for column in place.collection.columns)
+            place.collection = replace(place.collection, columns=columns)
+        row = tuple(ir.Var(column.name) for column in queue.collection.columns)
+        shown = replace(rule, args=tuple(row[i] for i in places), body=(ir.Atom(source.name, row),))
+        first.makers = [shown]
+        _needs_copy(source, queue.key, [one for one in queue.makers if one.op != "<-"])

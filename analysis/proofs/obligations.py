@@ -1,15 +1,11 @@
-"""What the solver must prove about one node.
-
-Each obligation yields the formulas that say how it could fail.  It holds if none can be satisfied.
-"""
+"""The steps of a proof that ask the solver about one node."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, Relation, cell_places, plain_places
+from bloomish.analysis.logic.clauses import Relation
 from bloomish.analysis.logic.formulas import (
     TRUE,
     Function,
@@ -21,44 +17,35 @@ from bloomish.analysis.logic.formulas import (
     implies,
     not_,
 )
-from bloomish.analysis.proofs.normal import Place, Role, reach, slice_of, upstream
-from bloomish.analysis.proofs.search import SETTLING, delay
-from bloomish.analysis.proofs.ticks import (
-    Batch,
-    Node,
-    Question,
-    State,
-    Tick,
-    is_inlined,
-    is_state,
-    nothing,
-)
-
-Failures = Iterator[Term]
+from bloomish.analysis.proofs.facts import Reads, can_reject, ordered_rules, standing
+from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of, upstream
+from bloomish.analysis.proofs.origins import Question
+from bloomish.analysis.proofs.ticks import Batch, Node, Tick, bases, is_state, nothing
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import mentions
 
 
-def merge(question: Question, place: Place, more: int = 0) -> Failures:
+@proves(Fact.FUNCTION)
+def merge(place: Place, pause: int) -> Premises:
     """Show that two ticks end as one tick does that has the arrivals of both.
 
     Take a run at rest, and merge its last two ticks, again and again.  One tick with all arrivals
-    is left.  So the end is a function of the set of arrivals.
-
-    The node gets `more` ticks to settle.
+    is left.  The node settles in `pause` empty ticks, and as many after each timer.
     """
-    node, places = Node(question, place.role), slice_of(place)
-    timers = [one for one in places if one.collection.kind == "periodic"]
-    pause = [nothing] * min(delay(place) + more, SETTLING)
-    settle: list[Batch] = [*pause]
+    node, places = Node(place.role), _awake(place)
+    question, timers = node.question, [one for one in places if one.kind == "periodic"]
+    settle: list[Batch] = [nothing] * pause
     for timer in timers:
-        settle += [_one_row(question, [timer], TRUE), *pause]
+        settle += [node.one_row([timer], TRUE), *[nothing] * pause]
     if not pause or (timers and not place.passing):
         settle.append(nothing)
     first, second = node.batch(timers=False), node.batch(timers=False)
     # A message that a reply implies was really sent, so counting it changes no fixed point.
     sent = [
-        question.implied(place, reply, node, replies)
-        for reply in places
-        if place.name.endswith("~") and not cell_places(place.collection)
+        question.implied(place, reply, node.here, replies)
+        for reply in (places if place.is_sent and not place.cells else ())
         if reply.senders and place not in reply.senders and place in upstream(reply)
         for replies in (*first(reply), *second(reply))
     ]
@@ -73,169 +60,184 @@ def merge(question: Question, place: Place, more: int = 0) -> Failures:
         return question.union(place.collection, rows) if place.passing else tick.content(place)
 
     def timed(*batches: Batch) -> Batch:
-        fired = node.batch(messages=False)
-        return lambda one: [rows for batch in (fired, *batches) for rows in batch(one)]
+        return _together(node.batch(messages=False), *batches)
 
-    apart, together = end(timed(first), timed(second)), end(timed(first, second))
-    yield from question.exceeds(place, apart, together)
-    yield from question.exceeds(place, together, apart)
+    yield from _equal(question, place, end(timed(first), timed(second)), end(timed(first, second)))
 
 
-def merge_states(question: Question, place: Place) -> Failures:
-    """Show that two ticks leave the same state as one tick that has the arrivals of both.
+@proves(Fact.FUNCTION)
+def merge_states(place: Place, totals: bool) -> Premises:
+    """Show that two ticks leave the same state as one.  Without clocks, equal states end alike.
 
-    Without clocks and timers, equal states end alike.  So this implies `merge`, with fewer ticks.
+    With `totals`, the solver is told that the totals of two disjoint sets add up.
     """
-    node = Node(question, place.role)
+    node, places = Node(place.role), _awake(place)
+    require(not place.passing and not any(p.kind == "periodic" or p.volatile for p in places))
     first, second = node.batch(), node.batch()
     apart = Tick(node, node.state, first).then(second)
-    together = Tick(node, node.state, lambda one: [*first(one), *second(one)])
-    for one in filter(is_state, slice_of(place)):
-        yield from question.exceeds(one, apart.after(one), together.after(one))
-        yield from question.exceeds(one, together.after(one), apart.after(one))
+    together = Tick(node, node.state, _together(first, second))
+    for one in filter(is_state, places):
+        for goal in _equal(node.question, one, apart.after(one), together.after(one)):
+            if totals:
+                node.question.values.add_totals()
+            yield goal
 
 
-def merge_totals(question: Question, place: Place) -> Failures:
-    """Show `merge_states`, given that the totals of two disjoint sets add up to that of both."""
-    for failure in merge_states(question, place):
-        question.values.add_totals()
-        yield failure
+def _together(*batches: Batch) -> Batch:
+    return lambda place: [rows for batch in batches for rows in batch(place)]
 
 
-def _one_row(question: Question, places: Sequence[Place], there: Term | None = None) -> Batch:
-    """Return a batch with at most one row for each of these places."""
-
-    @cache
-    def arrivals(place: Place) -> Sequence[Relation]:
-        if place not in places:
-            return []
-        make = question.theory.constant
-        row = [question.values.of_type(c.type, make) for c in place.collection.columns]
-        return [question.union(place.collection, [Clause((), there or make("Bool"), row)])]
-
-    return arrivals
+def _equal(question: Question, place: Place, one: Relation, other: Relation) -> Premises:
+    yield from question.below(place, one, other)
+    yield from question.below(place, other, one)
 
 
-def keeps(question: Question, place: Place) -> Failures:
+def _awake(place: Place) -> list[Place]:
+    """Return the slice of a place, if a node sleeps only when an empty tick does nothing there."""
+    role, places = place.role, slice_of(place)
+    for one in places:
+        waits = any(rule.name in role.sleepless for rule in one.rules)
+        require(not waits, "a protocol waits for a tick without a message")
+        # An event may leave a cell as it was, which a rule resets in the next tick without one.
+        staged = [rule for rule in one.rules if one.cells and rule.op in ("<+", "<+-")]
+        resets = any(rule.op == "<+-" and not role.is_prompted(rule) for rule in staged)
+        raised = any(read.passing for rule in staged for read in role.positives(rule))
+        require(not (resets and raised), "an overwrite waits for a tick without a message")
+    return places
+
+
+@proves(Fact.FUNCTION)
+def pace(place: Place) -> Premises:
+    """Show that an empty tick before a command changes neither the state nor what is shown."""
+    ordered_rules(place)
+    node, places = Node(place.role), slice_of(place)
+    question, logs = node.question, [one for one in places if one.sequence and not one.restores]
+    earlier, command = Tick(node, node.state, node.one_row(logs)), node.one_row(logs)
+
+    def shown(*ticks: Tick) -> Relation:
+        rows = [question.rows(place.collection, tick.content(place)) for tick in ticks]
+        return question.union(place.collection, rows)
+
+    for state, before in ((earlier.after, [earlier]), (cache(node.start), [])):
+        idle, direct = Tick(node, state, nothing), Tick(node, state, command)
+        late = idle.then(command)
+        for one in filter(is_state, places):
+            yield from _equal(question, one, late.after(one), direct.after(one))
+        if place.passing:
+            yield from _equal(question, place, shown(*before, idle, late), shown(*before, direct))
+
+
+@proves(Fact.KEEPS)
+def keeps(place: Place) -> Premises:
     """Show that what a place has in one tick, it also has in the next."""
-    node = Node(question, place.role)
+    node = Node(place.role)
     tick = Tick(node, node.state, node.batch())
-    return question.exceeds(place, tick.content(place), tick.then(node.batch()).content(place))
+    later = tick.then(node.batch())
+    yield from node.question.below(place, tick.content(place), later.content(place))
 
 
-def bases(role: Role, rule: ir.Rule) -> list[Place]:
-    """Return the places that a rule reads, directly or through views."""
-    sealed = [place for seal in role.seals for place in seal[:2]]
-    found = reach(role.read(rule), lambda one: one.reads() if is_inlined(one, sealed) else ())
-    return [place for place in found if not place.constant and not is_inlined(place, sealed)]
-
-
-def rises(question: Question, role: Role, rule: ir.Rule) -> Failures:
+@proves(Fact.RISES)
+def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> Premises:
     """Show that a rule derives no less from greater `bases`.  Sealed groups do not grow."""
-    node, theory, head = Node(question, role), question.theory, role.places[rule.head]
-    later: State = cache(lambda place: question.free(place, node.here))
-    places = bases(role, rule)
-    for place in places:
-        _assume_below(question, place, node.state(place), later(place))
+    role, rule = place.role, place.rules[number]
+    require(reads == bases(role, rule) and rule.op not in REMOVING and not is_volatile(rule))
+    require(not any(p.opaque or p.kind == "periodic" or (p.passing and not joins) for p in reads))
+    node = Node(role)
+    question, later = node.question, node.any_state()
+    for one in reads:
+        _assume_below(question, one, node.state(one), later(one))
     for rows, complete, guard in role.seals:
-        if rows in places and complete in places and not cell_places(complete.collection):
-            question.promises.add(guard)
-            names = [rows.collection.columns[i].name for i in plain_places(rows.collection)]
-            group = [names.index(column.name) for column in complete.collection.columns]
-            xs = theory.variables(question.sorts(rows.collection))
-            sealed = and_(later(rows).has(*xs), node.state(complete).has(*(xs[i] for i in group)))
-            ended = later(rows)._replace(has=theory.define(xs, sealed))
+        if rows in reads and complete in reads and not complete.cells:
+            xs = question.variables(rows)
+            named = dict(
+                zip((rows.collection.columns[i].name for i in rows.plain), xs, strict=True)
+            )
+            group = (named[column.name] for column in complete.collection.columns)
+            sealed = and_(later(rows).has(*xs), node.state(complete).has(*group))
+            ended = later(rows)._replace(has=question.theory.define(xs, sealed))
             _assume_below(question, rows, ended, node.state(rows))
-    moments = (node.views(base, places) for base in (node.state, later))
-    before, after = (question.union(head.collection, [node.clause(rule, m)]) for m in moments)
-    return question.exceeds(head, before, after)
+            yield guard
+    moments = (node.views(base, reads) for base in (node.state, later))
+    before, after = (question.union(place.collection, [node.clause(rule, m)]) for m in moments)
+    yield from question.below(place, before, after)
 
 
 def _assume_below(question: Question, place: Place, low: Relation, high: Relation) -> None:
-    theory, values = question.theory, question.values
-    xs = theory.variables(question.sorts(place.collection))
+    theory, values, xs = question.theory, question.values, question.variables(place)
     theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
-    for i in cell_places(place.collection):
-        type_ = place.collection.columns[i].type
-        atom = theory.variables(values.atom_sorts(type_))
-        mine, theirs = (values.has_atom(one.cells[i](*xs), type_, atom) for one in (low, high))
+    for i in place.cells:
+        atom = theory.variables(values.atom_sorts(place.types[i]))
+        mine, theirs = (values.has_atom(r.cells[i](*xs), place.types[i], atom) for r in (low, high))
         theory.assume(forall(xs + atom, implies(and_(low.has(*xs), mine), theirs)))
 
 
 def _conflict(question: Question, place: Place, has: Function, bound: bool = False) -> Term:
     """Return that two different rows have one key."""
-    theory, plain = question.theory, plain_places(place.collection)
-    make = theory.variable if bound else theory.constant
+    make = question.theory.variable if bound else question.theory.constant
     one = [make(sort) for sort in question.sorts(place.collection)]
-    other = [x if i in place.key else make(x.sort) for i, x in zip(plain, one, strict=True)]
+    other = [x if i in place.key else make(x.sort) for i, x in zip(place.plain, one, strict=True)]
     both = and_(has(*one), has(*other), not_(all_equal(one, other)))
     return exists([*dict.fromkeys(one + other)], both) if bound else both
 
 
-def _moments(place: Place, tick: Tick) -> list[Relation]:
-    return [tick.content(place), *([tick.after(place)] if is_state(place) else [])]
+def _conflicts(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
+    """Return that a tick has a conflict in a place, and that its next state has one."""
+    moments = [tick.content(place), *([tick.after(place)] if is_state(place) else [])]
+    return [_conflict(tick.node.question, place, rows.has, bound) for rows in moments]
 
 
-def key_by_origin(question: Question, place: Place) -> Failures:
+@proves(Fact.KEY)
+def key_by_origin(place: Place) -> Premises:
     """Show that no two rows that a place can ever have are in conflict."""
-    node = Node(question, place.role)
-    yield _conflict(question, place, lambda *row: question.origin(place)(node.here, *row))
+    question = Question(place.role.normal)
+    here = question.node(place.role)
+    yield question.never(
+        _conflict(question, place, lambda *row: question.origin(place)(here, *row))
+    )
 
 
-def key_without_facts(question: Question, place: Place) -> Failures:
-    """Show that no two rows that the rules of a place can ever derive are in conflict."""
-    node = Node(question, place.role)
-    rows = [question.possible(place.role, rule, node.here) for rule in place.rules]
-    yield _conflict(question, place, question.union(place.collection, rows).has)
+@proves(Fact.KEY)
+def key_without_facts(place: Place) -> Premises:
+    """Show that copies of rows from outside conflict only with facts, and so in every run."""
+    require(place.table and not (place.arrives or place.opaque or place.is_copy))
+    for one in place.reads():
+        derived = one.makers or one.facts or one.senders or one.given or one.opaque
+        require(one.kind in ("input", "channel") and not derived and not one.cells)
+    for rule in place.rules:
+        require(rule.op == "<=" and len(rule.body) == 1 and is_positive(rule.body[0]))
+        require(not is_volatile(rule) and not mentions(rule, ir.Aggregate, ir.Here))
+    question = Question(place.role.normal)
+    here = question.node(place.role)
+    rows = [question.possible(place.role, rule, here) for rule in place.rules]
+    yield question.never(_conflict(question, place, question.union(place.collection, rows).has))
 
 
-def key_by_tick(question: Question, place: Place) -> Failures:
-    """Show that no tick has a conflict in a place, or in its next state."""
-    node = Node(question, place.role)
-    batch, steps = node.batch(), _one_row(question, [p for p in slice_of(place) if p.is_step])
-    for rows in _moments(place, Tick(node, node.state, lambda one: steps(one) or batch(one))):
-        yield _conflict(question, place, rows.has)
+@proves(Fact.KEY)
+def key_by_rules(place: Place, reads: Reads) -> Premises:
+    """Show that no rule takes a row back, and that the rows of one moment have no conflict."""
+    require(place.table and not place.arrives)
+    yield from standing(place, range(len(place.rules)), reads)
+    node = Node(place.role)
+    rows = node.question.view(place, node.views(node.state), node.here)
+    yield node.question.never(_conflict(node.question, place, rows.has))
 
 
-def key_by_rules(question: Question, place: Place) -> Failures:
-    """Show that what the rules of a place derive at one moment has no conflict."""
-    node = Node(question, place.role)
-    yield _conflict(question, place, node.view(place, node.views(node.state)).has)
+@proves(Fact.KEY)
+def key_by_tick(place: Place) -> Premises:
+    """Show that no tick has a conflict.  A cursor that is alone passes one row at a time."""
+    node, steps = Node(place.role), [p for p in slice_of(place) if p.sequence and not p.promise]
+    batch, step = node.batch(), node.one_row(steps)
+    tick = Tick(node, node.state, lambda one: step(one) or batch(one))
+    yield from map(node.question.never, _conflicts(place, tick))
+    yield from (Fact.KEY(rows) for one in steps for rows in one.needs if rows.is_copy)
 
 
-def goes_on(question: Question, place: Place) -> Failures:
+@proves(Fact.GOES_ON)
+def goes_on(place: Place) -> Premises:
     """Show that an empty tick has no conflict, at the start and after a tick that had none."""
-    node = Node(question, place.role)
-    for rows in _moments(place, Tick(node, _start(question), nothing)):
-        yield _conflict(question, place, rows.has)
+    require(can_reject(place))
+    node = Node(place.role)
+    yield from map(node.question.never, _conflicts(place, Tick(node, cache(node.start), nothing)))
     good = Tick(node, node.state, node.batch())
-    fine = and_(*(not_(_conflict(question, place, r.has, True)) for r in _moments(place, good)))
-    for rows in _moments(place, good.then(nothing)):
-        yield and_(fine, _conflict(question, place, rows.has))
-
-
-def _start(question: Question) -> State:
-    def rows(place: Place) -> Relation:
-        return question.union(place.collection, question.facts(place) if place.table else [])
-
-    return cache(rows)
-
-
-def pace(question: Question, place: Place) -> Failures:
-    """Show that an empty tick before a command changes neither the state nor what is shown."""
-    node, places = Node(question, place.role), slice_of(place)
-    logs = [one for one in places if one.sequence and not one.restores]
-    earlier, command = Tick(node, node.state, _one_row(question, logs)), _one_row(question, logs)
-    for state, before in ((earlier.after, [earlier]), (_start(question), [])):
-        idle, direct = Tick(node, state, nothing), Tick(node, state, command)
-        late = idle.then(command)
-        pairs = [(one, late.after(one), direct.after(one)) for one in places if is_state(one)]
-        if place.passing:
-            shown = [
-                [question.rows(place.collection, tick.content(place)) for tick in (*before, *ticks)]
-                for ticks in ((idle, late), (direct,))
-            ]
-            pairs.append((place, *(question.union(place.collection, rows) for rows in shown)))  # type: ignore[arg-type]
-        for one, slow, fast in pairs:
-            yield from question.exceeds(one, slow, fast)
-            yield from question.exceeds(one, fast, slow)
+    fine = and_(*map(not_, _conflicts(place, good, bound=True)))
+    yield from (node.question.never(fine, one) for one in _conflicts(place, good.then(nothing)))

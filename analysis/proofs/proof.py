@@ -1,4 +1,4 @@
-"""A proof as data: its methods and promises, or the gap that could not be closed."""
+"""The result of a search for a proof: its methods and promises, or the gap that it left."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from bloomish.analysis.proofs.kernel import Theorem
 from bloomish.analysis.proofs.normal import Place, Promise
 
 
@@ -24,6 +25,8 @@ class Proof:
     methods: frozenset[str] = frozenset()
     promises: frozenset[Promise] = frozenset()
     gap: Gap | None = None
+    theorem: Theorem | None = None
+    """What the kernel has checked, if the proof is that of one claim."""
 
     def __bool__(self) -> bool:
         return self.gap is None

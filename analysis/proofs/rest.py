@@ -1,4 +1,4 @@
-"""What the solver must prove about several nodes.
+"""The steps of a proof that ask the solver about several nodes.
 
 At rest, no table changes any more.  Messages still flow: timers fire, and rules repeat what they
 send.  `Flow` has a part of these messages, and follows each through rules that need no other.
@@ -6,24 +6,26 @@ send.  `Flow` has a part of these messages, and follows each through rules that 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from typing import Any
+from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, Relation, cell_places, plain_places
+from bloomish.analysis.logic.clauses import Clause, Relation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import Unsupported
-from bloomish.analysis.proofs.core import is_ignored
-from bloomish.analysis.proofs.normal import Place, Role, reach, slice_of, upstream
-from bloomish.analysis.proofs.obligations import Failures
-from bloomish.analysis.proofs.ticks import Node, Question, State, Tick
+from bloomish.analysis.proofs.core import is_ignored, shape, to_all
+from bloomish.analysis.proofs.facts import accepts
+from bloomish.analysis.proofs.forms import without_own
+from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.normal import Place, Role, in_one_tick, reach, slice_of, upstream
+from bloomish.analysis.proofs.origins import State
+from bloomish.analysis.proofs.search import HOPS
+from bloomish.analysis.proofs.ticks import Node, Tick
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS
 from bloomish.ir.walk import atoms_of, walk
-
-HOPS = 5
-"""The most passing collections through which a row is followed."""
 
 
 class Flow:
@@ -32,32 +34,26 @@ class Flow:
     With `resent`, a message that is derived from state counts as one that comes again and again.
     """
 
-    def __init__(self, question: Question, nodes: Sequence[Node], resent: bool) -> None:
-        self.question, self.nodes, self.resent = question, nodes, resent
+    def __init__(self, nodes: Sequence[Node], resent: bool) -> None:
+        self.question, self.nodes, self.resent = nodes[0].question, nodes, resent
         self.at_rest = {node: node.views(node.state) for node in nodes}
 
     def derived(
         self, node: Node, place: Place, ops: Sequence[str], again: bool = False, hops: int = HOPS
     ) -> Iterator[Clause]:
         """Yield rows that rules have derived; with `again`, only those that they keep deriving."""
-        for rule in place.rules:
-            if rule.op in ops and hops:
-                try:
-                    yield from self._clause(node, place, rule, again, hops)
-                except Unsupported:
-                    continue
+        for rule in (rule for rule in place.rules if rule.op in ops and hops):
+            with suppress(Unsupported):
+                yield from self._clause(node, place, rule, again, hops)
 
     def _clause(
         self, node: Node, head: Place, written: ir.Rule, again: bool, hops: int
     ) -> Iterator[Clause]:
         rule, places = _lucky(written), node.role.places
-        if head.table and rule.op != "<-" and not cell_places(head.collection):
-            known = ir.Atom(rule.head, rule.args, negated=True)  # type: ignore[arg-type]
-            rule = replace(rule, body=tuple(literal for literal in rule.body if literal != known))
+        if head.table and rule.op != "<-" and not head.cells:
+            rule = without_own(rule)
         passing = [atom for atom in atoms_of(rule) if places[atom.collection].passing]
-        state = [
-            place for place in node.role.read(rule) if not place.passing and not place.constant
-        ]
+        state = [one for one in node.role.read(rule) if not one.passing and not one.constant]
         beneath = reach(state, lambda place: place.reads() if place.is_view else ())
         if is_volatile(rule) or not all(place.table or place.is_view for place in beneath):
             return
@@ -73,47 +69,40 @@ class Flow:
     def _rows(self, node: Node, place: Place, again: bool, hops: int) -> Relation:
         question = self.question
         clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
-        if place.collection.kind == "periodic":
+        if place.kind == "periodic":
             clauses.append(question.fact(place.collection, (1,)))
         for sent in () if place.given else place.senders:
             for sender in (one for one in self.nodes if one.role is sent.role):
                 messages = [*self.derived(sender, sent, ("<=",), again, hops)]
-                messages += [] if again else _acknowledged(question, sent, sender, sender.state)
-                real = (question.is_node(one.role.name, one.here) for one in (node, sender))
-                both = and_(*real)
+                messages += [] if again else _acknowledged(sent, sender, sender.state)
+                both = and_(*(question.is_node(one.role.name, one.here) for one in (node, sender)))
                 clauses += (m.where(and_(both, equal(m.row[0].term, node.here))) for m in messages)
         return question.union(place.collection, clauses)
 
 
-def _acknowledged(question: Question, sent: Place, node: Node, state: State) -> list[Clause]:
+def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
     """Return the messages that have arrived, as the tables of their sender show."""
-    if cell_places(sent.collection):
-        return []
-    negated = {
-        a.collection for one in slice_of(sent) for r in one.rules for a in atoms_of(r) if a.negated
-    }
-    tables = (
-        one for one in slice_of(sent) if one.name in negated and one.table and sent in upstream(one)
-    )
-    return [question.implied(sent, one, node, state(one)) for one in tables]
+    places = [] if sent.cells else slice_of(sent)
+    negated = {a.collection for p in places for r in p.rules for a in atoms_of(r) if a.negated}
+    tables = (one for one in places if one.name in negated and one.table and sent in upstream(one))
+    return [node.question.implied(sent, one, node.here, state(one)) for one in tables]
 
 
 def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
     """Return whether a rule treats each row of a passing atom alone, whatever shares its tick."""
-    source, head = role.places[atom.collection].collection, role.places[rule.head].collection
+    source, head = role.places[atom.collection], role.places[rule.head]
     if atom.negated or any(isinstance(arg, ir.Aggregate) for arg in rule.args):
         return False
-    if source.kind == "periodic":
-        return is_ignored(rule, atom.args[0])
-    for i in cell_places(source):
-        cell, columns = atom.args[i], zip(rule.args, head.columns, strict=True)
-        copies = sum(
-            arg == cell and column.type == source.columns[i].type for arg, column in columns
-        )
-        copied = isinstance(cell, ir.Var) and [*walk(rule)].count(cell) == 1 + copies
-        if not is_ignored(rule, cell) and (rule.op == "<-" or not copied):
+    for i in (i for i in source.cells if not is_ignored(rule, atom.args[i])):
+        cell = atom.args[i]
+        copies = [*zip(rule.args, head.types, strict=True)].count((cell, source.types[i]))
+        if (
+            rule.op == "<-"
+            or not isinstance(cell, ir.Var)
+            or [*walk(rule)].count(cell) > 1 + copies
+        ):
             return False
-    return True
+    return source.kind != "periodic" or is_ignored(rule, atom.args[0])
 
 
 def _lucky(rule: ir.Rule) -> ir.Rule:
@@ -137,75 +126,86 @@ def _lucky(rule: ir.Rule) -> ir.Rule:
     return replace(rule, body=body, args=tuple(map(picked, rule.args)) if alone else rule.args)
 
 
-def spreads(question: Question, table: Place) -> Failures:
+@proves(Fact.SHARED)
+def spreads(table: Place) -> Premises:
     """Show that at rest each node has been given all that another one has in a table."""
-    one, other = Node(question, table.role), Node(question, table.role)
+    require(table.table and not (table.loses_rows or table.given or table.senders))
+    one = Node(table.role)
+    question, other = one.question, Node(table.role, one.question)
     question.theory.assume(not_(equal(one.here, other.here)))
-    got = [*Flow(question, [one, other], resent=False).derived(other, table, ("<=", "<+"))]
+    got = [*Flow([one, other], resent=False).derived(other, table, ("<=", "<+"))]
     got.append(question.rows(table.collection, other.state(table)))
-    own, row = one.state(table), question.row(table)
-    plain = plain_places(table.collection)
+    own, row, has = one.state(table), question.row(table), question.values.has_atom
 
     def lacks(clauses: Sequence[Clause]) -> Term:
-        there = (clause.some([clause.row[i].term for i in plain], row) for clause in clauses)
-        return and_(own.has(*row), not_(or_(*there)))
+        return and_(own.has(*row), not_(or_(*(c.some(c.terms(table.plain), row) for c in clauses))))
 
-    yield lacks(got)
-    for i in cell_places(table.collection):
-        type_, has = table.collection.columns[i].type, question.values.has_atom
+    yield question.never(lacks(got))
+    for i, type_ in ((i, table.types[i]) for i in table.cells):
         atom = [question.theory.constant(sort) for sort in question.values.atom_sorts(type_)]
         lower = lacks([clause.where(has(clause.row[i], type_, atom)) for clause in got])
-        yield and_(has(own.cells[i](*row), type_, atom), lower)
+        yield question.never(has(own.cells[i](*row), type_, atom), lower)
+    places = (place for place in upstream(table) if place.role is table.role)
+    yield from accepts(
+        p for p in places if p.senders or p.is_sent or p is table or p.kind == "periodic"
+    )
 
 
-def drains(question: Question, table: Place, rest: bool) -> Failures:
+@proves(Fact.SHARED)
+def reaches_all(channel: Place) -> Premises:
+    """Show that what a tick sends to one node of a role, it sends to each that lacks it."""
+    require(channel.senders and not channel.given and not channel.rules)
+    for sent in channel.senders:
+        if all(to_all(sent.role, rule) == channel.role.name for rule in sent.rules):
+            continue
+        node = Node(sent.role)
+        question, content = node.question, Tick(node, node.state, node.batch()).content
+        one, other = question.node(channel.role), question.node(channel.role)
+        known = [question.rows(sent.collection, content(sent)), *_acknowledged(sent, node, content)]
+        sure = question.union(sent.collection, known)
+        yield from question.below(sent, _addressed(content(sent), one), _addressed(sure, other))
+
+
+def _addressed(rows: Relation, to: Term) -> Relation:
+    """Return the messages for one node, with any address in the first column."""
+    cells = {i: partial(lambda cell, _, *row: cell(to, *row), c) for i, c in rows.cells.items()}
+    return Relation(lambda _, *row: rows.has(to, *row), cells)
+
+
+@proves(Fact.FUNCTION)
+def drains(table: Place) -> Premises:
     """Show that a table is empty at rest: a node sends each row, and the answer deletes it.
 
-    With `rest`, it may keep rows that no rule can ever delete, as those for an unknown address.
+    If it only stores arrivals, it may keep rows that no rule can ever delete.
     """
-    node, row, plain = (
-        Node(question, table.role),
-        question.row(table),
-        plain_places(table.collection),
-    )
-    named = [
-        x for x, i in zip(row, plain, strict=True) if table.collection.columns[i].type == ADDRESS
-    ]
-    sends = [one for one in upstream(table) if one.name.endswith("~")]
-    others = []
-    for role in dict.fromkeys(one.role for one in sends):
-        others += [Node(question, role, here) for here in named] or [Node(question, role)]
+    role, adding = table.role, [rule for rule in table.rules if rule.op != "<-"]
+    answers = {p for p in in_one_tick(p for p in table.reads("<-") if p.passing) if p.senders}
+    require(table.table and answers and not table.arrives and not table.cells)
+    require(answers.isdisjoint(in_one_tick(table.reads("<=", "<+"))))
+    require(all(rule.op != "<+-" and role.is_prompted(rule) for rule in adding))
+    node = Node(role)
+    question, nodes = node.question, [node]
+    row, sends = question.row(table), [one for one in upstream(table) if one.is_sent]
+    named = [x for x, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
+    for other in dict.fromkeys(one.role for one in sends):
+        nodes += [Node(other, question, here) for here in named] or [Node(other, question)]
         if not named:  # it is a node to which the table is sent, if there is one
-            alone, x = Flow(question, [node], resent=True), question.theory.variable()
-            own = (one for one in sends if one.role is table.role and table in one.reads())
+            alone, x = Flow([node], resent=True), question.theory.variable()
+            own = (one for one in sends if one.role is role and table in one.reads())
             sent = [clause for one in own for clause in alone.derived(node, one, ("<=",))]
-            some, chosen = (
-                or_(*(c.some([c.row[0].term], [to]) for c in sent)) for to in (x, others[-1].here)
+            some, it = (
+                or_(*(c.some(c.terms([0]), [y]) for c in sent)) for y in (x, nodes[-1].here)
             )
             question.theory.assume(
-                forall([x], implies(and_(question.is_node(role.name, x), some), chosen))
+                forall([x], implies(and_(question.is_node(other.name, x), some), it))
             )
-    gone = Flow(question, [node, *others], resent=True).derived(node, table, ("<-",), again=True)
-    rules = (rule for rule in table.rules if rule.op == "<-")
-    answered = question.union(
-        table.collection, [question.possible(table.role, r, node.here) for r in rules]
-    )
+    gone = Flow(nodes, resent=True).derived(node, table, ("<-",), again=True)
+    deleting = [question.possible(role, rule, node.here) for rule in table.rules if rule.op == "<-"]
+    answered = question.union(table.collection, deleting).has(*row)
     stays = not_(question.union(table.collection, [*gone]).has(*row))
-    yield and_(node.state(table).has(*row), stays, answered.has(*row) if rest else TRUE)
-
-
-def reaches_all(question: Question, sent: Place, receivers: Role) -> Failures:
-    """Show that what a tick sends to one node of a role, it sends to each that lacks it."""
-    node = Node(question, sent.role)
-    one, other = Node(question, receivers), Node(question, receivers)
-    content = Tick(node, node.state, node.batch()).content
-    rows = content(sent)
-    known = [question.rows(sent.collection, rows), *_acknowledged(question, sent, node, content)]
-
-    def of(receiver: Node, relation: Relation) -> Relation:
-        def at(function: Callable[..., Any]) -> Callable[..., Any]:
-            return lambda _, *rest: function(receiver.here, *rest)
-
-        return Relation(at(relation.has), {i: at(cell) for i, cell in relation.cells.items()})
-
-    return question.exceeds(sent, of(one, rows), of(other, question.union(sent.collection, known)))
+    stores = all(
+        (one := shape(role, rule))
+        and not (one.joins or one.promises or any(p.rules for p in one.reads))
+        for rule in adding
+    )
+    yield question.never(node.state(table).has(*row), stays, answered if stores else TRUE)

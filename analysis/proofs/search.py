@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import plain_places
+from bloomish.analysis.logic.formulas import FALSE
 from bloomish.analysis.logic.solver import Answer, Search
-from bloomish.analysis.proofs.normal import Normal, Place, reach, slice_of
+from bloomish.analysis.proofs.kernel import Goal
+from bloomish.analysis.proofs.normal import Normal, Place, Role, reach, slice_of
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
 RULES, SETTLING = 40, 3
 """The most rules in one question, and the most empty ticks that a node gets to settle."""
+DEPTH, UNFOLDED, FACTS = 7, 60, 24
+"""The most levels and collections that an origin unfolds, and the most facts that are written."""
+HOPS = 5
+"""The most passing collections through which a message is followed."""
 FEW, USUAL, MOST = 30_000, 150_000, 1_500_000
 """The solver's steps for one search.  A million take about a second."""
 
@@ -25,14 +31,52 @@ class Effort:
 
     left: int = 6_000_000
 
-    def searches(self, long: bool) -> list[tuple[Search, int]]:
+    def searches(self, goal: Goal, long: bool) -> list[tuple[Search, int]]:
         """Return how to search, and for how many steps.  Each way finds proofs of its own."""
         steps = USUAL if self.left > 0 else FEW
-        return [("narrow", MOST if long and self.left > 0 else steps), ("wide", steps)]
+        ways: list[tuple[Search, int]] = [
+            ("narrow", MOST if long and self.left > 0 else steps),
+            ("wide", steps),
+        ]
+        length = _unfolded(goal.theory.script((*goal.theory.axioms, goal.failure)))
+        # z3 does not count the steps that reading a question takes.
+        return [(way, most) for way, most in ways if length <= most or goal.failure == FALSE]
 
     def spend(self, answer: Answer) -> None:
         if answer.result != "unsat":
             self.left -= answer.steps
+
+
+def _unfolded(script: str) -> int:
+    """Return the length that a script has once its definitions are written out."""
+    lengths: dict[str, int] = {}
+    total = 0
+    for line in script.splitlines():
+        length = len(line) + sum(lengths.get(name, 0) for name in re.findall(r"\bd\d+", line))
+        if line.startswith("(define-fun d"):
+            lengths[line.split()[1]] = length
+        elif line.startswith("(assert"):
+            total += length
+    return total
+
+
+def has_order(role: Role) -> bool:
+    """Return whether a role has a log or a cursor."""
+    if has_order not in role.known:
+        role.known[has_order] = any(place.sequence for place in role.places.values())
+    return bool(role.known[has_order])
+
+
+def is_passed_on(table: Place) -> bool:
+    """Return whether the rows of a table are sent on a channel that fills it."""
+    channels = reach(table.reads(), lambda one: one.reads() if one.passing else ())
+    sends = (sent for one in channels for sent in one.senders if sent.role is table.role)
+    return any(table in reach(one.reads(), lambda p: () if p.table else p.reads()) for one in sends)
+
+
+def is_overwritten(table: Place) -> bool:
+    """Return whether a key is meant to get other rows, so that only whole ticks can tell."""
+    return any(rule.op == "<+-" for rule in table.rules) and not is_large(table)
 
 
 def is_large(place: Place) -> bool:
@@ -88,7 +132,7 @@ def adds_up(place: Place) -> bool:
 def has_manifest(place: Place) -> bool:
     """Return whether a sender counts its rows, so that a receiver can tell when it has all."""
     return place.guard is None and any(
-        sent.name.endswith("~") and any(_aggregates(rule, "count"))
+        sent.is_sent and any(_aggregates(rule, "count"))
         for sent in reach([place], lambda one: one.reads() + one.senders)
         for rule in sent.rules
     )
@@ -96,12 +140,12 @@ def has_manifest(place: Place) -> bool:
 
 def shows_a_total(place: Place) -> bool:
     """Return whether a plain column has a count or sum of rows that nothing completes."""
-    promised = place.role.seals or place.role.program.assumptions
+    promised = place.role.seals or place.role.written.assumptions
     return not promised and any(
         rule.args[i] in [*_aggregates(rule, "count", "sum", "avg")]
         for rule in place.rules
         if not all(read.constant for read in place.role.read(rule))
-        for i in plain_places(place.collection)
+        for i in place.plain
     )
 
 
@@ -134,7 +178,7 @@ def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
         (place.collection.columns[i].type, values)
         for place in places
         if place.constant
-        for i in plain_places(place.collection)
+        for i in place.plain
         if len(values := [*dict.fromkeys(row[i] for row in place.facts)]) in goals
     ]
     ordered = (test for one in rules for test in _tests(one, "<", "<=", ">", ">="))

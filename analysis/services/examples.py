@@ -12,8 +12,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.logic.formulas import Term, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.solver import model
-from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered, parts, scalar_near
+from bloomish.analysis.logic.models import model, scalar_near
+from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered, parts
 from bloomish.analysis.services.states import Machine
 from bloomish.checks.type_relations import BOOL, BYTES, FLOAT, INT
 from bloomish.ir.scalars import BY_NAME

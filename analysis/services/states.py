@@ -14,7 +14,6 @@ from bloomish import ir
 from bloomish.analysis.logic.clauses import (
     EMPTY,
     Clause,
-    Encoder,
     Moment,
     Relation,
     cell_places,
@@ -38,6 +37,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
+from bloomish.analysis.logic.integers import IntegerEncoder
 from bloomish.analysis.logic.values import Unsupported, Value
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.keys import one_row_per_key
@@ -86,7 +86,7 @@ class Machine:
 
     def __init__(self, footprints: Footprints, checker: RuleChecker, rows: int = 0) -> None:
         self.footprints, self.written, self.checker = footprints, footprints.written, checker
-        self.encoder = Encoder(integers=True)
+        self.encoder = IntegerEncoder()
         self.theory, self.values = self.encoder.theory, self.encoder.values
         self.rows = rows
         self._arguments: dict[Term, Term] = {}

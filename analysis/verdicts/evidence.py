@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.graph import System
 from bloomish.analysis.modes import EVENT, FLUX, GROW
-from bloomish.analysis.proofs import words
+from bloomish.analysis.proofs import core, words
 from bloomish.analysis.proofs.normal import Place, Promise, slice_of, upstream
 from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
 from bloomish.analysis.proofs.prover import Prover
@@ -64,8 +64,7 @@ class Evidence:
         for place in places if proposed == FLAGGED else ():
             if any(one.guard for one in upstream(place)):
                 return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
-        for attempt in self._attempts(places, proposed):
-            found = words.completed(prover, places, attempt)
+        for found in self._attempts(places, proposed):
             if found.proof.gap is None:
                 return found
             gaps.append(found.proof.gap)
@@ -144,7 +143,7 @@ class Evidence:
             return all(map(self._repeats, place.senders)) and not any(
                 map(self._is_forgotten, stores)
             )
-        spreads = place.table and self.prover.spreads(place)
+        spreads = place.table and self.prover.shared(place)
         return (
             bool(spreads)
             and self.id(place) not in self._rest.endless
@@ -178,7 +177,7 @@ class Evidence:
                     if a.negated and sent in upstream(role.places[a.collection])
                 ]
                 rest = tuple(literal for literal in rule.body if literal not in answers)
-                shape = self.prover.cores[role].shape(replace(rule, body=rest))
+                shape = core.shape(role, replace(rule, body=rest))
                 if shape is None or shape.joins:
                     return False
                 places += (read for read in shape.reads if read not in places)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.proofs import core
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
 from bloomish.analysis.proofs.proof import Gap
 from bloomish.analysis.verdicts.blame import Blame
@@ -53,13 +54,12 @@ class Gaps:
         if gap.fact == "ACCEPTS":
             adding = (unit for _, unit in units if unit.op != "<-")
             return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap))
-        cores = self.evidence.prover.cores
         doubtful = (
             unit
             for place, unit in units
             for rule in place.rules
             if rule.name == unit.rule.name and not place.constant
-            if (shape := cores[place.role].shape(rule)) is None or shape.joins
+            if (shape := core.shape(place.role, rule)) is None or shape.joins
         )
         readers = self.system.readers[self.evidence.id(gap.place)]
         unit = next(doubtful, None) or next(

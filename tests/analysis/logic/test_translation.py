@@ -30,11 +30,13 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.logic import solver
-from bloomish.analysis.logic.clauses import Encoder, Moment, plain_places
+from bloomish.analysis.logic.clauses import Moment, plain_places
 from bloomish.analysis.logic.failures import fails
 from bloomish.analysis.logic.formulas import TRUE, Theory, and_, compare, equal, number
 from bloomish.analysis.logic.formulas import not_ as no
-from bloomish.analysis.logic.solver import model, solve
+from bloomish.analysis.logic.integers import IntegerEncoder
+from bloomish.analysis.logic.models import model
+from bloomish.analysis.logic.solver import solve
 from bloomish.checks.types import RuleChecker
 from bloomish.notation.program import compile
 from bloomish.runtime.reference.evaluator import ReferenceEvaluator
@@ -96,7 +98,7 @@ COLLECTIONS = {c.name: c for c in PROGRAM.collections}
 
 
 def translated():
-    encoder = Encoder(integers=True)
+    encoder = IntegerEncoder()
 
     def relation(name):
         rows = [row for facts in PROGRAM.facts if facts.collection == name for row in facts.rows]
@@ -171,7 +173,7 @@ def test_answers_are_cached_and_a_damaged_line_is_ignored(tmp_path, monkeypatch)
     (file,) = tmp_path.glob("bloomish/answers-*")
     file.write_bytes(b"\xff cut\n" + file.read_bytes())
     solver._answers.cache_clear()
-    monkeypatch.setattr(solver, "_run", None)
+    monkeypatch.setattr(solver, "run", None)
     assert first.result == "unsat"
     assert solve(theory, compare("<", x, x), LIMIT) == first
 

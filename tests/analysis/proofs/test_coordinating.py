@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import check, coordinate
 from bloomish.analysis.load import load_target, missing_coordination
-from bloomish.analysis.proofs import prover
+from bloomish.analysis.proofs import kernel
 from bloomish.cli.main import run
 from bloomish.targets.spec import TargetSpec
 
@@ -48,7 +48,7 @@ def written(tmp_path):
 
 @pytest.fixture
 def no_solver(monkeypatch):
-    monkeypatch.setattr(prover, "solve", lambda *args: pytest.fail("the solver was asked"))
+    monkeypatch.setattr(kernel, "solve", lambda *args: pytest.fail("the solver was asked"))
 
 
 def test_a_node_runs_the_log_that_a_missing_proof_asks_for(written):

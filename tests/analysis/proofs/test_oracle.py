@@ -11,7 +11,7 @@ from bloomish.analysis.logic.clauses import Encoder
 from bloomish.analysis.logic.expressions import Scope
 from bloomish.analysis.logic.formulas import FALSE, TRUE
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.proofs import core, obligations, prover, rest, ticks
+from bloomish.analysis.proofs import core, kernel, obligations, origins, rest, ticks
 from tests.analysis.mutants import mutated
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import generator, safe
@@ -67,7 +67,7 @@ def test_the_axioms_alone_prove_nothing(program, monkeypatch):
             assert solve(theory, TRUE, 20_000, search).result != "unsat"
         return answer
 
-    monkeypatch.setattr(prover, "solve", checked)
+    monkeypatch.setattr(kernel, "solve", checked)
     assert not check(program).needs_coordination
 
 
@@ -104,7 +104,7 @@ FAULTS = {
         "left(0) <= total(n) & (n < 2)",
     ),
     "a row has no origin": (
-        (ticks.Question, "_origin", lambda *args, **named: FALSE),
+        (origins.Question, "_origin", lambda *args, **named: FALSE),
         "left = table(k=Key(int), v=int); left(k, v) <+- put(k, v)",
     ),
     "no key has a conflict": (
@@ -117,7 +117,7 @@ FAULTS = {
         "left = table(k=int, v=int); left(k, v) <= most(k, v)",
     ),
     "each table spreads": (
-        (rest, "spreads", lambda *args: iter(())),
+        (rest, "not_", lambda *args: FALSE),
         "tell = channel(to=Address, k=int, v=int); puts(k, v) <= tell(_, k, v);"
         "tell(to, k, v) <~ puts(k, v) & peers(to) & (v > 0);"
         "left = output(v=int); left(v) <= puts(_, v)",

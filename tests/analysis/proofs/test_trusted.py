@@ -11,8 +11,8 @@ TRUSTED = {ROOT / "analysis" / name for name in re.findall(r"`(\w+/\w+\.py)`", R
 
 def test_the_page_names_every_file_of_the_prover():
     files = {*ROOT.glob("analysis/proofs/*.py"), *ROOT.glob("analysis/logic/*.py")}
-    others = {"__init__.py", "search.py", "failures.py", "integers.py", "models.py"}
-    assert {file.name for file in files ^ TRUSTED} == others
+    others = "__init__ search prover proof words watch failures integers models".split()
+    assert {file.stem for file in files ^ TRUSTED} == {*others}
 
 
 def test_the_trusted_part_is_no_longer_than_the_page_says():

@@ -1,0 +1,38 @@
+"""Stops z3 if it works on without counting its steps, which is rare.  That only loses a proof."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from threading import Event, Thread
+from time import process_time
+
+LOOK = 0.25
+"""Seconds between two looks at the clock."""
+
+
+def seconds_for(steps: int) -> float:
+    """Return some 50 times the processor time that so many steps usually take."""
+    return 5 + steps / 30_000
+
+
+@contextmanager
+def watched(interrupt: Callable[[], object], steps: int | None) -> Iterator[Event]:
+    """Interrupt a block that takes too much processor time, and then set the yielded event.
+
+    Time in which the process waits does not count, so a busy machine changes no answer.
+    """
+    done, stuck, start = Event(), Event(), process_time()
+
+    def watch() -> None:
+        while steps is not None and not done.wait(LOOK):
+            if process_time() - start > seconds_for(steps):
+                stuck.set()
+                interrupt()
+
+    (watcher := Thread(target=watch, daemon=True)).start()
+    try:
+        yield stuck
+    finally:
+        done.set()
+        watcher.join()

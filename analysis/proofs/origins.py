@@ -1,0 +1,331 @@
+"""The formulas of one obligation, and the *origins* of rows: some rule could derive them.
+
+This holds in every run, so it needs no induction.  The state of a node, and a batch of arrivals,
+are any rows that their origin allows.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache, partial
+from itertools import count
+
+from bloomish import ir
+from bloomish.analysis.logic import formulas as f
+from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, Relation
+from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
+from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain, is_ordered, parts
+from bloomish.analysis.proofs import search
+from bloomish.analysis.proofs.core import to_all
+from bloomish.analysis.proofs.forms import are_names
+from bloomish.analysis.proofs.kernel import Goal, require
+from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, reach
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.type_relations import ADDRESS, INT, STR
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import mentions, walk
+
+State = Callable[[Place], Relation]
+Barred = tuple[str, Sequence[Term]]
+"""The name of a channel on the wire, and a message that was never sent on it."""
+
+
+class Question(Encoder):
+    """The formulas of one obligation."""
+
+    def __init__(self, normal: Normal) -> None:
+        super().__init__(normal.nodes)
+        self.normal, self.ticks = normal, count()
+        self.promises: set[Promise] = set()
+        self.origin = cache(self._defined_origin)
+        self._total = cache(self._total_of_constants)
+        self._left = 0
+
+    def never(self, *failure: Term) -> Goal:
+        """Return the goal that these formulas cannot hold together."""
+        return Goal(self.theory, and_(*failure), frozenset(self.promises))
+
+    def row(self, place: Place) -> list[Term]:
+        """Return unknown constants for the plain columns of a place."""
+        return [self.theory.constant(sort) for sort in self.sorts(place.collection)]
+
+    def variables(self, place: Place) -> list[Term]:
+        return self.theory.variables(self.sorts(place.collection))
+
+    def facts(self, place: Place) -> list[Clause]:
+        if place.kind == "roster":
+            x = self.theory.variable()
+            return [Clause([x], self.is_node(place.collection.role, x), [Value(x, STR)])]
+        require(len(place.facts) <= search.FACTS, f"{place} has more than {search.FACTS} facts")
+        return [self.fact(place.collection, row) for row in place.facts]
+
+    def below(self, place: Place, low: Relation, high: Relation) -> Iterator[Goal]:
+        """Yield the goals that show that a relation has nothing that another one lacks."""
+        row = self.row(place)
+        yield self.never(low.has(*row), not_(high.has(*row)))
+        for i in place.cells:
+            atom = [self.theory.constant(sort) for sort in self.values.atom_sorts(place.types[i])]
+            has = [
+                self.values.has_atom(r.cells[i](*row), place.types[i], atom) for r in (low, high)
+            ]
+            yield self.never(low.has(*row), high.has(*row), has[0], not_(has[1]))
+
+    # ------------------------------------------------------------------- rules
+
+    def derived(self, role: Role, rule: ir.Rule, read: State, here: Term, tick: int = -1) -> Clause:
+        """Return the rows of a rule.  One with aggregates has a row for each group, by name.
+
+        The name hides the other variables of the body, over which the solver would go in circles.
+        """
+        moment = Moment(role.checker, lambda atom: read(role.places[atom.collection]), here, tick)
+        rows = self.clause(rule, moment)
+        if not rows.variables or not mentions(rule, ir.Aggregate):
+            return rows
+        texts = (term.text for value in rows.row for term in (value.term, value.bottom))
+        shown = {*re.findall(r"\w+", " ".join(texts))}
+        group = [x for x in rows.variables if x.text in shown]
+        has = self.theory.function((x.sort for x in group), "Bool")(*group)
+        some = f.exists([x for x in rows.variables if x not in group], rows.condition)
+        self.theory.assume(forall(rows.variables, implies(rows.condition, has)))
+        self.theory.assume(forall(group, implies(has, some), [has]))
+        return Clause(group, has, rows.row)
+
+    def view(self, place: Place, read: State, here: Term) -> Relation:
+        clauses = [self.derived(place.role, rule, read, here) for rule in place.rules]
+        return self.union(place.collection, self.facts(place) + clauses)
+
+    def constants(self, here: Term) -> State:
+        """Return the rows of the places that never change at a node."""
+
+        @cache
+        def rows(place: Place) -> Relation:
+            if len(place.facts) > search.FACTS or place in reach(place.reads(), Place.reads):
+                return self.free(place, here)
+            return self.view(place, rows, here)
+
+        return rows
+
+    def node(self, role: Role) -> Term:
+        """Return the address of any node of a role."""
+        self.theory.assume(self.is_node(role.name, here := self.theory.constant()))
+        return here
+
+    def _total_of_constants(self, role: Role, rule: ir.Rule) -> Clause:
+        return self.derived(role, rule, self.constants(here := self.node(role)), here)
+
+    def bound_count(
+        self, rule: ir.Rule, place: int, counted: Clause, size: Term, ints: Sequence[Term]
+    ) -> None:
+        """State that a set within n constants, or within a range of n ints, has at most n."""
+        ranges, goals, lists = search.bounds(self.normal, rule, place)
+        (w, type_, *_), zero = counted.row[0], f.number(0)
+        within = [
+            (or_(*(equal(w, self.values.constant(x, own).term) for x in xs)), f.number(len(xs)))
+            for own, xs in lists
+            if carrier(own) == type_
+        ]
+        for n in [*(ints if ranges else ()), *map(f.number, goals)] if type_ == INT else ():
+            for low, high in ((">=", "<"), (">", "<=")):
+                within.append((and_(f.compare(low, w, zero), f.compare(high, w, n)), n))
+        for inside, n in within:
+            outside = f.exists([w], and_(counted.condition, not_(inside)))
+            bounded = or_(outside, equal(size, zero), f.compare("<=", size, n))
+            self.theory.assume(forall(counted.variables, bounded, [size]))
+
+    # ----------------------------------------------------------------- origins
+
+    def _defined_origin(self, place: Place, barred: Place | None = None) -> f.Function:
+        """Return what holds of every row of a place, as a predicate of the node and the row.
+
+        With `barred`, it has the columns of a message as further arguments.  It then says what
+        holds of the row if that message was never sent.
+        """
+        node, row = self.theory.variable(), self.variables(place)
+        wire, message = (barred.collection.wire, self.variables(barred)) if barred else ("", [])
+        body = self._origin(place, node, row, (), (wire, message))
+        return self.theory.define([node, *row, *message], body)
+
+    def _origin(
+        self,
+        place: Place,
+        node: Term,
+        row: Sequence[Term],
+        path: tuple[Place, ...] = (),
+        barred: Barred = ("", ()),
+        focus: Callable[[Sequence[Value]], Term] = lambda row: TRUE,
+    ) -> Term:
+        known = [*self._promised(place, node, row)]
+        known += [equal(row[0], node)] if is_addressed(place) else []
+        if _is_received(place) and (place.collection.wire or place.name) == barred[0]:
+            first = bool(_receivers(place.senders))  # who got one copy shows that all were sent
+            known.append(not_(f.all_equal(row[first:], barred[1][first:])))
+        unknown = place.arrives and not place.senders and not (place.promise and place.needs)
+        self._left = (self._left if path else search.UNFOLDED) - 1
+        if unknown or place.timed or place in path or len(path) >= search.DEPTH or self._left < 0:
+            return and_(*known)
+        possible = partial(self.possible, path=(*path, place), barred=barred)
+        try:
+            clauses = self.facts(place)
+            clauses += (possible(place.role, r, node) for r in place.makers if r.op != "<-")
+            for role, rule in ((sent.role, rule) for sent in place.senders for rule in sent.rules):
+                sender = self.theory.variable()
+                clause = possible(role, rule, sender).where(self.is_node(role.name, sender))
+                clauses.append(clause._replace(variables=[*clause.variables, sender]))
+        except Unsupported:
+            return and_(*known)
+        ways = (c.where(focus(c.row)).some(c.terms(place.plain), row) for c in clauses)
+        return and_(*known, or_(*ways))
+
+    def possible(
+        self,
+        role: Role,
+        rule: ir.Rule,
+        node: Term,
+        path: tuple[Place, ...] = (),
+        barred: Barred = ("", ()),
+    ) -> Clause:
+        """Return all rows that a rule can ever derive at a node, and perhaps more."""
+
+        def read(atom: ir.Atom) -> Relation:
+            below = role.places[atom.collection]
+            if atom.negated:  # only what is there in every tick is known to exclude a row
+                plain = below.constant and not below.rules and not below.cells
+                return self.union(below.collection, self.facts(below)) if plain else EMPTY
+            return Relation(lambda *xs: self._origin(below, node, xs, path, barred))
+
+        if mentions(rule, ir.Aggregate) and all(one.constant for one in role.read(rule)):
+            rules = (rule, *(r for one in reach(role.read(rule), Place.reads) for r in one.rules))
+            if not is_volatile(rule) and not any(mentions(one, ir.Here) for one in rules):
+                return self._total(role, rule)  # exactly the rows that all nodes derive
+        return self.clause(rule, Moment(role.checker, read, node, None))
+
+    def _promised(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
+        """Yield what the key of an input, and `assume`, say about a row."""
+        at = dict(zip(place.plain, row, strict=True))
+        outside = place.kind in ("input", "channel") and not place.senders
+        keyed = outside and not (place.makers or place.facts or (place.given and not place.promise))
+        pairs = [(place.key, [*at], [node])] if keyed else []
+        for one, key, value in _assumed(place):  # an assumption is about all nodes together
+            pairs.append((key, value, []))
+            self.promises.add(one)
+        for key, value, where in pairs:
+            for i in (i for i in value if i not in key and at.keys() >= {i, *key}):
+                name = (place.role.name, place.name, bool(where), i, *key)
+                args = [*where, *(at[k] for k in key)]
+                yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
+
+    def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> Value | None:
+        """Return the cell that an `assume` fixes for some plain columns, also in a copy of it."""
+        for one, key, value in _assumed(place):
+            if i in value and at.keys() >= {*key}:
+                self.promises.add(one)
+                name = (place.role.name, place.name, i, *key)
+                return self.values.function_of(name, [at[k] for k in key], place.types[i])
+        if place.arrives or place.facts or place.opaque or len(place.rules) != 1 or not depth:
+            return None
+        (rule,) = place.rules
+        heads = {pair: j for j, pair in enumerate(zip(rule.args, place.types, strict=True))}
+        for atom in filter(is_positive, rule.body if are_names(rule.args) else ()):
+            below = place.role.places[atom.collection]
+            copied = [*map(heads.get, zip(atom.args, below.types, strict=True))]
+            if i in copied:
+                known = {j: at[head] for j, head in enumerate(copied) if head in at}
+                return self._fixed(below, copied.index(i), known, depth - 1)
+        return None
+
+    def implied(self, sent: Place, reply: Place, here: Term, replies: Relation) -> Clause:
+        """Return the messages without which a node could not have these replies."""
+        message, row = (
+            self.rows(sent.collection, Relation(lambda *row: TRUE)),
+            self.variables(reply),
+        )
+        needed = not_(self.origin(reply, sent)(here, *row, *message.variables))
+        if role := _receivers(self.normal.sent[sent.collection.wire]):
+            message = message.where(self.is_node(role, message.variables[0]))
+        return message.where(f.exists(row, and_(replies.has(*row), needed)))
+
+    def free(self, place: Place, here: Term, keyed: bool = True) -> Relation:
+        """Return any rows that the origin allows.  If they are `keyed`, no two have one key."""
+        theory, values, plain = self.theory, self.values, place.plain
+        own = {0: here} if is_addressed(place) else {}  # one variable less saves many steps
+        key = [i for i in plain if (i in place.key or not keyed) and i not in own]
+        sorts = dict(zip(plain, self.sorts(place.collection), strict=True))
+        ks = theory.variables(sorts[i] for i in key)
+        xs, name = self.variables(place), next(self.ticks)
+
+        def key_of(row: Sequence[Term]) -> dict[int, Term]:
+            return {k: row[plain.index(k)] for k in key}
+
+        def at(i: int, args: Sequence[Term]) -> Term:
+            return own.get(i) or theory.unknown((name, i), args, sorts[i])
+
+        def cell(i: int, *row: Term) -> Value:
+            known = key_of(row)
+            return self._fixed(place, i, known, search.DEPTH) or values.function_of(
+                (name, i), [*known.values()], place.types[i], _may_be_none(place, i)
+            )
+
+        row = [ks[key.index(i)] if i in key else at(i, ks) for i in plain]
+        has = theory.function((k.sort for k in ks), "Bool")
+        theory.assume(forall(ks, implies(has(*ks), self.origin(place)(here, *row))))
+        for i in (i for i in place.cells if parts(carrier(place.types[i]), "SetUnion")):
+            x = theory.variables(values.atom_sorts(type_ := place.types[i]))
+            inside = and_(has(*ks), values.has_atom(cell(i, *row), type_, x))
+            focus = lambda row: values.has_atom(row[i], type_, x)  # noqa: B023, E731
+            theory.assume(
+                forall(ks + x, implies(inside, self._origin(place, here, row, focus=focus)))
+            )
+        args = [*key_of(xs).values()]
+        rest = (equal(x, at(i, args)) for i, x in zip(plain, xs, strict=True) if i not in key)
+        has_row = theory.define(xs, and_(has(*args), *rest))
+        return Relation(has_row, {i: partial(cell, i) for i in place.cells})
+
+
+def _assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
+    """Yield each assumption by which some columns of a place determine others, and both."""
+    for one in place.role.written.assumptions:
+        if one.collection == place.name and one.kind in ("fd", "injective"):
+            names = [column.name for column in place.collection.columns]
+            key, value = ([names.index(name) for name in part] for part in (one.key, one.value))
+            yield (one, key, value) if one.kind == "fd" else (one, value, key)
+
+
+def _is_received(place: Place) -> bool:
+    return place.kind == "channel" and not place.makers and not place.facts
+
+
+def is_addressed(place: Place) -> bool:
+    """Return whether each row of a place has the address of its node in the first column."""
+    return _is_received(place) and place.types[0] in (ADDRESS, STR)
+
+
+def _receivers(senders: Sequence[Place]) -> str:
+    """Return the role to all of whose nodes each message on a channel goes, or ""."""
+    roles = {to_all(sent.role, rule) for sent in senders for rule in sent.rules}
+    return roles.pop() if len(roles) == 1 else ""
+
+
+def _may_be_none(place: Place, column: int) -> bool:
+    """Return whether a cell may be None.  It is not if it comes from plain columns alone."""
+    cells = [(place, column)]
+    for one, i in cells:
+        unknown = (one.arrives and not one.senders) or one.opaque or one.timed
+        if unknown or any(row[i] is None for row in one.facts):
+            return True
+        found = [(sent, i) for sent in one.senders]
+        for rule in (rule for rule in one.makers if rule.op != "<-"):
+            atoms = zip(filter(is_positive, rule.body), one.role.positives(rule), strict=True)
+            sources = {arg: (p, j) for atom, p in atoms for j, arg in enumerate(atom.args)}
+            for part in walk(rule.args[i]):
+                if isinstance(part, ir.Var) and part in sources:
+                    below, j = sources[part]
+                    found += [(below, j)] if is_chain(below.types[j]) else []
+                    if not is_chain(below.types[j]) and not is_ordered(below.types[j]):
+                        return True
+                elif part == ir.Const(None) or isinstance(
+                    part, (ir.Var, ir.Method, ir.Call, ir.Field)
+                ):
+                    return True
+        cells += (cell for cell in dict.fromkeys(found) if cell not in cells)
+    return False
