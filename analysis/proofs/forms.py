@@ -8,24 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import PICKING
 from bloomish.analysis.logic.values import is_ordered
+from bloomish.analysis.proofs.normal import Normal, Place, Role
 from bloomish.checks.type_relations import INT
 from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 
-if TYPE_CHECKING:
-    from bloomish.analysis.proofs.normal import Place, Role
 
-
-def rewrite(role: Role) -> None:
-    for form in (_first_tick, _frame, _timed, _without_repeats, _maxima, _cursor, _queue):
-        for place in [*role.places.values()]:
-            form(place)
+class WithForms(Normal):
+    def rewrite(self, role: Role) -> None:
+        for form in (_first_tick, _frame, _timed, _without_repeats, _maxima, _cursor, _queue):
+            for place in [*role.places.values()]:
+                form(place)
 
 
 def are_names(args: Sequence[ir.HeadArg]) -> bool:

@@ -7,6 +7,7 @@ promises to seal, are sources: they are *given*.  `forms` finds more sources.
 from __future__ import annotations
 
 import re
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -15,7 +16,6 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.library import in_library
 from bloomish.analysis.logic.clauses import cell_places, plain_places
-from bloomish.analysis.proofs.forms import rewrite
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
 from bloomish.checks.waking import waiting_rules
@@ -135,7 +135,7 @@ class Role:
             place = self.places[facts.collection]
             place.facts += facts.rows if facts.at is None else ()
             place.timed += () if facts.at is None else (facts,)
-        rewrite(self)
+        normal.rewrite(self)
         collections = tuple(place.collection for place in self.places.values())
         self.checker = RuleChecker(replace(program, collections=collections))
         for guard in program.guards:
@@ -227,7 +227,7 @@ class Role:
                 place.sudden = True
 
 
-class Normal:
+class Normal(ABC):
     """The normal form of all roles.  The collections in `given` count as sources.
 
     A program without a cluster runs on any nodes, and all its rosters list these.
@@ -258,7 +258,11 @@ class Normal:
         for place in places:
             if place.promise is not None and place.name not in place.promise.ordered:
                 place.needs = [*_entries(place)]
-        self._cuts = {frozenset[Place](): self}
+        self._cuts: dict[frozenset[Place], Normal] = {frozenset(): self}
+
+    @abstractmethod
+    def rewrite(self, role: Role) -> None:
+        """Rewrite the places of a role before they are classified: see `forms`."""
 
     def own(self, place: Place) -> Place:
         """Return the place here that has the role and the name of any other one."""
@@ -271,7 +275,7 @@ class Normal:
                 name: {*self.given.get(name, ()), *(p.name for p in sources if p.role is role)}
                 for name, role in self.roles.items()
             }
-            self._cuts[sources] = Normal(self.target, self.sizes, given)
+            self._cuts[sources] = type(self)(self.target, self.sizes, given)
         return self._cuts[sources]
 
 

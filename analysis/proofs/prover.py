@@ -12,8 +12,9 @@ from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs import facts, obligations, rest, search
 from bloomish.analysis.proofs.core import shape, shapes, to_all
 from bloomish.analysis.proofs.facts import Sources
+from bloomish.analysis.proofs.forms import WithForms
 from bloomish.analysis.proofs.kernel import Claim, Fact, Goal, Premises, Theorem, derive, refute
-from bloomish.analysis.proofs.normal import Normal, Place, Role, reach, slice_of
+from bloomish.analysis.proofs.normal import Place, Role, reach, slice_of
 from bloomish.analysis.proofs.proof import Proof, every, first, missing
 from bloomish.analysis.proofs.ticks import bases
 
@@ -51,7 +52,7 @@ class Prover:
         sizes: Mapping[str, int],
         given: Mapping[str, Collection[str]] = {},
     ) -> None:
-        self.normal = Normal(target, sizes, given)
+        self.normal = WithForms(target, sizes, given)
         self.effort = search.Effort()
         self._known: dict[Claim, Proof] = {}
         self._nesting = 0
