@@ -83,7 +83,7 @@ REPLICATED = [
         "log.ordering",
         [("log.part(Saved(SEEN, session, number))", "log.part(Saved('', session, number))")],
         "appended_twice",
-        seed=12,
+        seed=5,
     ),
     Bug(
         "what was seen forgotten in a crash",
@@ -103,5 +103,6 @@ REPLICATED = [
         "log.ordering",
         [("rising(_) & waiting(", "rising(_) & was_ready(_) & waiting(")],
         "settled",
+        seed=1,
     ),
 ]
