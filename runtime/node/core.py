@@ -28,7 +28,7 @@ from bloomish import ir
 from bloomish.checks.ephemeral import command_steps, works_in_steps
 from bloomish.checks.regained import regained_tables
 from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
-from bloomish.runtime.network.framing import channels_in_frame, unpack
+from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
 from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
@@ -102,6 +102,8 @@ class Core:
         self.tick_number = 0
         self.members: frozenset[str] = frozenset()
         """The members of the node's logs, as of the last look."""
+        self.follows = False
+        """Whether the node has logs and leads none of them, as of the last look."""
         self.must_sync = False
         """Whether a crash could take something that others must not hear of before it is safe."""
         self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
@@ -123,6 +125,12 @@ class Core:
         self._sync_is_due = False
         self._held: Frames = []
         """Frames of the current series that wait for its end."""
+        self._early: Frames = []
+        """Those that depend on nothing unsynced.  They leave as soon as a sync would delay them."""
+        self._of_one_channel = tuple(
+            frame_of_rows(evaluator.node, pack({wire: None})[:-1]) for wire in self.logs.channels
+        )
+        """How the frames begin that have rows of only one channel of a log."""
         self._rows_early = 0
         self._looked = 0.0
 
@@ -193,8 +201,10 @@ class Core:
         if not ready.done.rows_out:
             return []
         later = self.delivery.due() if self.commits_series else self.evaluator.frames()
-        held, self._held = self._held, []
-        return sorted(held + later, key=itemgetter(0)) if held else later
+        if not (self._early or self._held):
+            return later
+        held, self._early, self._held = self._early + self._held, [], []
+        return sorted(held + later, key=itemgetter(0))
 
     # -- series of ticks
 
@@ -212,7 +222,7 @@ class Core:
         if not (first.again and first.rows_out) or first.count == self._limit:
             return first
         if not self.must_sync:
-            self._held = self.evaluator.frames()
+            self._early = self.evaluator.frames()
             if self._votes and not first.packed:  # a leader asks for votes, and casts its own next
                 self._leave_early(first)
         try:
@@ -220,7 +230,7 @@ class Core:
         except TickFailed:
             return first  # the next series starts with this tick and reports the failure
         self._write(more)
-        if self._held and self.must_sync:
+        if self._early and self.must_sync:
             self._leave_early(first)
         return followed(first, more)
 
@@ -235,7 +245,7 @@ class Core:
         """
         limit, timer = self._limit, self._timer
         end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
-        done = self.evaluator.series(now, 1, _FOR_EVER)
+        done = self.evaluator.series(now, limit, WHOLE_SERIES_SECONDS if timer else _FOR_EVER, True)
         self._keep(done)
         while done.again and done.count < 2 * limit:
             ticks, seconds = limit - done.count, end - timer() if timer else _FOR_EVER
@@ -257,16 +267,27 @@ class Core:
         Equal rows of two ticks are two messages, so each tick needs frames of its own.
         """
         self._write(done)
-        if not (self.commits_series and done.rows_out):
-            return
-        self._held += self.delivery.keep(self.evaluator.frames())
-        if not (self.must_sync or self.delivery.unfinished) and all(
-            self.logs.channels.issuperset(channels_in_frame(body)) for _, body in self._held
-        ):
+        if self.commits_series and done.rows_out:
+            frames = self.evaluator.frames()
+            if self._may_leave_early(frames):
+                self._early += frames
+            else:
+                self._held += self.delivery.keep(frames)
+        if self._early and (self.must_sync or not done.packed):
             self._release_early()  # a log asks the others for their votes before it writes its own
 
+    def _may_leave_early(self, frames: Frames) -> bool:
+        """Return whether these are frames of logs that depend on nothing unsynced."""
+        if self._held or self.must_sync or self.delivery.unfinished:
+            return False
+        for _, body in frames:
+            if not body.startswith(self._of_one_channel):
+                if not self.logs.channels.issuperset(channels_in_frame(body)):
+                    return False
+        return True
+
     def _release_early(self) -> None:
-        frames, self._held = self._held, []
+        frames, self._early = self._early, []
         self._send_early(frames)
 
     def _write(self, done: Series) -> None:
@@ -286,6 +307,7 @@ class Core:
         """Look at the logs.  Return the nodes that have left, and drop their messages."""
         self._looked = now
         self.logs.waited(now)
+        self.follows = self.logs.follows()
         before, self.members = self.members, self.logs.members()
         if self.members in (before, frozenset()):
             return []

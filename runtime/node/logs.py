@@ -117,6 +117,10 @@ class Logs:
         """Return the members of all logs."""
         return frozenset(node for log in self.prefixes for node in self._column(log, MEMBERS))
 
+    def follows(self) -> bool:
+        """Return whether the node has logs, and leads none of them."""
+        return bool(self.prefixes) and not any(self._rows(log, READY) for log in self.prefixes)
+
     def states(self) -> Iterator[LogState]:
         """Yield the state of each log."""
         yield from map(self._declared_state, self._declared)

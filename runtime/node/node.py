@@ -3,9 +3,9 @@
 A tick takes all rows that have arrived when it starts.  Small batches make a node quick
 to answer; big batches make it fast under load.  So a tick waits only for the end of the
 event loop's turn, and takes everything that has arrived by then.  Rows of peers do not even
-wait for that if the node has few peers and no disk.  A tick may want another one without
-any new rows; such ticks follow each other directly and share one commit.  Nothing is
-polled: a node without work sleeps.
+wait for that if the node follows a leader, or has few peers and no disk.  A tick may want
+another one without any new rows; such ticks follow each other directly and share one commit.
+Nothing is polled: a node without work sleeps.
 
 This is the driver of `core.py` on a real machine: it has the sockets, the disk and the timers.
 `rows_arrived` checks a row from the network and keeps it for the next tick.  `batch_arrived` starts
@@ -305,7 +305,7 @@ class Node:
         """Take a tick if a read has brought rows for it."""
         if not self._has_new_rows:
             return
-        if self._ticks_at_once and not self._tick_wanted:
+        if (self._ticks_at_once or self.core.follows) and not self._tick_wanted:
             self._tick_wanted = True
             self._tick()
         else:

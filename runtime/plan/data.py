@@ -182,6 +182,7 @@ class RelationPlan:
     tracked: bool = False  # ephemeral, and rules follow its changes from tick to tick
     ranked: bool = False  # part of a recursion over several views
     sourced: bool = False  # its rows remember which rule derived them
+    metered: bool = False  # its rows count towards the budget
     indexes: list[list[int]] = field(default_factory=list)
 
     def index_on(self, columns: list[int]) -> int:
@@ -248,6 +249,8 @@ class OutputPlan:
     name: str
     events: int | None = None
     view: int | None = None
+    shares: str | None = None
+    """The rule that would copy a table into the view, if the view is the table's own relation."""
 
 
 @dataclass
@@ -272,6 +275,15 @@ class FactsPlan:
 
 
 @dataclass
+class BudgetPlan:
+    """What the metered relations may hold: see `runtime/budget.py`."""
+
+    values: int = 0
+    tables: list[int] = field(default_factory=list)
+    message: str = ""
+
+
+@dataclass
 class Plan:
     """The plan of one program for one node."""
 
@@ -285,6 +297,7 @@ class Plan:
     arrivals: list[ArrivalPlan] = field(default_factory=list)
     facts: list[FactsPlan] = field(default_factory=list)
     contents: list[tuple[str, int]] = field(default_factory=list)  # what each collection shows
+    budget: BudgetPlan = field(default_factory=BudgetPlan)
     last_time: int = 0  # the last tick number that a rule or fact names
 
 

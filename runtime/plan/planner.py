@@ -15,6 +15,7 @@ the engine maintains all of them like any view, and their changes say what the n
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
@@ -25,12 +26,15 @@ from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.schema import Schema
+from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
+from bloomish.runtime.budget import budget_of
 from bloomish.runtime.plan.aggregates import aggregate_plan, grouping_of
 from bloomish.runtime.plan.chains import split_chain
 from bloomish.runtime.plan.data import (
     NO_RELATION,
     ArrivalPlan,
+    BudgetPlan,
     DeltaPlan,
     FactsPlan,
     OutputPlan,
@@ -97,6 +101,10 @@ class _Planner:
         self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
         ephemeral = ephemeral_collections(program)
         self._ephemeral = {r.name for r in program.rules if is_ephemeral(program, r, ephemeral)}
+        self._feeding: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in program.rules:
+            self._feeding[rule.head].append(rule)
+        self._places = {rule.name: place for place, rule in enumerate(program.rules)}
         self._visible: dict[str, int] = {}
         """The relation that rules see when they read a collection."""
         self._events: dict[str, int] = {}
@@ -109,14 +117,23 @@ class _Planner:
         self._plan = Plan()
 
     def run(self) -> Plan:
+        mirrors = self._mirrors()
         for collection in self._program.collections:
-            self._declare(collection)
+            if collection.name not in mirrors:
+                self._declare(collection)
+        for name, (copy, table) in mirrors.items():
+            self._plan.contents.append((name, self._visible[table]))
+            self._plan.outputs.append(OutputPlan(name, view=self._visible[table], shares=copy))
+        names = list(self._collections)
+        self._plan.outputs.sort(key=lambda output: names.index(output.name))
         for name, at in self._absolute_times():
             self._remember(name, at)
         for facts in self._program.facts:
             self._facts(facts)
         for rule in self._program.rules:
-            self._rule(rule)
+            if rule.head not in mirrors:
+                self._rule(rule)
+        self._meter()
         for relation_rule in self._rules:
             self._track(relation_rule)
         self._split_chains()
@@ -181,8 +198,42 @@ class _Planner:
         self._visible[c.name] = relation
         self._plan.contents.append((c.name, relation))
 
+    def _mirrors(self) -> dict[str, tuple[str, str]]:
+        """Return the outputs that only show a table, each with its rule and that table.
+
+        They need no relation of their own.
+        """
+        read = {atom.collection for rule in self._program.rules for atom in atoms_of(rule)}
+        read.update(facts.collection for facts in self._program.facts)
+        found = {}
+        for name, rules in self._feeding.items():
+            match self._collections[name], rules:
+                case ir.Collection(kind="output") as c, [
+                    ir.Rule(op="<=", body=(ir.Atom(negated=False, at=None) as atom,)) as rule
+                ] if name not in read and rule.args == atom.args:
+                    table = self._collections[atom.collection]
+                    if (
+                        table.kind == "table"
+                        and len({arg for arg in atom.args if isinstance(arg, ir.Var)})
+                        == len(atom.args)
+                        and _types(c) == _types(table)
+                        and not (self._schemas[name].merged or self._schemas[name].plain_places)
+                    ):
+                        found[name] = rule.name, table.name
+        return found
+
+    def _meter(self) -> None:
+        if (budget := budget_of(self._program)) is not None:
+            for name in budget.metered:
+                self._plan.relations[self._visible[name]].metered = True
+            tables = [self._visible[name] for name in budget.tables]
+            self._plan.budget = BudgetPlan(budget.values, tables, budget.message)
+            for rule in self._rules:
+                if rule.grouping is not None and rule.source and rule.source.head in budget.metered:
+                    self._plan.relations[rule.head].metered = True  # its matches count
+
     def _declare_view(self, c: ir.Collection) -> int:
-        feeding = [r for r in self._program.rules if r.head == c.name and r.op in ("<=", "<+")]
+        feeding = [rule for rule in self._feeding[c.name] if rule.op in ("<=", "<+")]
         events = any(rule.name in self._ephemeral for rule in feeding)
         facts = any(facts.collection == c.name for facts in self._program.facts)
         view = facts or any(rule.name not in self._ephemeral for rule in feeding)
@@ -208,7 +259,7 @@ class _Planner:
     ) -> None:
         """Add a rule that copies one relation of a collection to another."""
         columns = _variables(len(c.columns))
-        rules = [r.name for r in self._program.rules if r.head == c.name]
+        rules = [rule.name for rule in self._feeding[c.name]]
         self._rules.append(
             RelationRule(
                 name or ", ".join(rules),
@@ -464,8 +515,7 @@ class _Planner:
             bound = bound_plan(planned, self._identifying(rule))
         aggregate = None
         if rule.grouping is not None:
-            names = [one.name for one in self._program.rules]
-            aggregate = aggregate_plan(rule, rule.grouping, names.index(rule.name))
+            aggregate = aggregate_plan(rule, rule.grouping, self._places[rule.name])
         return RulePlan(
             name=rule.name,
             head=rule.head,

@@ -53,6 +53,9 @@ class _Text:
         yield "relations"
         for label, relation in zip(self._relations, self._plan.relations, strict=True):
             yield f"  {label}: {_relation_text(relation)}"
+        for output in self._plan.outputs:
+            if output.shares is not None and output.view is not None:
+                yield f"  {output.name}: the rows of {self._relations[output.view]}"
         for stratum in self._plan.strata:
             yield ""
             heads = ", ".join(self._relations[relation] for relation in stratum.relations)

@@ -32,6 +32,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import LEAVES, walk
 from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.budget import budget_of
 from bloomish.runtime.evaluator import (
     FRAME_LIMIT,
     Arrival,
@@ -103,6 +104,7 @@ class ReferenceEvaluator:
     ) -> None:
         self.node = node
         self.program = program
+        self._budget = budget_of(program)
         values = Values(program.lattices, externals.lattices if externals else {})
         self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
         self._wires = {c.wire or c.name: c.name for c in self._of_kind("channel")}
@@ -361,6 +363,7 @@ class TickRun:
         self._replacers: dict[tuple[str, Any], ir.Rule] = {}
         self._deleted: list[tuple[str, Row]] = []
         self._stirred: set[str] = set()  # collections that events change in the next tick
+        self._metered: dict[str, int] = {}  # the values that count towards the budget
         node._moment.now, node._moment.tick = now, self._number
 
     def run(self) -> tuple[NodeState, Tick, list[tuple[str, Row]]]:
@@ -502,9 +505,24 @@ class TickRun:
             changed = False
             for rule, rows in self._fire(rules):
                 changed |= self._put(rule.head, rows, rule.name, rule.span)
+                self._meter(rule)
             if not (changed and recursive):
                 return
         self._long_fixpoint(rules)
+
+    def _meter(self, rule: ir.Rule) -> None:
+        """Fail if a rule has taken the calls of a service beyond their budget."""
+        budget = self._node._budget
+        if budget is None or rule.head not in budget.metered:
+            return
+
+        def values(name: str) -> int:
+            return len(self._db[name]) * max(2, len(self._db[name].schema.types))
+
+        self._metered[rule.head] = values(rule.head)
+        used = max(sum(self._metered.values()), 3 * self._node._rules[rule.name].aggregated)
+        if used > budget.values and used > budget.values + sum(map(values, budget.tables)):
+            raise TickFailed(rule.name, (), budget.message, rule.span)
 
     def _long_fixpoint(self, rules: list[RuleEvaluator]) -> None:
         """Go on semi-naively: each match of a round has a row that the last round added."""
@@ -524,6 +542,7 @@ class TickRun:
                     if (room := room - 1) < 0:
                         raise too_many_matches(rule)
                     news[rule.head].insert(relation.rows[relation.schema.key(row)])
+                self._meter(rule)
             if not any(news.values()):
                 return
 

@@ -64,6 +64,8 @@ class RuleEvaluator:
         self.aggregates = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         self.fired = False
         """Has the rule ever derived a row?"""
+        self.aggregated = 0
+        """How many matches the aggregates of the head have had last."""
         self._atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
         waited = (a.collection for a in self._atoms if not a.negated and a.at is None)
         events = (name for name in waited if not schemas[name].persists)
@@ -120,6 +122,7 @@ class RuleEvaluator:
                 if match[0] is not None:
                     raise self.failed(str(match[0]), plan, match) from match[0]
         if self.aggregates:
+            self.aggregated = len(matches)
             return self._grouped(plan, matches)
         rows = []
         for match in matches:

@@ -9,6 +9,7 @@ from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
+    INT,
     STR,
     WILD,
     Builder,
@@ -18,10 +19,11 @@ from bloomish.analysis.services.compiler.builder import (
     test,
     unpacked,
 )
+from bloomish.ir import limits
 from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.json import to_json
-from bloomish.ir.service import ANSWER, SERVING, Written, part, result_input
+from bloomish.ir.service import ANSWER, BUDGET, SERVING, Written, part, result_input
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import source_of
 from bloomish.programs.serving import base, escrow
@@ -124,6 +126,9 @@ def add_facts(
     )
     out.state("lifetimes", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
+    # The rest of a tick's limit is for the copies of the writes: see `runtime/budget.py`.
+    out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
+    out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
 
 
 def add_snapshots(out: Builder, service: Written, more: Sequence[str] = ()) -> None:

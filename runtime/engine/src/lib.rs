@@ -52,6 +52,7 @@ mod maintenance {
     pub mod aggregate;
     pub mod engine;
     pub mod maintain;
+    pub mod selectors;
     pub mod snapshot;
     pub mod stage;
     pub mod state;

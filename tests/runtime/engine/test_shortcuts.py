@@ -8,9 +8,11 @@ from collections.abc import Iterable, Sequence
 
 import pytest
 
-from bloomish import Key, Max, Program, _, count, input, notin, scratch, table, variables
+from bloomish import (
+    Any, Key, Max, Program, _, count, field, input, notin, output, scratch, table, variables,
+)
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Arrival
+from bloomish.runtime.evaluator import Arrival, TickFailed
 from bloomish.runtime.evaluators import engine_built, make_evaluator
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
@@ -96,3 +98,64 @@ def test_a_large_table_loses_its_oldest_rows() -> None:
 def test_a_large_table_takes_its_first_row_back() -> None:
     rows: list[Arrival] = [("put", (key, 0)) for key in range(600)]
     agree(Large, [rows[:1], rows, [("drop", (1,))], [], rows[:1], []])
+
+
+class Dispatching(Program):
+    """Several rules read one event, each for another name."""
+
+    command = input(how=str, x=Any)
+    seen = output(how=str, x=int)
+
+    seen("a", field(x, 1, int)) <= command(_, x) & (field(x, 0, str) == "a")
+    seen("b", field(x, 1, int)) <= command(_, x) & (field(x, 0, str) == "b")
+    seen("c", field(x, 1, int)) <= command(_, x) & (field(x, 0, str) == "a longer name")
+    seen("d", 0) <= command("d", _)
+    seen("e", 0) <= command("e", _)
+    seen("f", 0) <= command("f", _)
+
+
+def test_each_name_finds_its_rules() -> None:
+    draw, names = random.Random(0), ["a", "b", "a longer name", "d", "e", "f", "nobody's"]
+
+    def command() -> Arrival:
+        return "command", (draw.choice(names), (draw.choice(names), draw.randrange(3)))
+
+    agree(Dispatching, ([command() for _ in range(draw.randrange(4))] for _ in range(100)))
+
+
+@pytest.mark.parametrize("odd", [5, (), (5, 1)])
+def test_a_command_without_a_name_fails_although_no_rule_is_for_it(odd: object) -> None:
+    node = make_evaluator(compile(Dispatching).program, which="engine")
+    node.tick()
+    node.insert("command", [("nobody's", odd)])
+    with pytest.raises(TickFailed, match="field"):
+        node.tick()
+
+
+class Mirrored(Program):
+    """An output that only shows a table has no relation of its own."""
+
+    put = input(how=str, x=int, y=int)
+    cell = table(x=Key(int), y=int, durable=True)
+    shown = output(x=int, y=int)
+
+    cell(x, y) <+- put("replace", x, y)
+    cell(x, y) <- put("drop", x, _) & cell(x, y)
+    cell(9, 0) <= put("now", _, _)
+    cell(9, 0) <- put("then", _, _)
+    shown(x, y) <= cell(x, y)
+
+
+def test_an_output_shares_the_rows_of_its_table() -> None:
+    draw, hows = random.Random(0), ["replace", "drop", "now", "then"]
+
+    def tick() -> list[Arrival]:
+        return [("put", (how, draw.randrange(3), draw.randrange(3))) for how in draw.sample(hows, 2)]
+
+    agree(Mirrored, (tick() for _ in range(200)))
+    node: Any = make_evaluator(compile(Mirrored).program, which="engine")
+    assert dict(node.plan.contents)["shown"] == dict(node.plan.contents)["cell"]
+    assert not node.fired()
+    node.load({"cell": [(1, 2)]})
+    assert node.tick().added == {"shown": [(1, 2)]}
+    assert node.fired() == {"shown_1"}

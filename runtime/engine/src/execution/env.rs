@@ -42,6 +42,8 @@ pub struct Env<'a> {
     /// How many values this tick has derived, and how many it may derive on an empty node.
     pub derived: usize,
     pub allowed: usize,
+    /// How many of them count towards the budget of a service's calls.
+    pub metered: usize,
 }
 
 struct Merges<'a> {

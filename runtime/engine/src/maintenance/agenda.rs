@@ -8,8 +8,10 @@
 //! whether a rule has work without a look at the rule or its relations.
 
 use crate::execution::batch::Column;
+use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
+use crate::values::interner::Interner;
 use crate::values::word::Word;
 
 /// Buffers up to this many words are kept for reuse, and at most `KEPT_BUFFERS` of them.
@@ -25,6 +27,12 @@ const USED: u8 = 2;
 pub enum Task {
     /// Run a rule whose relation is empty at the start of each tick, and not recursive.
     Event(u32),
+    /// The same, if the selector of this number finds a value with this bit.
+    Selected {
+        rule: u32,
+        selector: u16,
+        bit: u8,
+    },
     /// Bring the stratum of a rule up to date. Its first rule has the place `first` in the agenda.
     Stratum {
         stratum: u32,
@@ -54,6 +62,7 @@ pub struct Agenda {
     rules: usize,
     /// The facts that come at other ticks than the first.
     pub later_facts: Vec<usize>,
+    selectors: Vec<Selector>,
 }
 
 impl Agenda {
@@ -67,6 +76,7 @@ impl Agenda {
             needs.iter_mut().zip(needed).for_each(|(need, &relation)| *need = relation as u32);
             entries.push(Entry { task, needs });
         };
+        let selectors = shared_selectors(plan);
         let mut depth = vec![0; plan.relations.len()];
         let (mut rules, mut undriven) = (0, Vec::new());
         for (stratum, number) in plan.strata.iter().zip(0u32..) {
@@ -86,10 +96,17 @@ impl Agenda {
                 if spec.each_tick && !spec.reads.iter().any(is_event) {
                     undriven.push(rules);
                 }
-                match is_simple {
-                    true => add(Task::Event(rule as u32), &needed, &watched),
-                    false => add(Task::Stratum { stratum: number, first }, &needed, &watched),
-                }
+                let shared = |(selector, word): (Selector, Word)| {
+                    let selector = selectors.iter().position(|&one| one == selector)?;
+                    Some((u16::try_from(selector).ok()?, bit_of(word)))
+                };
+                let rule = rule as u32;
+                let task = match (is_simple, selected(plan, spec).and_then(shared)) {
+                    (true, Some((selector, bit))) => Task::Selected { rule, selector, bit },
+                    (true, None) => Task::Event(rule),
+                    (false, _) => Task::Stratum { stratum: number, first },
+                };
+                add(task, &needed, &watched);
                 rules += 1;
             }
         }
@@ -115,7 +132,15 @@ impl Agenda {
             plan.facts[place].at.is_some() || plan.relations[plan.facts[place].relation].ephemeral
         };
         let later_facts = (0..plan.facts.len()).filter(is_later).collect();
-        Agenda { entries, watchers: watchers.concat(), starts, undriven: bits, rules, later_facts }
+        Agenda {
+            entries,
+            watchers: watchers.concat(),
+            starts,
+            undriven: bits,
+            rules,
+            later_facts,
+            selectors,
+        }
     }
 }
 
@@ -147,6 +172,8 @@ pub struct Work {
     /// A bit for each entry of the agenda.
     due: Vec<u64>,
     flags: Vec<u8>,
+    /// For each selector: a bit for each value that it has found in this tick. 0 if it has not looked.
+    found: Vec<u64>,
     /// Set if all rules are due, whatever they read.
     in_full: bool,
     /// The relations that changed, each once.
@@ -160,6 +187,8 @@ pub struct Work {
     pub hi: Vec<u32>,
     /// For each rule: has it ever derived something? A snapshot does not include this.
     pub fired: Vec<bool>,
+    /// For each output, in the same way: has its view ever had rows?
+    pub shown: Vec<bool>,
 }
 
 impl Work {
@@ -177,15 +206,21 @@ impl Work {
             lo: vec![0; plan.relations.len()],
             hi: vec![0; plan.relations.len()],
             fired: vec![false; plan.rules.len()],
+            shown: vec![false; plan.outputs.len()],
+            found: vec![0; agenda.selectors.len()],
         }
     }
 
     /// Begin a tick. The first one runs all rules.
     pub fn begin(&mut self, agenda: &Agenda, first: bool) {
         self.due.copy_from_slice(&agenda.undriven);
+        self.found.fill(0);
         self.in_full = first;
         if first {
-            (0..agenda.rules).for_each(|entry| set(&mut self.due, entry));
+            let is_output = |entry: &Entry| matches!(entry.task, Task::Output(_));
+            let due = agenda.entries.iter().enumerate();
+            let due = due.filter(|(place, entry)| *place < agenda.rules || is_output(entry));
+            due.for_each(|(place, _)| set(&mut self.due, place));
         }
     }
 
@@ -245,6 +280,20 @@ impl Work {
                 return Some(entry.task);
             }
         }
+    }
+
+    /// Return a bit for each value that a selector finds in this tick.
+    pub fn found(
+        &mut self,
+        agenda: &Agenda,
+        selector: usize,
+        relations: &[Relation],
+        interner: &Interner,
+    ) -> u64 {
+        if self.found[selector] == 0 {
+            self.found[selector] = agenda.selectors[selector].bits(relations, interner);
+        }
+        self.found[selector]
     }
 
     /// Return an empty buffer.

@@ -421,6 +421,7 @@ impl Engine {
                 last_computed: None,
                 derived: 0,
                 allowed,
+                metered: 0,
             },
             first: number == 1,
             round: self.round,
@@ -498,10 +499,14 @@ impl Engine {
     /// Return the rules that have derived something. Snapshots do not change the answer.
     pub fn fired(&self) -> impl Iterator<Item = &str> {
         let rules = self.plan.rules.iter().zip(&self.work.fired);
+        let outputs = self.plan.outputs.iter().zip(&self.work.shown);
+        let shared =
+            outputs.filter_map(|(output, &shown)| output.shares.as_deref().filter(|_| shown));
         // The planner names a rule that only copies rows after those that derive them.
         rules
             .filter(|(rule, &fired)| fired && rule.copies.is_none())
             .map(|(rule, _)| rule.name.as_str())
+            .chain(shared)
     }
 
     /// Stop recording the changes of durable tables, because no store is open.

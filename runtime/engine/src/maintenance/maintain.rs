@@ -28,8 +28,9 @@ use crate::plan::program::{
 use crate::plan::steps::{Access, Step, Steps};
 use crate::relations::relation::Relation;
 use crate::relations::sorted;
-use crate::values::lattice::Lattice;
-use crate::values::word::{same_words, Word};
+use crate::values::lattice::{Lattice, Type};
+use crate::values::word::{cmp_at_sight, same_words, Word};
+use std::cmp::Ordering;
 
 /// How many words of derived rows are gathered before they enter their relation.
 const BATCH: usize = 1 << 13;
@@ -300,16 +301,11 @@ impl Fixpoint<'_, '_> {
         let mut buffer = self.work.buffer();
         let mut job = Job { driver, caps: &caps, ..Job::new(rule, &plan.rules[rule], steps) };
         match source {
-            Source::All => {
-                self.exec(&job, &mut buffer)?;
-            }
+            Source::All => self.gather(&job, &mut buffer)?,
             Source::Ids(ids) => {
                 for chunk in ids.chunks(CHUNK as usize) {
                     job.delta = Delta::Ids(chunk);
-                    self.exec(&job, &mut buffer)?;
-                    if buffer.len() > BATCH {
-                        self.flush(rule, &mut buffer)?;
-                    }
+                    self.gather(&job, &mut buffer)?;
                 }
             }
             Source::Range(mut from, to) => {
@@ -317,15 +313,52 @@ impl Fixpoint<'_, '_> {
                     let next = to.min(from.saturating_add(CHUNK));
                     job.delta = Delta::Range(from, next);
                     from = next;
-                    self.exec(&job, &mut buffer)?;
-                    if buffer.len() > BATCH {
-                        self.flush(rule, &mut buffer)?;
-                    }
+                    self.gather(&job, &mut buffer)?;
                 }
             }
         }
         self.flush(rule, &mut buffer)?;
         self.work.give_back(buffer);
+        Ok(())
+    }
+
+    /// Add the rows of a run to the buffer, and insert them if they are many.
+    fn gather(&mut self, job: &Job<'_>, buffer: &mut Vec<Word>) -> Run<()> {
+        if let Err(fail) = self.exec(job, buffer) {
+            // The rows so far may exceed the budget, and then only the call fails.
+            let is_metered = self.plan.relations[self.plan.rules[job.rule].head].metered;
+            if is_metered && fail.message == self.env.externals.limits.too_many_rows {
+                self.meter(job.rule, buffer)?;
+            }
+            return Err(fail);
+        }
+        match buffer.len() > BATCH {
+            true => self.flush(job.rule, buffer),
+            false => Ok(()),
+        }
+    }
+
+    /// Insert the rows of a rule whose head is metered.
+    fn meter(&mut self, rule: usize, rows: &[Word]) -> Run<()> {
+        let head = self.plan.rules[rule].head;
+        let arity = self.plan.relations[head].arity;
+        for rows in rows.chunks(BATCH * arity) {
+            let before = self.relations[head].live();
+            self.put_all(head, rows, RULES + rule as u32, self.work.hi[head])?;
+            self.env.metered += (self.relations[head].live() - before) * arity.max(2);
+            self.afford(rule, self.env.metered)?;
+        }
+        Ok(())
+    }
+
+    /// Fail if this many values exceed the budget: see `bloomish.runtime.budget`.
+    fn afford(&self, rule: usize, values: usize) -> Run<()> {
+        let budget = &self.plan.budget;
+        let held =
+            |&table: &usize| self.relations[table].live() * self.relations[table].arity.max(2);
+        if values > budget.values && values - budget.values > budget.tables.iter().map(held).sum() {
+            return Err(Fail::beyond(rule, &budget.message));
+        }
         Ok(())
     }
 
@@ -348,8 +381,12 @@ impl Fixpoint<'_, '_> {
             Source::Range(from, to) => Delta::Range(from, to),
         };
         let job = Job { driver, mode, delta, preset, ..Job::new(rule, &plan.rules[rule], steps) };
-        self.exec(&job, &mut buffer)?;
-        Ok(buffer)
+        let done = self.exec(&job, &mut buffer);
+        let spec = &plan.rules[rule];
+        if spec.aggregate.is_some() && plan.relations[spec.head].metered {
+            self.afford(rule, buffer.len() / spec.args.len() * 3)?;
+        }
+        done.map(|_| buffer)
     }
 
     fn flush(&mut self, rule: usize, buffer: &mut Vec<Word>) -> Run<()> {
@@ -363,7 +400,10 @@ impl Fixpoint<'_, '_> {
             gather_sets(&mut self.env, buffer, spec.arity);
         }
         let before = self.relations[head].len();
-        self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?;
+        match spec.metered {
+            true => self.meter(rule, buffer)?,
+            false => self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?,
+        }
         self.env.derived += (self.relations[head].len() - before) as usize * spec.arity.max(2);
         if !self.env.allows(self.env.derived, self.relations) {
             return Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rows));
@@ -383,10 +423,26 @@ impl Fixpoint<'_, '_> {
         for rows in rows.chunks(AT_ONCE * arity) {
             let others = self.relations[head].insert_all(rows, self.round, origin);
             for row in others.chunks_exact(arity) {
-                self.put_from(head, row, origin, fresh)?;
+                if !self.is_beaten(head, row) {
+                    self.put_from(head, row, origin, fresh)?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// Is it clear at a glance that a row adds nothing to the one with its key? Most do not, in a
+    /// search for shortest paths.
+    #[inline(always)]
+    fn is_beaten(&self, head: usize, row: &[Word]) -> bool {
+        let (spec, relation) = (&self.plan.relations[head], &self.relations[head]);
+        let (place, beaten) = match (&spec.plain[..], &spec.merges[..]) {
+            ([], [(place, Lattice::Min(Type::Int))]) => (*place, Ordering::Greater),
+            ([], [(place, Lattice::Max(Type::Int))]) => (*place, Ordering::Less),
+            _ => return false,
+        };
+        relation.find(row).and_then(|id| cmp_at_sight(row[place], relation.row(id)[place]))
+            == Some(beaten)
     }
 
     /// Insert or merge a row. Return whether that changed anything.

@@ -360,7 +360,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Note what the tick hands out. Of a hidden output, note only that it has changed.
-    pub fn output(&self, place: usize, hidden: bool, outcome: &mut Outcome) {
+    pub fn output(&mut self, place: usize, hidden: bool, outcome: &mut Outcome) {
         let output = &self.plan.outputs[place];
         let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {
             let mut ids = ids.peekable();
@@ -375,6 +375,11 @@ impl Fixpoint<'_, '_> {
             show(events, &mut events.ids(), &mut outcome.events);
         }
         if let Some(view) = output.view.map(|view| &self.relations[view]) {
+            self.work.shown[place] |= !view.is_empty();
+            if self.first {
+                // The rows of a table that was loaded are new to clients.
+                return show(view, &mut view.ids(), &mut outcome.added);
+            }
             show(view, &mut view.added(), &mut outcome.added);
             show(view, &mut view.removed(), &mut outcome.removed);
         }

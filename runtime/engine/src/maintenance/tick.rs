@@ -75,6 +75,14 @@ impl Fixpoint<'_, '_> {
         while let Some(task) = self.work.next_task(self.agenda, &mut from) {
             match task {
                 Task::Event(rule) => self.event(rule as usize)?,
+                Task::Selected { rule, selector, bit } => {
+                    let (agenda, interner) = (self.agenda, &*self.env.interner);
+                    if self.work.found(agenda, selector.into(), self.relations, interner) >> bit & 1
+                        != 0
+                    {
+                        self.event(rule as usize)?;
+                    }
+                }
                 Task::Stratum { stratum, first } => {
                     let stratum = &plan.strata[stratum as usize];
                     self.stratum(stratum, first as usize)?;

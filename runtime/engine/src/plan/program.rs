@@ -41,6 +41,8 @@ pub struct RelationPlan {
     pub ranked: bool,
     /// Set if each row remembers who inserted it.
     pub sourced: bool,
+    /// Set if its rows count towards the budget, or the matches of its aggregate do.
+    pub metered: bool,
     /// Plain columns outside the key. Two rows with the same key must agree on them, or the tick
     /// fails.
     pub plain: Vec<usize>,
@@ -182,6 +184,16 @@ pub struct OutputPlan {
     pub name: String,
     pub events: Option<usize>,
     pub view: Option<usize>,
+    /// The rule that would copy a table into the view, if the view is the table's own relation.
+    pub shares: Option<String>,
+}
+
+/// The metered relations may hold this many values, and as many as the tables do.
+#[derive(FromPyObject)]
+pub struct BudgetPlan {
+    pub values: usize,
+    pub tables: Vec<usize>,
+    pub message: String,
 }
 
 #[derive(FromPyObject)]
@@ -214,6 +226,7 @@ pub struct Plan {
     pub arrivals: Vec<ArrivalPlan>,
     pub facts: Vec<FactsPlan>,
     pub contents: Vec<(String, usize)>,
+    pub budget: BudgetPlan,
     /// The last tick number that a rule or fact names.
     pub last_time: i64,
 }

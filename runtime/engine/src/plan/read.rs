@@ -298,6 +298,7 @@ fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Relati
         tracked: value.getattr("tracked")?.extract()?,
         ranked: value.getattr("ranked")?.extract()?,
         sourced: value.getattr("sourced")?.extract()?,
+        metered: value.getattr("metered")?.extract()?,
         plain: value.getattr("plain")?.extract()?,
         merges,
         indexes: value.getattr("indexes")?.extract()?,
@@ -423,6 +424,7 @@ pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> 
         outputs: value.getattr("outputs")?.extract()?,
         arrivals: value.getattr("arrivals")?.extract()?,
         contents: value.getattr("contents")?.extract()?,
+        budget: value.getattr("budget")?.extract()?,
         last_time: value.getattr("last_time")?.extract()?,
     })
 }

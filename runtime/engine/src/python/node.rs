@@ -426,7 +426,7 @@ impl Node {
     }
 
     /// Insert the rows of a file of ints, one row per line. Return how many there are.
-    fn insert_file(&mut self, collection: &str, path: &str, separator: &str) -> PyResult<usize> {
+    fn insert_file(&mut self, collection: &str, path: &str, separator: char) -> PyResult<usize> {
         let place =
             self.arrival(collection).ok_or_else(|| PyKeyError::new_err(collection.to_string()))?;
         let text = std::fs::read_to_string(path)?;
@@ -435,9 +435,9 @@ impl Node {
         let mut count = 0;
         for line in text.lines() {
             let before = words.len();
-            for field in line.split(separator) {
+            for field in line.split([separator]) {
                 let int: i64 = field
-                    .trim()
+                    .trim_ascii()
                     .parse()
                     .map_err(|_| PyValueError::new_err(format!("{path}: {line:?} is not ints")))?;
                 words.push(self.engine.interner.int(int));

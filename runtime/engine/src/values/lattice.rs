@@ -79,6 +79,10 @@ pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
         Type::Bool => word == TRUE || word == FALSE,
         Type::Float => matches!(interner.value(word), Value::Float(_)),
         Type::Scalar(code) => scalar::is_small(word, *code),
+        Type::Lattice(lattice) => {
+            word & TAG == INT
+                && matches!(**lattice, Lattice::Max(Type::Int) | Lattice::Min(Type::Int))
+        }
         _ => false,
     }
 }
@@ -93,6 +97,11 @@ fn fits_as_it_is(interner: &Interner, word: Word, type_: &Type) -> bool {
                 && items.iter().zip(types).all(|(&item, type_)| fits(item, type_))
         }
         (Type::List(inner), Value::Tuple(items)) => items.iter().all(|&item| fits(item, inner)),
+        (Type::Lattice(lattice), value) => match (&**lattice, value) {
+            (Lattice::Max(inner) | Lattice::Min(inner), _) => fits(word, inner),
+            (Lattice::Set(inner), Value::Set(items)) => items.iter().all(|&item| fits(item, inner)),
+            _ => false,
+        },
         _ => false,
     }
 }

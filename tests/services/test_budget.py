@@ -1,0 +1,82 @@
+"""A call that derives too much fails alone, at the same size with each evaluator and each limit."""
+
+import pytest
+
+from bloomish import Service, SetUnion, compile, count, each, operation, table, variables
+from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.ir import limits
+from bloomish.programs.log.interface import OFFERS, RUNS
+from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.membership import membership_inputs
+
+x, xs, y, ys = variables("x xs y ys")
+
+
+class Squares(Service):
+    cells = table(x=int, y=int)
+    fill = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True)
+    measure = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True).returns(area=int)
+
+    cells(x, y) <+ fill(xs, ys) & each(x, xs) & each(y, ys)  # fmt: skip
+    measure.answer(count()) <= measure(xs, ys) & each(x, xs) & each(y, ys)
+
+
+@pytest.fixture(scope="module")
+def squares():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits, "TICK_VALUES", 9_000)  # a budget of 3,000 values
+        return compile_service(compile(Squares), frozenset(), "replica")
+
+
+class Alone:
+    """The only replica of a service."""
+
+    def __init__(self, compiled, which):
+        self.node = make_evaluator(
+            compiled.program, compiled.externals, node="a", rosters={"replica": ["a"]}, which=which
+        )
+        self.core = Core(compiled.program, self.node, ["a"], "1", has_disk=False, send_early=print)
+        self.calls = 0
+        for name in (RUNS, OFFERS):
+            self.node.insert(*membership_inputs(compiled.program, name), [("one",)])
+        for beat in range(3):
+            self.node.insert("serving.order.log.detector.beat", [(beat,)])
+            self.run()
+
+    def run(self):
+        replies = []
+        while True:
+            ready = self.core.tick(1.0, bool)
+            replies += [row for t in ready.done.shown for row in t.events.get("serving.reply", ())]
+            frames = self.core.frames(ready)
+            for _, frame in frames:
+                self.node.receive(frame)
+            if not (ready.again or frames):
+                return replies
+
+    def call(self, name, width, height):
+        self.calls += 1
+        id_, sides = str(self.calls), (frozenset(range(width)), frozenset(range(height)))
+        self.node.insert(name, [(id_, ("", 0, ()), (id_, False, False), *sides)])
+        ((_, (outcome, reason, _), _),) = self.run()
+        assert outcome == "ok" or "the call derives too much: the limit is 3,000 values" in reason
+        return outcome
+
+
+@pytest.mark.parametrize(
+    ("which", "limit"), [("engine", 9_000), ("engine", 10**6), ("reference", 10**6)]
+)
+def test_a_call_beyond_the_budget_fails_and_the_replica_goes_on(squares, which, limit, monkeypatch):
+    if which == "engine" and not engine_built():
+        pytest.skip("the engine was not built here")
+    monkeypatch.setenv(limits.TICK_VARIABLE, str(limit))
+    replica = Alone(squares, which)
+    assert replica.call("fill", 100, 100) == replica.call("measure", 100, 100) == "failed"
+    assert [replica.call("measure", 1, height) for height in (1001, 1000)] == ["failed", "ok"]
+    # The call itself has three values, and so has each of its cells.
+    assert replica.call("fill", 1, 1000) == "failed"
+    assert not replica.node.contents("cells")
+    assert replica.call("fill", 1, 999) == "ok"
+    assert replica.node.count("cells") == 999
+    assert replica.call("fill", 1, 1500) == "ok", "the rows of the tables raise the budget"
