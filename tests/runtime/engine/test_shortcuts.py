@@ -9,7 +9,19 @@ from collections.abc import Iterable, Sequence
 import pytest
 
 from bloomish import (
-    Any, Key, Max, Program, _, count, field, input, notin, output, scratch, table, variables,
+    Any,
+    Key,
+    Max,
+    Program,
+    _,
+    count,
+    field,
+    input,
+    notin,
+    output,
+    scratch,
+    table,
+    variables,
 )
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluator import Arrival, TickFailed
@@ -150,7 +162,7 @@ def test_an_output_shares_the_rows_of_its_table() -> None:
     draw, hows = random.Random(0), ["replace", "drop", "now", "then"]
 
     def tick() -> list[Arrival]:
-        return [("put", (how, draw.randrange(3), draw.randrange(3))) for how in draw.sample(hows, 2)]
+        return [("put", (how, *draw.choices(range(3), k=2))) for how in draw.sample(hows, 2)]
 
     agree(Mirrored, (tick() for _ in range(200)))
     node: Any = make_evaluator(compile(Mirrored).program, which="engine")
