@@ -97,7 +97,6 @@ class Shared(Program):
     forget = channel(to=Address, key=Any, grave=Any, durable=True)
     answers = table(key=Any, grave=Any, node=Address, view=Any)
     leads = scratch(view=Any)
-    held_back = scratch(key=Any)
     awaited = scratch(key=Any, grave=Any)
     forgotten = scratch(key=Any)
 
@@ -109,9 +108,8 @@ class Shared(Program):
     bury(key, grave) <= store(_, _, key, _, grave) & notin(forgotten(key))
     horizon(stamp) <= store(_, _, _, stamp, _)
     missed(node, stamp) <= store(_, _, _, stamp, _) & known(node) & notin(replicas(node))
-    held_back(key) <= outside(key, node) & notin(replicas(node))
     stored(field(view, 0, Address), here, view, key, grave) <~ (
-        store(_, view, key, _, grave) & members(view) & notin(held_back(key))
+        store(_, view, key, _, grave) & members(view) & notin(outside(key, _))
     )
     answers(key, grave, node, view) <= stored(_, node, view, key, grave)
     answers(key, grave, node, view) <- answers(key, grave, node, view) & notin(leads(view))
@@ -165,7 +163,6 @@ class Shared(Program):
     echoed(stamp) <= told(_, stamp, here, _)
     unshared(key, stamp) <+ written(key, stamp) & others(_)
     unshared(key, stamp) <- told(key, limit, _, _) & unshared(key, stamp) & (stamp <= limit)
-    unshared(key, stamp) <- forgotten(key) & unshared(key, stamp)
     asking(node, key, since) <= (
         doubts(key, since, _, _, _, _) & others(node) & notin(denials(key, since, node, _))
     )
