@@ -124,7 +124,7 @@ async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again
             await first.insert("write", [("me", number, "key", number)])
             await written.take(1)
         assert first._node is not None and first._node._store is not None
-        assert first._node._store.uncommitted
+        assert first._node.core._writes  # the store gets them at the next commit
         (log,) = (await first.status())["logs"]
         assert log["version"] == log["newest"] != ""  # the runtime has told the log
 
