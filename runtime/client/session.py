@@ -13,8 +13,8 @@ nothing are sent again in any case.
 Another replica has no notes either.  A cluster that was restored from a backup ends the session,
 because it has lost what the client has seen.  A process that is a fork begins a session of its own.
 
-The questions of one turn of the event loop are a *batch*: they are numbered, packed and sent
-together.  In all other respects, each of them is a request of its own.
+The questions of one turn of the event loop are a *batch*: they are packed and sent together.
+In all other respects, each of them is a request of its own.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from math import inf
 from secrets import token_hex
-from time import monotonic
 from typing import Any
 
 from bloomish.runtime.client.connection import NodeConnection, Receiver
@@ -55,8 +54,19 @@ Dial = Callable[[Receiver], Awaitable[NodeConnection]]
 """Opens a connection.  Returns it when the node has welcomed it, or raises NodeUnavailable."""
 
 
+class _Process:
+    """Knows its id without a system call for each question."""
+
+    id = os.getpid()
+
+
+os.register_at_fork(after_in_child=lambda: setattr(_Process, "id", os.getpid()))
+
+
 @dataclass(slots=True)
-class _Request:
+class Request:
+    """What a client has asked for, until it has the answer."""
+
     verb: str
     arguments: Sequence[object]
     answer: asyncio.Future[Any]
@@ -64,9 +74,8 @@ class _Request:
     """Whether it does no harm if the request takes effect twice."""
     read_only: bool = False
     """Whether it changes nothing."""
-    timeout: float | None = None
-    number: int = 0
     sent: bool = False
+    number: int = 0
     deadline: float = inf
     """When the caller stops waiting."""
 
@@ -89,8 +98,8 @@ class Session:
         self._last_number = 0
         self._identity: str | None = None
         self._closed = False
-        self.time = monotonic
-        """The clock of the event loop."""
+        self.welcomes = 0
+        """How many connections there have been.  Each may lead to another program."""
         self._begin()
 
     def _begin(self) -> None:
@@ -105,9 +114,11 @@ class Session:
         """Whether requests can be sent now."""
         self._takes_batches = False
         """Whether the node understands `ask_all`."""
-        self._batch: list[_Request] = []
-        """The questions that have no number yet."""
-        self._requests: dict[int, _Request] = {}
+        self._batch: list[Sequence[object]] = []
+        """The arguments of the questions with the last numbers, which have not been packed yet."""
+        self._is_alone = False
+        """Whether the last question had no others beside it."""
+        self._requests: dict[int, Request] = {}
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
@@ -147,7 +158,7 @@ class Session:
         """Use a new connection.  It may have failed already."""
         self._connection, self._problem, self._reconnecting = connection, "", None
         self._loop = asyncio.get_running_loop()
-        self.time = self._loop.time
+        self.welcomes += 1
         self._welcomed(connection.welcome.result())
         self._takes_batches = connection.welcome.result().get("batches", False)
         connection.gathers = True
@@ -185,7 +196,7 @@ class Session:
             self._nodes.append(node)
         self._requests.pop(self._greeting, None)
         self._greeting = number = self._next_number()
-        self._requests[number] = _Request("resume", [self.name, self._answers], answer, True)
+        self._requests[number] = Request("resume", [self.name, self._answers], answer, True)
         _send(connection, number, self._requests[number])
         return answer
 
@@ -194,6 +205,7 @@ class Session:
         if connection is not self._connection:
             return
         self._ready = False
+        self._send_batch()  # only what can be packed is sent again
         if self._closed:
             return
         for number, watch in tuple(self._watches.items()):
@@ -269,82 +281,82 @@ class Session:
         return self._request(self._next_number(), verb, arguments)
 
     def _request(self, number: int, verb: str, arguments: Sequence[object]) -> asyncio.Future[Any]:
-        request = _Request(verb, arguments, asyncio.Future(loop=self._loop), False)
-        if self._problem:
-            _fail(request, self._problem)
-        else:
-            self._submit(number, (request,), _packed(number, request))
+        request = Request(verb, arguments, asyncio.Future(loop=self._loop), False)
+        self._submit(number, request)
         return request.answer
 
-    def _submit(self, first: int, requests: Sequence[_Request], body: bytes) -> None:
-        """Wait for the answers to the requests of one message, and send that if possible."""
-        connection = self._connection if self._ready else None
-        known, sent = self._requests, connection is not None
-        for number, request in enumerate(requests, first):
-            request.number, request.sent, known[number] = number, sent, request
-        if connection is not None:
-            connection.send(body)
-
-    def _send_batch(self) -> None:
-        """Give numbers to the questions that wait, and send them."""
-        if not self._batch:
+    def _submit(self, number: int, request: Request) -> None:
+        """Send a request on its own, now or when there is a connection."""
+        if self._problem:
+            _fail(request, self._problem)
             return
-        batch, self._batch = [one for one in self._batch if not one.answer.done()], []
-        if self._problem or not batch:
-            for request in batch:
-                _fail(request, self._problem)
-            return
-        now, deadline = self.time(), inf
-        for request in batch:
-            if request.timeout is not None:
-                request.deadline = now + request.timeout
-                if request.deadline < deadline:
-                    deadline = request.deadline
-        if deadline < self._deadline:
-            self._set_timer(deadline)
-        first = self._last_number + 1
-        self._last_number += len(batch)
-        if len(batch) > 1 and self._takes_batches and (body := _packed_together(first, batch)):
-            self._submit(first, batch, body)
-        else:
-            for number, request in enumerate(batch, first):
-                try:
-                    self._submit(number, (request,), _packed(number, request))
-                except RequestFailed as fault:
-                    request.answer.set_exception(fault)
-        if self._connection is not None:
-            self._connection.flush()
+        body = _packed(number, request)
+        self._requests[number] = request
+        if self._ready and self._connection is not None:
+            request.sent = True
+            self._connection.send(body)
 
-    async def ask(
+    def question(
         self,
         collection: str,
         row: Sequence[object],
         timeout: float | None,
         repeatable: bool,
         read_only: bool,
-    ) -> tuple[str, Row]:
-        """Insert a question, and return the output that answers it, with the row."""
-        if self._process != os.getpid():
+    ) -> Request:
+        """Ask a question.  Unless its `answer` comes, the caller must await its `outcome`."""
+        if self._process != _Process.id:
             self._after_fork()
-        answer: asyncio.Future[Any] = asyncio.Future(loop=self._loop)
-        if timeout is not None:
-            timeout += 0.0  # what is no number fails here, and not the whole batch
-        request = _Request(
-            "ask", (collection, row, False), answer, repeatable or read_only, read_only, timeout
+        loop = self._loop or asyncio.get_running_loop()
+        deadline = inf if timeout is None else loop.time() + timeout
+        arguments, batched = (collection, row, False), self._ready and self._takes_batches
+        number = self._last_number = self._last_number + 1
+        answer: asyncio.Future[Any] = asyncio.Future(loop=loop)
+        request = Request(
+            "ask", arguments, answer, repeatable or read_only, read_only, batched, number, deadline
         )
-        batch = self._batch
-        if not batch:
-            answer.get_loop().call_soon(self._send_batch)
-        batch.append(request)
-        if len(batch) >= (BATCH_OF_READS if read_only else BATCH):
-            self._send_batch()
+        if batched:
+            batch, is_alone = self._batch, self._is_alone and not self._requests
+            self._requests[number] = request
+            batch.append(arguments)
+            if is_alone or len(batch) >= (BATCH_OF_READS if read_only else BATCH):
+                self._send_batch()  # a single caller does not wait for others
+            elif len(batch) == 1:
+                loop.call_soon(self._send_batch)
+        else:
+            self._submit(number, request)
+        if deadline < self._deadline:
+            self._set_timer(deadline)
+        return request
+
+    def _send_batch(self) -> None:
+        """Send the questions that wait."""
+        batch, connection = self._batch, self._connection
+        if not batch or connection is None:
+            return
+        self._batch, first = [], self._last_number + 1 - len(batch)
+        self._is_alone = len(self._requests) == 1
+        if len(batch) > 1 and (body := _packed_together(first, batch)):
+            connection.send_all((body,))
+            return
+        bodies = []
+        for number in range(first, first + len(batch)):
+            try:
+                bodies.append(_packed(number, self._requests[number]))
+            except RequestFailed as fault:
+                if not (answer := self._requests.pop(number).answer).done():
+                    answer.set_exception(fault)
+        connection.send_all(bodies)
+
+    async def outcome(self, request: Request, timeout: float | None) -> tuple[str, Row]:
+        """Return the output that answers a question, with the row."""
         try:
-            return await answer  # type: ignore[no-any-return]
+            return await request.answer  # type: ignore[no-any-return]
         except TimeoutError:
-            assert timeout is not None
             if request.sent:
                 self.request("give_up", request.number)
-            reason = f"{collection}: no answer within {timeout:g} s"
+            assert timeout is not None
+            reason = f"{request.arguments[0]}: no answer within {timeout:g} s"
             if cause := await self._why_no_answer(timeout * WHY):
                 reason += f", because {cause}"
             reason += "\n  help: `bloomish status --cluster FILE` shows what is wrong"
@@ -352,9 +364,24 @@ class Session:
             fault.cause = cause
             raise fault from None
         except asyncio.CancelledError:
-            if answer.cancelled() and request.sent:
-                self.request("give_up", request.number)
+            self.cancelled(request)
             raise
+
+    def cancelled(self, request: Request) -> None:
+        """Tell the node that nobody waits for the answer to a question any more."""
+        if request.answer.cancelled() and request.sent:
+            self.request("give_up", request.number)
+
+    def ask(
+        self,
+        collection: str,
+        row: Sequence[object],
+        timeout: float | None,
+        repeatable: bool,
+        read_only: bool,
+    ) -> Awaitable[tuple[str, Row]]:
+        """Ask a question, and wait for its `outcome`."""
+        return self.outcome(self.question(collection, row, timeout, repeatable, read_only), timeout)
 
     def _set_timer(self, deadline: float) -> None:
         if self._timer is not None:
@@ -475,6 +502,7 @@ class Session:
 
     def _end(self, reason: str) -> None:
         """Fail everything, now and later."""
+        self._send_batch()
         self._closed, self._ready, self._problem = True, False, reason
         if self._watching is not None:
             self._watching.cancel()
@@ -493,7 +521,6 @@ class Session:
         if self._reconnecting is not None:
             self._reconnecting.cancel()
         if not self._closed:
-            self._send_batch()
             self._end("the connection to the node is closed")
         if self._connection is not None:
             self._connection.close()
@@ -506,16 +533,16 @@ class Session:
         return self._connection.reason
 
 
-def _watching(watch: Watch[Any]) -> _Request:
-    return _Request("watch", (watch.collection,), watch.begun, True)
+def _watching(watch: Watch[Any]) -> Request:
+    return Request("watch", (watch.collection,), watch.begun, True)
 
 
-def _send(connection: NodeConnection, number: int, request: _Request) -> None:
+def _send(connection: NodeConnection, number: int, request: Request) -> None:
     request.sent = True
     connection.send(_packed(number, request))
 
 
-def _packed(number: int, request: _Request) -> bytes:
+def _packed(number: int, request: Request) -> bytes:
     """Return the message of a request.  Raise RequestFailed if no node would take it."""
     try:
         body = pack((_REQUEST, number, request.verb, request.arguments))
@@ -530,10 +557,10 @@ def _packed(number: int, request: _Request) -> bytes:
     return body
 
 
-def _packed_together(first: int, questions: Sequence[_Request]) -> bytes:
+def _packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
     """Return the message of a batch; nothing if its questions must be judged one by one."""
     try:
-        body = pack((_REQUEST, first, "ask_all", [one.arguments for one in questions]))
+        body = pack((_REQUEST, first, "ask_all", questions))
     except (TypeError, ValueError, OverflowError, RecursionError):
         return b""
     return body if len(body) <= QUESTION_MAXIMUM else b""
@@ -548,14 +575,14 @@ def unsendable(fault: Exception) -> RequestFailed:
     )
 
 
-def _fail(request: _Request, reason: str) -> None:
+def _fail(request: Request, reason: str) -> None:
     """Fail a request, unless it has an answer."""
     if not request.answer.done():
         request.answer.set_exception(_unavailable(request, reason))
         request.answer.exception()  # or asyncio complains if nobody waits for it
 
 
-def _unavailable(request: _Request, reason: str) -> NodeUnavailable:
+def _unavailable(request: Request, reason: str) -> NodeUnavailable:
     """Return an error that says whether the outcome of a request is known."""
     if request.outcome_unknown and not request.read_only:
         why, *help = reason.split("\n", 1)

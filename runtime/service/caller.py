@@ -8,21 +8,25 @@ from os import urandom
 from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
+from bloomish.programs.serving.records import OK
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.session import Dial, Session
+from bloomish.runtime.client.session import Dial, Request, Session
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
-from bloomish.runtime.service.wire import DECIDE, Attempts, Signature, callable_inputs
+from bloomish.runtime.service.wire import DECIDE, Attempts, Signature, callable_inputs, token_of
 
 if TYPE_CHECKING:
     from bloomish.runtime.service.groups import GroupSessions
 
+USUAL = 10.0
+"""The time-out of a call that names none."""
 LONGEST = 60.0
 """No call is retried for longer.  The service remembers a made-up key for twice that time."""
 PAUSE = 0.1
 """Seconds between two attempts, and between two runs of a watched query."""
+_new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 
 
 class Caller:
@@ -44,15 +48,15 @@ class Caller:
             from bloomish.runtime.service import groups  # most clients never need it
 
             self._groups = groups.GroupSessions(session, dial)
-        self._known: Mapping[str, CollectionInfo] = {}
+        self._welcomes = 0
+        """The signatures are those of the session's connection with this number."""
         self._signatures: dict[str, Signature] = {}
         self.token = NEW
         """What this connection has done and seen."""
 
     def _signature(self, name: str) -> Signature:
-        collections = self._collections()
-        if collections is not self._known:
-            self._known = collections
+        if self._welcomes != self._session.welcomes:
+            self._welcomes, collections = self._session.welcomes, self._collections()
             self._signatures = {n: Signature(n, collections) for n in callable_inputs(collections)}
         if name not in self._signatures:
             raise RequestFailed(
@@ -65,46 +69,86 @@ class Caller:
         self, name: str, values: Sequence[object], named: dict[str, Any], timeout: float | None
     ) -> Ok[Any]:
         """Call an operation or a query.  `named` has arguments, and the options of the call."""
-        signature = self._signature(name)
-        key, latest, own, token = None, False, True, self.token
-        if named:
-            key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
-            if "session" in named:
-                own, token = False, Token.read(named.pop("session"))
+        signature = self._signatures.get(name)
+        if signature is None or self._session.welcomes != self._welcomes:
+            signature = self._signature(name)
+        if named or timeout != USUAL or self._groups is not None:
+            return await self._ask_with(signature, values, named, timeout)
+        # Most calls have no options, and succeed at once.  For them, each step counts.
+        session, token, is_query = self._session, self.token, signature.is_query
         arguments = signature.arguments(values, named)
-        if key is not None or latest is not False or timeout != 10.0:
-            _check_options(signature, key, latest, timeout)
+        id_ = "" if is_query else urandom(16).hex()
+        row = ("", token.parts, not is_query and (id_, False, False), *arguments)
+        first = session.question(name, row, timeout, False, is_query)
+        try:
+            _, (_, (outcome, _, rows), parts) = await first.answer
+        except asyncio.CancelledError:
+            session.cancelled(first)
+            raise
+        except (TimeoutError, RequestFailed):
+            outcome = None
+        if outcome != OK:
+            return await self._finish(
+                Attempts(signature, arguments, token, id_), USUAL, True, first
+            )
+        if parts != token.parts:
+            token = token_of(parts) | token
+        if token is not self.token:
+            self.token |= token
+        return _new(Ok, (id_, signature.rows(rows), token))
+
+    async def _ask_with(
+        self,
+        signature: Signature,
+        values: Sequence[object],
+        named: dict[str, Any],
+        timeout: float | None,
+    ) -> Ok[Any]:
+        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
+        own = "session" not in named
+        token = self.token if own else Token.read(named.pop("session"))
+        arguments = signature.arguments(values, named)
+        _check_options(signature, key, latest, timeout)
         if signature.is_query:
             id_ = ""
         else:
             id_ = urandom(16).hex() if key is None else signature.id_of(key, arguments)
         attempts = Attempts(signature, arguments, token, id_, key is not None, latest)
+        return await self._finish(attempts, timeout or LONGEST, own)
+
+    async def _finish(
+        self, attempts: Attempts, timeout: float, own: bool, first: Request | None = None
+    ) -> Ok[Any]:
+        """Retry a call, and keep the token of its answer.  It may have begun with our `own`."""
         try:
-            answer = await self.retry(attempts, timeout or LONGEST)
+            answer = await self.retry(attempts, timeout, first)
         except (Refused, Failed) as answered:
             self.token |= answered.token
             raise
         except SessionLost as lost:
             if own:
-                gone = token.needs.keys() - lost.token.needs.keys()
+                gone = attempts.token.needs.keys() - lost.token.needs.keys()
                 self.token = self.token.without(gone) if lost.token.position else NEW
             raise
-        if answer.token is not self.token:
-            self.token |= answer.token
+        self.token |= answer.token
         return answer
 
-    async def retry(self, attempts: Attempts, timeout: float) -> Ok[Any]:
-        """Make attempts until one has an answer, or the time is over."""
+    async def retry(
+        self, attempts: Attempts, timeout: float, first: Request | None = None
+    ) -> Ok[Any]:
+        """Make attempts until one has an answer, or the time is over.  The `first` may be made."""
         name, read_only = attempts.signature.name, attempts.signature.is_query
-        time = self._session.time
-        end, left = time() + timeout, timeout
+        time = asyncio.get_running_loop().time
+        end, left = first.deadline if first else time() + timeout, timeout
         while True:
             session = self._session
             if self._groups is not None:
                 session = await self._groups.of(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
+            request = first or session.question(name, attempts.row(), left, False, read_only)
+            first = None
             try:
-                _, reply = await session.ask(name, attempts.row(), left, False, read_only)
+                _, reply = await session.outcome(request, left)
             except NodeUnavailable as fault:
                 if isinstance(fault, OutcomeUnknown):
                     attempts.no_reply()

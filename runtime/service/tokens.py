@@ -24,7 +24,8 @@ class Token(str):
     """The session has seen the log before this position."""
     needs: Mapping[str, int]
     """For each replica and disk, its last free call that the session has seen outside the log."""
-    _sendable: tuple[str, int, tuple[tuple[str, int], ...]]
+    parts: tuple[str, int, tuple[tuple[str, int], ...]]
+    """The token as rules read it."""
 
     @classmethod
     def of(cls, cluster: str, position: int, needs: Iterable[tuple[str, int]]) -> Token:
@@ -36,7 +37,7 @@ class Token(str):
             )
         )
         token.cluster, token.position, token.needs = cluster, position, dict(pairs)
-        token._sendable = (cluster, position, tuple(pairs))
+        token.parts = (cluster, position, tuple(pairs))
         return token
 
     @classmethod
@@ -74,10 +75,6 @@ class Token(str):
         lost = set(senders)
         kept = (need for need in self.needs.items() if need[0] not in lost)
         return Token.of(self.cluster, self.position, kept)
-
-    def sendable(self) -> tuple[str, int, tuple[tuple[str, int], ...]]:
-        """Return the token as rules read it."""
-        return self._sendable
 
 
 NEW = Token.of("", 0, ())

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import blake2b
+from operator import itemgetter
 from typing import Any
 
 from bloomish import ir
@@ -20,13 +21,14 @@ from bloomish.runtime.service.tokens import NEW, Token
 
 DECIDE = f"{SERVING}.decide"
 _SIMPLE = frozenset({str, int, float, bool, bytes})
-_new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
+_ROW = itemgetter(1)
 OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
 
 
 @lru_cache(16)  # the replies of one tick have the same token
-def _token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
+def token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
+    """Return the token in a reply."""
     return Token.of(*parts)
 
 
@@ -41,7 +43,8 @@ class Signature:
         self._names = self._input.names[OWN_COLUMNS:]
         self._forms = [Values().conform(one.type) for one in self.parameters]
         self._returns = collections.get(f"{SERVING}.returns.{name}")
-        self._row = self._returns.forms[0] if self._returns and self._returns.forms else None
+        forms = self._returns.forms if self._returns else ()
+        self._row: Callable[[Any], Any] = forms[0] if forms else tuple
 
     @property
     def returns(self) -> dict[str, ir.Type]:
@@ -78,10 +81,7 @@ class Signature:
 
     def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
         """Return the rows of an answer as named tuples."""
-        if self._returns is None or not ranked:
-            return []
-        named = self._row or tuple
-        return [named(row) for _, row in ranked]
+        return [*map(self._row, map(_ROW, ranked))] if self._returns else []
 
 
 def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
@@ -119,7 +119,7 @@ class Attempts:
         given: bool = False,
         latest: bool = False,
     ) -> None:
-        self.signature, self.arguments, self._token = signature, arguments, token
+        self.signature, self.arguments, self.token = signature, arguments, token
         self.id, self._given, self._latest = id, given, latest
         self.unanswered = False
         """Whether an earlier attempt may have taken effect, or may still do so."""
@@ -128,9 +128,9 @@ class Attempts:
 
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""
-        is_query = self.signature.is_query
-        option = self._latest if is_query else (self.id, self._given, self.unanswered)
-        return [request, self._token.sendable(), option, *self.arguments]
+        attempt = (self.id, self._given, self.unanswered)
+        option = self._latest if self.signature.is_query else attempt
+        return [request, self.token.parts, option, *self.arguments]
 
     def no_reply(self) -> None:
         """Note that an attempt was sent, and has no reply."""
@@ -142,18 +142,15 @@ class Attempts:
         Raise what the caller of the service is to see.
         """
         _, (outcome, reason, rows), parts = reply
-        token = self._token
-        if outcome == records.OK:
-            if parts != token.sendable():
-                token = _token_of(parts) | token
-            return _new(Ok, (self.id, self.signature.rows(rows), token))
         name = self.signature.name
         if outcome in (records.RETRY, records.UNKNOWN):
             self.problem = reason
             if outcome == records.UNKNOWN:
                 self.no_reply()
             return None
-        token = _token_of(parts) | token
+        token = token_of(parts) | self.token
+        if outcome == records.OK:
+            return Ok(self.id, self.signature.rows(rows), token)
         if outcome == records.REFUSED:
             raise Refused(reason, rows, token)
         if outcome == records.FULL:
@@ -171,7 +168,7 @@ class Attempts:
         if outcome == records.FAILED:
             raise Failed(reason, token)
         if outcome == records.LOST:
-            left = self._token.without(sender for sender, _ in rows) if rows else NEW
+            left = self.token.without(sender for sender, _ in rows) if rows else NEW
             raise SessionLost(
                 f"{name}: {reason}\n  help: go on with the `token` of this error, or a new session",
                 left,

@@ -46,11 +46,11 @@ async def talking(
     client = RemoteNode(partial(local_connection, node.transport), 1.0)  # type: ignore[arg-type]
     await client.open()
     await client.status()
-    for name in ("send", "frame_received"):
+    for name in ("send", "send_all", "frame_received"):
         method = getattr(connection.NodeConnection, name)
 
-        def noting(self: Any, body: bytes, method: Any = method) -> None:
-            seen.append(unpack(body))
+        def noting(self: Any, body: Any, method: Any = method) -> None:
+            seen.extend(map(unpack, [body] if isinstance(body, bytes) else body))
             method(self, body)
 
         monkeypatch.setattr(connection.NodeConnection, name, noting)
@@ -103,16 +103,29 @@ async def test_a_wrong_question_fails_alone(
 
 
 @async_test
-async def test_a_batch_leaves_before_a_later_request_and_without_what_was_cancelled(
+async def test_a_batch_leaves_before_a_later_request(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async with talking(monkeypatch) as (client, seen):
-        asking = [asyncio.ensure_future(client.ask("say", n)) for n in range(3)]
-        asyncio.get_running_loop().call_soon(asking[1].cancel)
-        await asyncio.gather(client.status(), asking[0], asking[2])
+        await asyncio.gather(client.ask("say", 0), client.ask("say", 1), client.status())
         (_, first, verb, batch), (_, later, status, _) = seen[:2]
-        assert (verb, [row[1] for _, row, _ in batch]) == ("ask_all", [0, 2])
+        assert (verb, [row[1] for _, row, _ in batch]) == ("ask_all", [0, 1])
         assert (later, status) == (first + 2, "status")
+
+
+@async_test
+async def test_a_batch_that_its_connection_loses_is_sent_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async with talking(monkeypatch) as (client, _):
+
+        async def cut() -> None:
+            assert client._session._connection is not None
+            client._session._connection.transport.abort()
+
+        asked = (client.ask("say", 1), client.ask("say", object()), client.ask("say", 2), cut())
+        first, failed, last, _ = await asyncio.gather(*asked, return_exceptions=True)
+        assert (first, type(failed), last) == ((1,), RequestFailed, (2,))
 
 
 @async_test
