@@ -157,8 +157,7 @@ class Snapshots:
     def __init__(self, evaluator: Evaluator, stream: str) -> None:
         self._evaluator = evaluator
         self._name, self._made = stream, 0
-        program = getattr(evaluator, "program", None)
-        names = [one.name for one in program.collections] if program else []
+        names = [one.name for one in evaluator.program.collections]
         self._sources = {
             log: [name for name in names if name.startswith(log + SOURCE)]
             for log in (name.removesuffix(COPIED) for name in names if name.endswith(COPIED))
@@ -167,17 +166,17 @@ class Snapshots:
 
     def serve(self) -> bool:
         """Do what the last tick asks for.  Return whether that has brought rows for another."""
-        contents, inserted = self._evaluator.contents, False
+        count, inserted = self._evaluator.count, False
         for log in self._sources:
-            if contents(log + COPYING):
-                if not contents(log + COPIED) and not contents(log + BUSY):
+            if count(log + COPYING):
+                if not count(log + COPIED) and not count(log + BUSY):
                     self._copy(log)
                     inserted = True
             elif log in self._copies:
-                if not contents(log + GIVING):
+                if not count(log + GIVING):
                     del self._copies[log]
-                elif not contents(log + SERVED):
-                    for taker, block in contents(log + ASKED):
+                elif not count(log + SERVED):
+                    for taker, block in self._evaluator.contents(log + ASKED):
                         self._send(log, taker, block)
                         inserted = True
                 else:
@@ -187,7 +186,6 @@ class Snapshots:
     def _copy(self, log: str) -> None:
         evaluator, sources = self._evaluator, self._sources[log]
         tables = [name.split(" ", 2)[2] for name in sources]
-        count = getattr(evaluator, "count", lambda name: len(evaluator.contents(name)))
         steps = evaluator.select([Selection(table) for table in tables], maxsize)
         rows = (
             (source, row)
@@ -197,7 +195,7 @@ class Snapshots:
         self._made += 1
         self._copies[log] = _Copy(f"{self._name} {self._made}", rows)
         ((reached,),) = evaluator.contents(log + REACHES)
-        evaluator.insert(log + COPIED, [(reached, sum(map(count, tables)))])
+        evaluator.insert(log + COPIED, [(reached, sum(map(evaluator.count, tables)))])
 
     def _send(self, log: str, taker: object, block: Any) -> None:
         copy, insert = self._copies[log], self._evaluator.insert

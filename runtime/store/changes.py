@@ -98,6 +98,23 @@ def long_values(joined: bytes) -> tuple[dict[int, str | bytes], bytes]:
     return {serial: at.value(view[at.start : at.end]) for serial, at in places.items()}, tables
 
 
+def turned_removals(packed: bytes) -> tuple[bytes, bytes]:
+    """Return changes that only remove what those of one table remove, and changes that add it.
+
+    Both are empty unless some of these rows may have references.
+    """
+    unpacker = msgpack.Unpacker(max_buffer_size=0, read_size=len(packed))
+    unpacker.feed(packed)
+    unpacker.skip()
+    unpacker.read_array_header()
+    start = unpacker.tell()
+    unpacker.skip()
+    head, rows = packed[:start], packed[start : unpacker.tell()]
+    if bytes((0xC7, _REFERENCE.size, REFERENCE)) not in rows:
+        return b"", b""
+    return head + rows + _pack(()), head + _pack(()) + rows
+
+
 @lru_cache(1024)
 def _packed_name(name: str) -> bytes:
     return _pack(name)

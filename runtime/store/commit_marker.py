@@ -19,9 +19,9 @@ from __future__ import annotations
 import os
 import struct
 import time
-from dataclasses import dataclass
 from hashlib import blake2b
 from pathlib import Path
+from typing import NamedTuple
 
 from bloomish.runtime.store.disk import make_private, sync_folder
 
@@ -38,8 +38,7 @@ class MarkerDamaged(Exception):
     """Both slots of a commit marker are damaged."""
 
 
-@dataclass(frozen=True)
-class CommitId:
+class CommitId(NamedTuple):
     """A commit: its number, and a checksum of everything that the store held after it."""
 
     number: int

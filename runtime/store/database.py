@@ -12,12 +12,14 @@ import logging
 import sqlite3
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent import futures
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json import to_json
@@ -44,6 +46,8 @@ MANY = 10_000
 """How many rows are read at a time."""
 IN_MEMORY = 256 << 20
 """The engine reads a file of up to so many bytes from a copy in memory, which is faster."""
+HEAVY, GLANCE = 16 << 20, 0.001
+"""Another thread commits more bytes than that.  Each step then waits so many seconds for it."""
 NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
@@ -55,6 +59,15 @@ _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NUL
 _SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
 
 
+class Omitted(NamedTuple):
+    """Rows of the last commit that the file lacks, because a journal removes them: `moving.py`."""
+
+    until: int
+    """The journal has removed them by the commit with this number."""
+    rows: bytes
+    """Packed changes that add them."""
+
+
 @dataclass(frozen=True)
 class Content:
     """What the file holds, after all checks."""
@@ -62,6 +75,7 @@ class Content:
     last: CommitId
     state: str
     digests: Mapping[str, int]
+    omitted: Omitted | None
 
 
 class Database:
@@ -88,6 +102,7 @@ class Database:
         self._digests = dict.fromkeys(self.tables, 0)
         self._found: dict[str, tuple[int, Iterator[Row]]] = {}
         """The tables that the engine has read from a copy of the file: their digest and rows."""
+        self._thread = futures.ThreadPoolExecutor(1, "commit")
         self._db: sqlite3.Connection
 
     # -- reading and checking
@@ -134,7 +149,7 @@ class Database:
                 if schemas.get(name) != self._schemas.get(name)
             )
             raise self._error("its columns are not those that were created", ", ".join(wrong))
-        last, digests = self._parse_state(meta)
+        last, digests, omitted = self._parse_state(meta)
         file = _in_memory(db)
         for name, table in self.tables.items():
             if table.sql_name in missing:
@@ -144,7 +159,7 @@ class Database:
             else:
                 for _ in self._selected(db, table, digests[name], False):
                     pass
-        return Content(last, meta["state"], digests)
+        return Content(last, meta["state"], digests, omitted)
 
     def _damaged_tables(self, db: sqlite3.Connection) -> str:
         """Return the tables that SQLite's check finds damaged, or "" for the whole file."""
@@ -152,10 +167,15 @@ class Database:
         damaged = [name for name in names if _sqlite_check(db, f"quick_check({quoted(name)})")]
         return "" if damaged == names else ", ".join(damaged)
 
-    def _parse_state(self, meta: Mapping[str, str]) -> tuple[CommitId, dict[str, int]]:
-        """Return the last commit and the tables' digests.  Check their checksum."""
+    def _parse_state(
+        self, meta: Mapping[str, str]
+    ) -> tuple[CommitId, dict[str, int], Omitted | None]:
+        """Return the last commit, the digests, and what is omitted.  Check their checksum."""
         try:
-            number, checksum, proof, *rest = meta["state"].split(" ")
+            state, _, note = meta["state"].partition(" omits ")
+            number, checksum, proof, *rest = state.split(" ")
+            until, _, rows = note.partition(" ")
+            omitted = Omitted(int(until), bytes.fromhex(rows)) if note else None
             last = CommitId(int(number), bytes.fromhex(checksum))
             if len(rest) == len(self.tables) - len(self._own):
                 rest += ["0"] * len(self._own)
@@ -164,9 +184,9 @@ class Database:
             }
         except (KeyError, ValueError) as fault:
             raise self._error(f"its state is missing or invalid ({fault})", META) from fault
-        if proof != self._proof(last, digests):
+        if proof != self._proof(last, digests, omitted):
             raise self._error("its state does not match its checksum", META)
-        return last, digests
+        return last, digests, omitted
 
     def _regular(
         self, db: sqlite3.Connection, file: bytes, table: StoredTable, digest: int
@@ -180,9 +200,10 @@ class Database:
         found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
         (root,) = found.fetchone()
         error = partial(self._error, table=table.name)
+        pages = table.pages(file, root, _progress("checked", table), error)
         with suppress(ValueError):
-            if table.pages(file, root, _progress("checked", table), error).digest() == digest:
-                return table.pages(file, root, _progress("loaded", table), error)
+            if pages.digest(_progress("loaded", table)) == digest:
+                return pages
         return None
 
     def _selected(
@@ -216,7 +237,9 @@ class Database:
 
     def connect(self) -> None:
         """Open the file."""
-        self._db = sqlite3.connect(self.path, timeout=1.0, isolation_level=None)
+        self._db = sqlite3.connect(
+            self.path, timeout=1.0, isolation_level=None, check_same_thread=False
+        )
 
     @property
     def connection(self) -> sqlite3.Connection:
@@ -253,7 +276,9 @@ class Database:
         # The read-only connection left this file.  It is not needed with an exclusive lock.
         self.path.with_name(self.path.name + "-shm").unlink(missing_ok=True)
 
-    def write(self, changes: NetChanges, last: CommitId) -> Iterator[None]:
+    def write(
+        self, changes: NetChanges, last: CommitId, omitted: Omitted | None = None
+    ) -> Iterator[None]:
         """Write the changes up to this commit, a few at a time.  Until the end, they do not count.
 
         If this fails, the file stays as it was, and nothing more can be written to it.
@@ -264,11 +289,30 @@ class Database:
                 change = self._write_rows(self.tables[name], removed, added)
                 self._digests[name] = (self._digests[name] + change) % DIGESTS
                 yield
-            self._db.execute(_SET_META, ("state", self._state(last)))
-            self._db.execute("COMMIT")
+            self._db.execute(_SET_META, ("state", self._state(last, omitted)))
+            yield from self._commit()
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._undo()
             raise fault if isinstance(fault, StoreError) else self._error(fault) from fault
+
+    def _commit(self) -> Iterator[None]:
+        """End the transaction.  Syncing and copying many pages can take seconds."""
+        if self.path.with_name(f"{self.path.name}-wal").stat().st_size <= HEAVY:
+            self._db.execute("COMMIT")
+            return
+        try:
+            committing = self._thread.submit(self._commit_and_cut_log)
+        except RuntimeError:  # the interpreter is about to exit
+            self._commit_and_cut_log()
+            return
+        while not futures.wait([committing], GLANCE).done:
+            yield
+        committing.result()
+
+    def _commit_and_cut_log(self) -> None:
+        self._db.execute("COMMIT")
+        with suppress(sqlite3.Error):  # the log keeps what does not fit into the file
+            self._db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
     def _undo(self) -> None:
         if self._db.in_transaction:
@@ -297,19 +341,19 @@ class Database:
             self._db.executemany(table.insert, new)
         return change
 
-    def _proof(self, last: CommitId, digests: Mapping[str, int]) -> str:
+    def _proof(self, last: CommitId, digests: Mapping[str, int], omitted: Omitted | None) -> str:
         """Return a checksum of the last commit and all tables' digests.
 
         The sum of the digests is enough, because each digest depends on its table's name.
         """
         text = f"{last.number}\0{last.checksum.hex()}\0{sum(digests.values()) % DIGESTS:x}"
-        return blake2b(text.encode(), digest_size=CHECKSUM_BYTES).hexdigest()
+        return blake2b((text + _note(omitted)).encode(), digest_size=CHECKSUM_BYTES).hexdigest()
 
-    def _state(self, last: CommitId) -> str:
+    def _state(self, last: CommitId, omitted: Omitted | None = None) -> str:
         """Return what is stored with the tables: the last commit, the checksum and the digests."""
         digests = [f"{digest:x}" for digest in self._digests.values()]
-        proof = self._proof(last, self._digests)
-        return " ".join([str(last.number), last.checksum.hex(), proof, *digests])
+        proof = self._proof(last, self._digests, omitted)
+        return " ".join([str(last.number), last.checksum.hex(), proof, *digests]) + _note(omitted)
 
     def rows(self) -> dict[str, Iterator[Row]]:
         """Return the rows of each table.  They are read while they are used."""
@@ -349,7 +393,12 @@ class Database:
     def close(self) -> None:
         """Close the file."""
         self._found = {}
+        self._thread.shutdown()
         self._db.close()
+
+
+def _note(omitted: Omitted | None) -> str:
+    return f" omits {omitted.until} {omitted.rows.hex()}" if omitted else ""
 
 
 def _in_memory(db: sqlite3.Connection) -> bytes:

@@ -78,28 +78,42 @@ class Journal:
         self.room = ROOM
         """How many bytes are left until the next commits should go to another journal."""
 
+    @property
+    def size(self) -> int:
+        """How many bytes its commits have."""
+        return self._end
+
+    @property
+    def is_half_full(self) -> bool:
+        """Whether half of the room is used."""
+        return self.room <= ROOM // 2
+
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `synced`."""
-        parts = [_HEADER.pack(len(content), commit.checksum), content]
+        header = _HEADER.pack(len(content), commit.checksum)
         end = self._end + _HEADER.size + len(content)
-        if end > self._size:
-            self._size = -(-end // STEP) * STEP
-            parts.append(bytes(self._size - end))
-        place = self._end
+        if end <= self._size and len(content) <= STEP:
+            _write(self.file, header + content, self._end)
+            return
+        room = bytes(-end % STEP if end > self._size else 0)
+        self._size, place = max(self._size, end + len(room)), self._end
+        parts = (header, content, room)
         for part in parts if len(content) > STEP else [b"".join(parts)]:  # a copy or more calls
             _write(self.file, part, place)
             place += len(part)
 
-    def synced(self, content: bytes) -> None:
-        """Note that the disk has the commit that was written last."""
+    def synced(self, content: bytes) -> int:
+        """Note that the disk has the commit that was written last.  Return how much it counts."""
         places, tables = split_changes(content)
         first = self._end + _HEADER.size
         for serial, (start, end, is_text) in places.items():
             checksum = crc32(memoryview(content)[start:end])
             self.long[serial] = Place(first + start, first + end, is_text), checksum
         self._end = first + len(content)
-        self.room -= _HEADER.size + len(tables) + (len(content) - len(tables)) // LIGHT
+        weight = len(tables) + (len(content) - len(tables)) // LIGHT
+        self.room -= _HEADER.size + weight
         self.contents.append(tables)
+        return weight
 
     def find(self, serial: int) -> str | bytes:
         """Read a long value.  Raise OSError if it is not the one that was written."""
@@ -127,7 +141,6 @@ class Journal:
 
 def _write(file: int, data: bytes, place: int) -> None:
     """Write all of the data.  A disk that becomes full takes a part of it first."""
-    rest = memoryview(data)
-    while rest:
-        count = os.pwrite(file, rest, place)
-        rest, place = rest[count:], place + count
+    done = os.pwrite(file, data, place) if data else 0
+    while done < len(data):
+        done += os.pwrite(file, memoryview(data)[done:], place + done)

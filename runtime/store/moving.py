@@ -1,51 +1,98 @@
 """Moves the changes in a full journal to SQLite, a little with each commit.
 
 All at once, they would take 0.1 seconds or more, and the node would do nothing else meanwhile.
+
+Long values are expensive for SQLite, and those of a log are deleted within a second or two.  So a
+journal with long values waits a little.  SQLite then *omits* such rows if the next journal has
+removed them already.  It notes which ones, and the changes of the next journal begin with them.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 
+from bloomish.runtime.store.changes import turned_removals
 from bloomish.runtime.store.commit_marker import CommitId
-from bloomish.runtime.store.database import Database
+from bloomish.runtime.store.database import Database, Omitted
 from bloomish.runtime.store.journal import Journal
-from bloomish.runtime.store.net import NetChanges
+from bloomish.runtime.store.net import PART, NetChanges
+
+PATIENCE = 2.0
+"""A journal with long values waits for so many seconds, or until the next one is half full."""
 
 
 class Moving:
-    """The way of one journal's changes to SQLite.  `last` is the last commit in the journal."""
+    """The way of one journal's changes to SQLite.
 
-    def __init__(self, journal: Journal, database: Database, last: CommitId) -> None:
+    `last` is the last commit in the journal.  The commits after it go to the `later` journal.
+    """
+
+    def __init__(
+        self, journal: Journal, database: Database, last: CommitId, later: Journal | None = None
+    ) -> None:
         self._left = 2 * len(journal.contents)
         """How many steps are left, more or less."""
-        self._steps = self._all(journal, database, last)
+        self._journal, self._database, self._last = journal, database, last
+        self._later = later if journal.long else None
+        self._until = time.monotonic() + PATIENCE
+        self._steps = self._all()
 
-    def _all(self, journal: Journal, database: Database, last: CommitId) -> Iterator[None]:
-        changes = NetChanges(database.tables, journal.find)
+    def _all(self) -> Iterator[bool | None]:
+        """Take the steps.  One that yields True has only waited."""
+        journal, later = self._journal, self._later
+        changes = NetChanges(self._database.tables, self._find)
         for content in journal.contents:
             changes.add(content)
-            yield
-        self._left = len(changes)
-        yield from database.write(changes, last)
+            yield None
+        omitted = None
+        if later is not None:
+            while not later.is_half_full and time.monotonic() < self._until:
+                yield True
+            omitted = yield from self._omit(changes, later)
+        self._left = len(changes) + min(len(journal.long), journal.size // PART)
+        yield from self._database.write(changes, self._last, omitted)
         journal.clear()
+        if later is not None and omitted is not None:
+            later.contents.insert(0, omitted.rows)
+
+    def _find(self, serial: int) -> str | bytes:
+        if self._later is None or serial in self._journal.long:
+            return self._journal.find(serial)
+        return self._later.find(serial)
+
+    def _omit(self, changes: NetChanges, later: Journal) -> Generator[None, None, Omitted | None]:
+        """Remove the rows with long values that the later journal has removed so far."""
+        ahead, contents = NetChanges(self._database.tables, later.find), later.contents[:]
+        self._left = 4 * len(contents)
+        for content in contents:
+            ahead.add(content)
+            yield
+        rows = []
+        for part in ahead.parts():
+            removing, adding = turned_removals(part)
+            changes.add(removing)
+            rows.append(adding)
+            yield
+        return Omitted(self._last.number + len(contents), b"".join(rows)) if any(rows) else None
 
     def go_on(self, written: int, room: int) -> None:
         """Take some steps, so that none is left when so much room for commits has been used."""
         for _ in range(1 + max(self._left, 0) * written // max(room, written, 1)):
             self._left -= 1
-            next(self._steps, None)
+            if next(self._steps, True):
+                return
 
     def hurry(self, seconds: float) -> None:
         """Take steps for about so long."""
         end = time.monotonic() + seconds
-        for _ in self._steps:
+        for waits in self._steps:
             self._left -= 1
-            if time.monotonic() > end:
+            if waits or time.monotonic() > end:
                 return
 
     def finish(self) -> None:
         """Take all steps that are left."""
+        self._until = 0.0
         for _ in self._steps:
             pass

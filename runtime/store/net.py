@@ -6,6 +6,7 @@ Most rows change again and again, or are gone soon, such as the commands of a lo
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.changes import Find, join_changes, pack_changes, unpack_changes
@@ -16,6 +17,8 @@ if ENGINE:
 
 FEW, PARTS = 10, 256
 """SQLite takes the rows in about so many parts, so that no step delays the node for long."""
+PART = 1 << 16
+"""The engine ends a part after so many bytes, even if it has few rows."""
 
 
 class NetInPython:
@@ -65,9 +68,12 @@ class NetChanges:
         """Return about how many parts `__iter__` yields."""
         return min(-(-len(self._net) // FEW), PARTS)
 
+    def parts(self) -> Iterator[bytes]:
+        """Yield the changes of a table, a few at a time.  Equal keys stay together."""
+        return iter(partial(self._net.part, max(FEW, len(self._net) // PARTS)), b"")
+
     def __iter__(self) -> Iterator[tuple[str, Sequence[Row], Sequence[Row]]]:
-        """Yield removed and added rows of a table, a few at a time.  Equal keys stay together."""
-        few = max(FEW, len(self._net) // PARTS)
-        while part := self._net.part(few):
+        """Yield the table, the removed rows and the added rows of each part."""
+        for part in self.parts():
             ((name, (removed, added)),) = unpack_changes(part, self._find)
             yield name, removed, added

@@ -99,6 +99,11 @@ class Store:
         if journals:
             self._last = journals[-1][0]
         self._check_marker(content)
+        if content is not None and content.omitted and self._last.number < content.omitted.until:
+            raise StoreError(
+                f"{self.path}: it is complete only with commit {content.omitted.until:,}, but its "
+                f"journals end with commit {self._last.number:,}\n  help: put back a complete copy"
+            )
         self._files = ExitStack()
         try:
             self._open(content, before, journals)
@@ -132,11 +137,14 @@ class Store:
             raise StoreError(f"{self.path}: another process has just written to its journal")
         if journals:
             long: dict[int, str | bytes] = {}
-            net = NetChanges(self._database.tables, long.__getitem__)
+            changes = [content.omitted.rows] if content and content.omitted else []
             for _, joined in journals:
-                defined, changes = long_values(joined)
+                defined, tables = long_values(joined)
                 long |= defined
-                net.add(changes)
+                changes.append(tables)
+            net = NetChanges(self._database.tables, long.__getitem__)
+            for one in changes:
+                net.add(one)
             for _ in self._database.write(net, self._last):
                 pass
         shrinking.shrink_at_once(self._database.connection, self.path)
@@ -256,8 +264,7 @@ class Store:
             sync()
             is_slow = time.monotonic() - began > SLOW_SYNC
             self._slow_syncs = (self._slow_syncs << 1 | is_slow) & 0xFF
-            room = self._journal.room
-            self._journal.synced(content)
+            weight = self._journal.synced(content)
             self._last = commit  # whether or not the marker can name it
             self._marker.write(commit)
         except OSError as fault:
@@ -265,9 +272,9 @@ class Store:
         if self._journal.room <= 0:
             self._finish_moving()
             self._journal, self._other = self._other, self._journal
-            self._moving = Moving(self._other, self._database, commit)
+            self._moving = Moving(self._other, self._database, commit, self._journal)
         elif self._moving is not None:
-            self._moving.go_on(room - self._journal.room, self._journal.room // 2)
+            self._moving.go_on(weight, self._journal.room // 2)
 
     def _finish_moving(self) -> None:
         """Empty the other journal.  Raise StoreError if that has failed."""

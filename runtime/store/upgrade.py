@@ -14,6 +14,7 @@ import re
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
+from functools import lru_cache
 from itertools import chain
 from pathlib import Path
 
@@ -88,7 +89,11 @@ def _refuse_newer(path: Path) -> None:
 def saved_program(path: Path) -> ir.Program | None:
     """Return the program that wrote a store, or None if the file does not tell."""
     _refuse_newer(path)
-    text = saved_note(path, PROGRAM)
+    return _program_in(saved_note(path, PROGRAM))
+
+
+@lru_cache(1)  # a start asks several times
+def _program_in(text: str) -> ir.Program | None:
     try:
         program = from_json(text) if text else None
     except BloomishError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import shutil
+import sqlite3
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,7 @@ from bloomish import Any as AnyType
 from bloomish import Key, Program, _, compile, input, table, variables
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluators import engine_built, make_evaluator
-from bloomish.runtime.store import database, journal, net, tables
+from bloomish.runtime.store import database, journal, moving, net, tables
 from bloomish.runtime.store.store import Store
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
@@ -58,6 +59,7 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
 ) -> None:
     """Values come back after the engine has freed them, and after their journal was emptied."""
     monkeypatch.setattr(journal, "ROOM", 300_000)
+    monkeypatch.setattr(database, "HEAVY", 500_000)
     draw, live, now = random.Random(3), tmp_path / "live", dict[int, Any]()
     live.mkdir()
     writer = Writer(live, Keyed, which)
@@ -71,17 +73,18 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
             "by_value": {(v, k) for k, v in now.items()},
         }
 
-    for step in range(300):
+    for step in range(160):
         text = f'{draw.randrange(9)}é"\n' * draw.choice((1, 409, 410, 20_000))
         place, new = draw.randrange(4), draw.choice((text, text.encode()))
         now[place] = new
         writer.put(place, new)
-        if draw.random() < 0.7 or step % 20 == 0:
+        if draw.random() < 0.7 or step % 10 == 0:
             writer.store.commit()
-        if step % 20 == 0:
+        if step % 10 == 0:
             with monkeypatch.context() as patch:
-                for module in (database, journal, net, tables) if step % 40 else ():
+                for module in (database, journal, net, tables) if step % 20 else ():
                     patch.setattr(module, "ENGINE", False)
+                writer.store._database._thread.submit(int).result()  # a kill stops it, too
                 check(shutil.copytree(live, tmp_path / str(step)))
     writer.store.commit()
     writer.store.close()
@@ -96,6 +99,40 @@ def test_a_journal_holds_a_long_value_once(tmp_path: Path) -> None:
         writer.store.commit()
     assert (tmp_path / "x-0.1.journal").read_bytes().count(text.encode()) == 1
     writer.store.close()
+
+
+@with_engine
+@pytest.mark.parametrize("reader_has_engine", [True, False])
+def test_sqlite_omits_long_values_that_the_next_journal_removes(
+    reader_has_engine: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Key 1 goes for good, 2 comes back as it was, and 3 stays."""
+    monkeypatch.setattr(journal, "ROOM", 2_000)
+    monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    (live := tmp_path / "live").mkdir()
+    writer, long = Writer(live, Copies), {n: str(n) * 20_000 for n in (1, 2, 3)}
+    for puts in (long.items(), [(1, "one"), (2, "two")]):
+        for put in puts:
+            writer.put(*put)
+        monkeypatch.setattr(journal, "LIGHT", 1 if len(puts) == 3 else 1_000)
+        writer.store.commit()
+    while writer.store.tidy():
+        pass
+    writer.put(2, long[2])
+    writer.store.commit()
+    killed, alone, seen = (shutil.copytree(live, tmp_path / name) for name in "abc")
+    writer.store.close()
+    with closing(sqlite3.connect(seen / "x-0.sqlite")) as db:
+        assert db.execute("SELECT key FROM plain").fetchall() == [(3,)]
+    for module in (database, journal, net, tables):
+        monkeypatch.setattr(module, "ENGINE", reader_has_engine)
+    for folder in (killed, live):
+        with closing(Writer(folder, Copies).store) as store:
+            assert dict((store.tables() or {})["plain"]) == long | {1: "one"}  # type: ignore[arg-type]
+    for name in ("x-0.2.journal", "x-0.mark"):
+        (alone / name).unlink()
+    with pytest.raises(database.StoreError, match="complete only with commit 2, but its journals"):
+        Writer(alone, Copies)
 
 
 @with_engine

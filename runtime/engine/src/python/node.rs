@@ -106,11 +106,21 @@ impl Node {
     }
 
     fn rows_out<'py>(&self, py: Python<'py>, rows: &[Vec<Word>]) -> PyResult<Rows<'py>> {
-        let mut list = Vec::with_capacity(rows.len());
+        // Rows often have a value of the row before, such as the token in a reply.
+        let (list, mut last) = (PyList::empty(py), Vec::<(Word, Bound<PyAny>)>::new());
         for row in rows {
-            list.push(row_to_python(py, &self.engine.interner, row)?);
+            for (place, &word) in row.iter().enumerate() {
+                if last.get(place).is_none_or(|known| known.0 != word) {
+                    let value = (word, to_python(py, &self.engine.interner, word)?);
+                    match last.get_mut(place) {
+                        Some(known) => *known = value,
+                        None => last.push(value),
+                    }
+                }
+            }
+            list.append(PyTuple::new(py, last[..row.len()].iter().map(|known| &known.1))?)?;
         }
-        PyList::new(py, list)
+        Ok(list)
     }
 
     /// Return rows, by the name of their output.
@@ -721,6 +731,8 @@ impl Node {
             let converted = |interner: &mut Interner, row: Bound<'_, PyAny>| {
                 words_of(interner, &convert.call1((&name, (row.unbind(),)))?, types.len())
             };
+            // Most tables have a key and a value that no other row has.
+            self.engine.interner.reserve(pages.as_ref().map_or(0, |pages| 2 * pages.rows));
             let mut words = Vec::new();
             loop {
                 words.clear();

@@ -85,6 +85,9 @@ pub struct Pages {
     /// How many rows were read. `progress` is told that now and then.
     count: usize,
     progress: Py<PyAny>,
+    root: usize,
+    /// How many rows `digest` has found.
+    pub rows: usize,
 }
 
 #[pymethods]
@@ -97,11 +100,11 @@ impl Pages {
         columns: Vec<Column>,
         progress: Py<PyAny>,
     ) -> Pages {
-        Pages { file, salt, columns, path: vec![(root, 0)], count: 0, progress }
+        Pages { file, salt, columns, path: vec![(root, 0)], count: 0, progress, root, rows: 0 }
     }
 
-    /// Pass over all rows, and return the sum of their digests.
-    fn digest(&mut self, py: Python<'_>) -> PyResult<u64> {
+    /// Pass over all rows, and return the sum of their digests. Then begin again, and tell `progress`.
+    fn digest(&mut self, py: Python<'_>, progress: Py<PyAny>) -> PyResult<u64> {
         let (mut sum, salt) = (Sum::default(), self.salt.to_vec());
         while !self.path.is_empty() {
             self.read(py, MANY, |cells, columns| {
@@ -110,6 +113,8 @@ impl Pages {
                 })
             })?;
         }
+        self.rows = std::mem::take(&mut self.count);
+        (self.path, self.progress) = (vec![(self.root, 0)], progress);
         Ok(sum.total())
     }
 
@@ -136,9 +141,8 @@ impl Pages {
     ) -> PyResult<()> {
         self.read(py, MANY, |cells, columns| {
             let described = || columns.iter().zip(types);
-            for (&cell, (column, type_)) in cells.iter().zip(described().cycle()) {
-                column.string(cell, type_).inspect(|text| interner.expect_str(text));
-            }
+            let all = cells.iter().zip(described().cycle());
+            interner.expect(all.filter_map(|(&cell, (column, type_))| column.string(cell, type_)));
             for row in cells.chunks(columns.len()) {
                 let (start, each) = (words.len(), row.iter().zip(described()));
                 words.extend(each.map_while(|(&cell, (c, t))| c.word(py, interner, cell, t)));

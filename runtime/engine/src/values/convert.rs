@@ -111,11 +111,20 @@ pub fn row_to_python<'py>(
     interner: &Interner,
     row: &[Word],
 ) -> PyResult<Bound<'py, PyTuple>> {
-    let mut items = Vec::with_capacity(row.len());
-    for &word in row {
-        items.push(to_python(py, interner, word)?);
+    PyTuple::new(py, row.iter().map(|&word| InPython(interner, word)))
+}
+
+/// A value that is converted when a tuple takes it. That saves a vector for each tuple.
+struct InPython<'i>(&'i Interner, Word);
+
+impl<'py> IntoPyObject<'py> for InPython<'_> {
+    type Target = PyAny;
+    type Output = Bound<'py, PyAny>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
+        to_python(py, self.0, self.1)
     }
-    PyTuple::new(py, items)
 }
 
 /// The items of long values that functions got, as Python objects.

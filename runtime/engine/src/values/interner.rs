@@ -160,7 +160,7 @@ impl Interner {
             return handle_word(handle);
         }
         if self.table.len() == self.table.capacity() {
-            self.grow();
+            self.grow(self.table.len() + 16);
         }
         let handle = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry { obj: Obj::Free, hash });
@@ -180,13 +180,20 @@ impl Interner {
         handle_word(handle)
     }
 
+    /// Expect so many more values.
+    pub fn reserve(&mut self, more: usize) {
+        if self.table.len() + more > self.table.capacity() {
+            self.grow(more.max(self.table.len()));
+        }
+    }
+
     /// Make room in the table. It would do that itself, but wait for memory at each entry.
     #[cold]
-    fn grow(&mut self) {
+    fn grow(&mut self, more: usize) {
         let Interner { entries, table, .. } = self;
         let mut known = vec![0_u64; entries.len().div_ceil(64)];
         table.iter().for_each(|&handle| known[handle as usize / 64] |= 1 << (handle % 64));
-        *table = HashTable::with_capacity(2 * table.len() + 16);
+        *table = HashTable::with_capacity(table.len() + more);
         for (handle, entry) in entries.iter().enumerate().filter(|one| has_bit(&known, one.0)) {
             table.insert_unique(entry.hash, handle as u32, |&other| entries[other as usize].hash);
         }
@@ -221,10 +228,11 @@ impl Interner {
         })
     }
 
-    /// Touch the place of a string in the table. Before many are interned, the waits then overlap.
-    pub fn expect_str(&self, value: &str) {
-        if value.len() < LONG && short_str(value.as_bytes()).is_none() {
-            black_box(self.table.find(hash_bytes(3, value.as_bytes()), |_| true));
+    /// Touch the places of strings that will be interned, so that the waits overlap.
+    pub fn expect<'t>(&self, texts: impl Iterator<Item = &'t str>) {
+        let wanted = texts.map(str::as_bytes).filter(|t| t.len() < LONG && short_str(t).is_none());
+        for hash in wanted.map(|text| hash_bytes(3, text)).collect::<Vec<_>>() {
+            black_box(self.table.find(hash, |_| true));
         }
     }
 
