@@ -26,15 +26,20 @@ log = logging.getLogger(__name__)
 LONG = 1_000_000
 AT_ONCE, IN_A_TRANSACTION = 5_000, 125
 """How many keys one call writes: of the map, and of etcd, which allows 128."""
+WARM = 0.5
+"""This share of the puts comes first, and does not count.  A node writes to SQLite only when its
+journal is full, so the measured puts must pay for as many earlier ones as they leave behind."""
 PUT_MS, RESTART_SECONDS = 20, 2
 
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     etcd.build()
-    puts, keys = (10, 20_000) if quick else (200, 1_000_000)
-    ours, theirs = asyncio.run(_our_puts(puts)), asyncio.run(_their_puts(puts))
-    yield _row("a put of 1 MB, per node", "ms CPU", ours, theirs, PUT_MS)
+    puts, keys = (4, 20_000) if quick else (270, 1_000_000)
+    for name, distinct in (("to one of ten keys", 10), ("to a new key", 2 * puts)):
+        ours = asyncio.run(_our_puts(puts, distinct))
+        theirs = asyncio.run(_their_puts(puts, distinct))
+        yield _row(f"a put of 1 MB {name}, per node", "ms CPU", ours, theirs, PUT_MS)
     ours, theirs = asyncio.run(_our_restart(keys)), asyncio.run(_their_restart(keys))
     yield _row(f"restart with {keys:,} keys", "s CPU", ours, theirs, RESTART_SECONDS)
 
@@ -58,36 +63,39 @@ def _members() -> list[psutil.Process]:
 
 
 async def _per_put(
-    put: Callable[[str, str], Awaitable[object]], puts: int, nodes: Sequence[psutil.Process]
+    put: Callable[[str, str], Awaitable[object]],
+    puts: int,
+    keys: int,
+    nodes: Sequence[psutil.Process],
 ) -> float:
-    """Overwrite ten keys with new values.  Return the milliseconds of a put at each node."""
-    text = random.Random(0).randbytes(LONG).hex()
-    await put("first", "")
-    before = _seconds(nodes)
-    for number in range(puts):
+    """Write new values to so many keys.  Return the milliseconds of a put at each node."""
+    text, warm, before = random.Random(0).randbytes(LONG).hex(), round(WARM * puts), 0.0
+    for number in range(warm + puts):
         if number % 50 == 0:
-            log.info("put %d of %d", number + 1, puts)
-        await put(f"key{number % 10}", text[number : number + LONG])
+            log.info("put %d of %d", number + 1, warm + puts)
+        if number == warm:
+            before = _seconds(nodes)
+        await put(f"key{number % keys}", text[number : number + LONG])
     return (_seconds(nodes) - before) / puts * 1000
 
 
-async def _our_puts(puts: int) -> float:
+async def _our_puts(puts: int, keys: int) -> float:
     with TemporaryDirectory() as folder:
         async with (
             launch(SHARED_STATE, data=folder, coordinate=True) as cluster,
             cluster.connect("replica-0") as node,
         ):
-            return await _per_put(node.map("long").put, puts, _replicas(cluster))
+            return await _per_put(node.map("long").put, puts, keys, _replicas(cluster))
 
 
-async def _their_puts(puts: int) -> float:
+async def _their_puts(puts: int, keys: int) -> float:
     with TemporaryDirectory() as folder:
         async with etcd.leader(Path(folder)) as channel:
 
             def put(key: str, value: str) -> Awaitable[bytes]:
                 return channel.ask_long(etcd.PUT, etcd.put(key.encode(), value.encode()))
 
-            return await _per_put(put, puts, _members())
+            return await _per_put(put, puts, keys, _members())
 
 
 def _words(start: int, count: int) -> dict[str, str]:
