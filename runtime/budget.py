@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import BUDGET, ORDERED, SERVING
+from bloomish.ir.service import BUDGET, METERED, SERVING
 
 
 class Budget(NamedTuple):
@@ -41,7 +41,7 @@ def budget_of(program: ir.Program) -> Budget | None:
     given = next((one.rows[0][0] for one in program.facts if one.collection == BUDGET), None)
     if not isinstance(given, int):
         return None
-    metered = (one.name for one in program.collections if one.name.startswith(f"{ORDERED}."))
+    metered = (one.name for one in program.collections if one.name.startswith(METERED))
     tables = (
         one.name
         for one in program.collections

@@ -39,6 +39,9 @@ pub struct Env<'a> {
     /// The last operation on scalars that Python computed, and its result. Many matches of a tick
     /// make a `datetime` of the same `now()`.
     pub last_computed: Option<((Arith, Word, Word), Word)>,
+    /// The last value that was brought into the form of a type of the plan, and the result. Many
+    /// matches of a rule take the same argument of a call apart.
+    pub last_fitted: ((Word, *const Type), Option<Word>),
     /// How many values this tick has derived, and how many it may derive on an empty node.
     pub derived: usize,
     pub allowed: usize,
@@ -203,8 +206,17 @@ impl Env<'_> {
         if lattice::fits_at_sight(self.interner, word, type_) {
             return Some(word);
         }
-        let mut calls = Merges { externals: self.externals, py: self.py };
-        lattice::conform(self.interner, &mut calls, word, type_).ok()
+        self.converted_to(word, type_)
+    }
+
+    #[inline(never)]
+    fn converted_to(&mut self, word: Word, type_: &Type) -> Option<Word> {
+        let asked = (word, std::ptr::from_ref(type_));
+        if self.last_fitted.0 != asked {
+            let mut calls = Merges { externals: self.externals, py: self.py };
+            self.last_fitted = (asked, lattice::conform(self.interner, &mut calls, word, type_).ok());
+        }
+        self.last_fitted.1
     }
 
     #[inline(always)]

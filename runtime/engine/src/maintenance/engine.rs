@@ -419,6 +419,7 @@ impl Engine {
                 tick: number,
                 last_union: [NONE; 3],
                 last_computed: None,
+                last_fitted: ((NONE, std::ptr::null()), None),
                 derived: 0,
                 allowed,
                 metered: 0,
