@@ -8,7 +8,7 @@ rows to the core, calls `tick`, and then does what the returned `Ready` says, in
 2. Write `writes()`.
 3. If `Ready.sync` is `NOW`, sync the disk, call `synced`, and send the acknowledgements that it
    returns.  If it is `SOON`, do the same within a moment.  A driver may always sync earlier.
-4. Send `frames(ready)`, and answer the clients.
+4. Answer the clients, and send `frames(ready)`.
 5. If `Ready.again` holds, call `tick` again without waiting for anything.
 
 So nothing leaves a node that a crash could make untrue.  `frames` asserts that.  Only tables that

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import itertools
 import os
@@ -31,7 +30,7 @@ from bloomish.runtime.store import disk
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
-from tests.runtime.nodes.support import async_test, commit
+from tests.runtime.nodes.support import async_test, commit, until
 from tests.runtime.nodes.test_parts import STORED
 
 (item,) = variables("item")
@@ -263,8 +262,12 @@ async def test_a_message_whose_effect_was_not_stored_is_not_remembered_as_taken(
         rows = pack({"Stock.order": [["stock-0", 7]]})
         stock.rows_arrived("shop-0", 1, 1, pack([Kind.KEPT, "stream", 1, 1, rows]))
         stock.wake()
-        await asyncio.sleep(0)
-        assert stock.stopped == "cannot commit a tick: the disk is full"
+
+        async def has_stopped() -> bool:
+            return stock.stopped is not None
+
+        await until(has_stopped)
+        assert stock.stopped == "cannot commit: the disk is full"
     await stock.close()
     left = store()
     assert left.tables() is None

@@ -157,6 +157,12 @@ async def test_a_node_that_begins_answers_those_who_still_wait() -> None:
     await node.close()
 
 
+def is_awaited(node: Node) -> bool:
+    """Return whether some client waits for what the next ticks bring."""
+    own = node.clients
+    return bool(own._inserts or own._watchers or own._undecided or own._questions)
+
+
 @in_virtual_time
 async def test_a_client_that_stays_away_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clients, "REMEMBERED", 0.01)
@@ -167,11 +173,11 @@ async def test_a_client_that_stays_away_is_forgotten(monkeypatch: pytest.MonkeyP
         each.ask(2, "ask", "borrow", ("", "Dune"), False)
         await ticks()
     assert len(await first.answers()) == 2 and len(await second.answers()) == 1
-    assert node.clients.busy  # the second question waits for the book
+    assert is_awaited(node)  # the second question waits for the book
     second.cut()
 
     async def forgotten() -> bool:
-        return not node.clients.busy
+        return not is_awaited(node)
 
     await until(forgotten)
     again = Caller(node)
@@ -228,7 +234,7 @@ async def test_who_watches_a_view_gets_what_is_there_and_then_each_change() -> N
     assert await other.changes(2) == [((), (dune,), False)]
     assert await one.changes(2) == []
     other.cut()
-    assert not node.clients.busy
+    assert not is_awaited(node)
     await node.close()
 
 

@@ -214,7 +214,8 @@ impl Env<'_> {
         let asked = (word, std::ptr::from_ref(type_));
         if self.last_fitted.0 != asked {
             let mut calls = Merges { externals: self.externals, py: self.py };
-            self.last_fitted = (asked, lattice::conform(self.interner, &mut calls, word, type_).ok());
+            self.last_fitted =
+                (asked, lattice::conform(self.interner, &mut calls, word, type_).ok());
         }
         self.last_fitted.1
     }
