@@ -290,7 +290,7 @@ class Encoder:
         """Return the matches of a rule's body; raise Unsupported."""
         if any(isinstance(literal, ir.Atom) and literal.at is not None for literal in rule.body):
             raise Unsupported("it reads a collection at a tick")
-        if mentions(rule, ir.Random) and any(isinstance(one, ir.Each) for one in rule.body):
+        if any(isinstance(one, ir.Each) for one in rule.body) and mentions(rule, ir.Random):
             raise Unsupported("it has both `random()` and `each`")
         try:
             types = moment.checker.rule(rule)
@@ -380,7 +380,7 @@ class Encoder:
                     elif not isinstance(item, ir.Wild):
                         raise Unsupported("`each` has an item that is no variable")
                     given.append((place, item, value, value.type))
-            elif variables_of(rule) <= scope.bound.keys():
+            elif not waiting or variables_of(rule) <= scope.bound.keys():
                 return
             else:
                 raise Unsupported("its variables depend on each other")

@@ -186,6 +186,8 @@ class Scope:
             x, y = theory.variables(["Real", "Real"])
             rises = implies(compare("<=", x, y), compare("<=", scale(x), scale(y)))
             theory.assume(forall([x, y], rises, [scale(x), scale(y)]))
+            if op in ("+", "-") and result == one:
+                theory.assume(forall([x], compare(">=" if op == "+" else "<=", scale(x), x)))
         return Value(scale(left.term), ir.Plain(result))
 
     def _method(

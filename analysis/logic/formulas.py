@@ -43,9 +43,11 @@ def is_positive_number(term: Term) -> bool:
 
 
 def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) -> Term:
-    kept = [part for part in dict.fromkeys(parts) if part != neutral]
-    if deciding in kept:
-        return deciding
+    kept: list[Term] = []
+    for part in parts:
+        if part == deciding:
+            return deciding
+        kept += [] if part == neutral or part in kept else [part]
     return apply(symbol, *kept) if len(kept) > 1 else kept[0] if kept else neutral
 
 
@@ -54,6 +56,11 @@ def and_(*parts: Term) -> Term:
 
 
 def or_(*parts: Term) -> Term:
+    return _connect("or", FALSE, TRUE, parts)
+
+
+def some_of(parts: Iterable[Term]) -> Term:
+    """Return `or_` of parts, of which those after a true one are never made."""
     return _connect("or", FALSE, TRUE, parts)
 
 

@@ -77,16 +77,17 @@ def _shape(role: Role, rule: ir.Rule) -> Shape:
     if changing:
         cells.check()
     repeated = len(passing) == 1 and (timers or not grouped)
-    repeated = repeated and _repeats(places[passing[0].collection])
+    repeated = repeated and _repeats(places[passing[0].collection], promises)
     alone = sum(not atom.negated for atom, _ in found) == 1 and cells.is_linear()
     return Shape(tuple(reads), frozenset(promises), bool(passing) and not (repeated or alone))
 
 
-def _repeats(place: Place) -> bool:
+def _repeats(place: Place, promises: set[Promise]) -> bool:
     """Return whether a passing place shows each of its rows again whenever a timer fires."""
     found = None if place.arrives or place.cells else shapes(place)
     if found is None or any(rule.op != "<=" for rule in place.rules):
         return place.kind == "periodic"
+    promises.update(*(one.promises for one in found))
     reads = (read for one in found for read in one.reads)
     kept = all(p.kind == "periodic" or (p.table and not p.loses_rows) for p in reads)
     return kept and not any(one.joins for one in found)

@@ -326,8 +326,8 @@ def guarded(place: Place) -> Premises:
 @proves(Fact.KEY, "log")
 def skipped(place: Place) -> Premises:
     """Use that all replicas of a log skip the same commands."""
-    require(is_ordered(slice_of(place), by_log=True) and not place.is_copy)
-    yield None
+    require(is_ordered(places := slice_of(place), by_log=True) and not place.is_copy)
+    yield from (one.promise or one.needs[0].promise for one in places if one.arrives)
 
 
 @proves(Fact.GOES_ON)
@@ -357,7 +357,8 @@ def follows(place: Place, shared: Sources) -> Premises:
     normal = place.role.normal
     cut = upstream(normal.cut(shared).own(place))
     places = [*map(normal.own, cut)]
-    require(used := [one for one in places if one in shared])
+    used = [one for one in places if one in shared]
+    require(used and all(one.role.is_replicated for one in used))
     yield from map(Fact.SHARED, used)
     yield from _functions(cut[0], cut)
     yield from accepts(places)

@@ -139,9 +139,9 @@ def _without_repeats(table: Place) -> None:
     """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing."""
 
     def plain(rule: ir.Rule) -> list[ir.Rule]:
-        inlined = _inlined(table.role, rule)
+        inlined = [rule] if without_own(rule) is not rule else _inlined(table.role, rule)
         shorter = [*map(without_own, inlined)]
-        return shorter if shorter != inlined else [without_own(rule)]
+        return shorter if shorter != inlined else [rule]
 
     if table.table and not table.cells and all(r.op in ("<=", "<+") for r in table.makers):
         table.makers = [x for r in table.makers for x in (plain(r) if r.op == "<+" else [r])]

@@ -164,6 +164,11 @@ class Role:
         return any(self.places[atom.collection].sudden for atom in now)
 
     @cached_property
+    def is_replicated(self) -> bool:
+        listed = any(place.kind == "roster" for place in self.places.values())
+        return self.normal.sizes.get(self.name, 1) > 1 or (listed and not self.normal.nodes)
+
+    @cached_property
     def sleepless(self) -> set[str]:
         """The rules that need an empty tick which their node does not take for them."""
         return {name for name, events in waiting_rules(self.written).items() if events is None}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import cache, partial
 from itertools import count
 
@@ -165,17 +166,19 @@ class Question(Encoder):
         if unknown or place.timed or place in path or len(path) >= search.DEPTH or self._left < 0:
             return and_(*known)
         possible = partial(self.possible, path=(*path, place), barred=barred)
-        try:
-            clauses = self.facts(place)
-            clauses += (possible(place.role, r, node) for r in place.makers if r.op != "<-")
+
+        def clauses() -> Iterator[Clause]:
+            yield from self.facts(place)
+            yield from (possible(place.role, r, node) for r in place.makers if r.op != "<-")
             for role, rule in ((sent.role, rule) for sent in place.senders for rule in sent.rules):
                 sender = self.theory.variable()
                 clause = possible(role, rule, sender).where(self.is_node(role.name, sender))
-                clauses.append(clause._replace(variables=[*clause.variables, sender]))
-        except Unsupported:
-            return and_(*known)
-        ways = (c.where(focus(c.row)).some(c.terms(place.plain), row) for c in clauses)
-        return and_(*known, or_(*ways))
+                yield clause._replace(variables=[*clause.variables, sender])
+
+        with suppress(Unsupported):
+            ways = (c.where(focus(c.row)).some(c.terms(place.plain), row) for c in clauses())
+            known.append(f.some_of(ways))
+        return and_(*known)
 
     def possible(
         self,
@@ -192,7 +195,10 @@ class Question(Encoder):
             if atom.negated:  # only what is there in every tick is known to exclude a row
                 plain = below.constant and not below.rules and not below.cells
                 return self.union(below.collection, self.facts(below)) if plain else EMPTY
-            return Relation(lambda *xs: self._origin(below, node, xs, path, barred))
+            own = [node] if is_addressed(below) and atom.args[0] == ir.Wild() else []
+            return Relation(
+                lambda *x: self._origin(below, node, [*own, *x[len(own) :]], path, barred)
+            )
 
         if mentions(rule, ir.Aggregate) and all(one.constant for one in role.read(rule)):
             rules = (rule, *(r for one in reach(role.read(rule), Place.reads) for r in one.rules))

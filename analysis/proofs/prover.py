@@ -61,8 +61,7 @@ class Prover:
         return self.normal.roles[role].places[collection]
 
     def is_replicated(self, role: Role) -> bool:
-        listed = any(place.kind == "roster" for place in role.places.values())
-        return self.normal.sizes.get(role.name, 1) > 1 or (listed and not self.normal.nodes)
+        return role.is_replicated
 
     is_ordered = staticmethod(facts.is_ordered)
 
@@ -110,7 +109,7 @@ class Prover:
                 return self._by(claim, facts.empty if facts.ends_empty(place) else facts.composed)
             case Fact.RISES:
                 found = self._by(claim, facts.positive)
-                return found or self._by(claim, obligations.rises, long=search.has_manifest)
+                return found or self._by(claim, obligations.rises, steps=search.steps_to_rise)
             case Fact.GOES_ON:
                 found = self._by(claim, facts.prompted) or self._by(claim, facts.keyed)
                 if found or not facts.can_reject(place):
@@ -128,9 +127,9 @@ class Prover:
         claim: Claim,
         step: Step,
         *hints: object,
-        long: Callable[[Place], bool] = lambda place: False,
+        steps: Callable[[Place], int] = lambda place: search.SOME,
     ) -> Proof:
-        """Return what the kernel makes of a step.  `long` says if the solver may search long."""
+        """Return what the kernel makes of a step.  `steps` limits the solver."""
 
         def find(premise: Claim | Goal) -> Theorem:
             if isinstance(premise, Claim):
@@ -138,8 +137,8 @@ class Prover:
                     raise _Unproved(proof)
                 return proof.theorem
             why = "limit reached"
-            for way, steps in self.effort.searches(premise, long(claim.place)):
-                theorem, answer = refute(premise, steps, way)
+            for way, most in self.effort.searches(premise, steps(claim.place)):
+                theorem, answer = refute(premise, most, way)
                 self.effort.spend(answer)
                 if theorem is not None:
                     return theorem
@@ -158,11 +157,13 @@ class Prover:
             return _missing(claim, "limit reached")
         return Proof(theorem.methods, theorem.promises, None, theorem)
 
-    def _by_ticks(self, claim: Claim, step: Step, *hints: object, long: bool = False) -> Proof:
+    def _by_ticks(
+        self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
+    ) -> Proof:
         """Try an obligation about whole ticks of the slice."""
         if search.is_large(claim.place):
             return _missing(claim, "limit reached")
-        return self._by(claim, step, *hints, long=lambda place: long)
+        return self._by(claim, step, *hints, steps=lambda place: steps)
 
     def _reads(self, place: Place, number: int) -> tuple[Place, ...]:
         """Return what a rule reads.  Look through the views if they may lose rows."""
@@ -213,7 +214,7 @@ class Prover:
                 yield found
             else:
                 yield _missing(claim, found.gap.why)
-            yield self._by(claim, rest.drains)
+            yield self._by(claim, rest.drains, steps=lambda place: search.USUAL)
 
     def _calm(self, claim: Claim) -> Proof:
         """Follow positive rules back, to places that have proofs of their own."""
@@ -248,7 +249,7 @@ class Prover:
         place = claim.place
         totals = search.adds_up(place)
         if totals or search.keeps_the_best(place):
-            if found := self._by_ticks(claim, obligations.merge_states, totals, long=True):
+            if found := self._by_ticks(claim, obligations.merge_states, totals, steps=search.MOST):
                 return found
         pause = search.delay(place)
         longer = min(pause + search.stages(place) - 1, search.SETTLING)
@@ -275,7 +276,7 @@ class Prover:
             if not any(one.passing or one is place for one in below):
                 kept = every(map(self.keeps, below))
                 yield kept and self._by(claim, facts.grows, [place], _bases)
-        yield self._by_ticks(claim, obligations.keeps)
+        yield self._by_ticks(claim, obligations.keeps, steps=search.SOME)
 
     def _key(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
@@ -296,7 +297,7 @@ class Prover:
             yield self._by(claim, obligations.key_without_facts)
         if not search.is_overwritten(place):
             yield self._by(claim, obligations.key_by_origin)
-        yield self._by_ticks(claim, obligations.key_by_tick)
+        yield self._by_ticks(claim, obligations.key_by_tick, steps=search.SOME)
 
     # ------------------------------------------------------------- SAME, BELOW
 

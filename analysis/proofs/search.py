@@ -21,7 +21,7 @@ DEPTH, UNFOLDED, FACTS = 7, 60, 24
 """The most levels and collections that an origin unfolds, and the most facts that are written."""
 HOPS = 5
 """The most passing collections through which a message is followed."""
-FEW, USUAL, MOST = 30_000, 150_000, 1_500_000
+FEW, SOME, USUAL, MOST = 30_000, 60_000, 150_000, 1_500_000
 """The solver's steps for one search.  A million take about a second."""
 
 
@@ -31,12 +31,11 @@ class Effort:
 
     left: int = 6_000_000
 
-    def searches(self, goal: Goal, long: bool) -> list[tuple[Search, int]]:
-        """Return how to search, and for how many steps.  Each way finds proofs of its own."""
-        steps = USUAL if self.left > 0 else FEW
+    def searches(self, goal: Goal, steps: int) -> list[tuple[Search, int]]:
+        """Return how to search, and for how many steps.  The second way is quick if it helps."""
         ways: list[tuple[Search, int]] = [
-            ("narrow", MOST if long and self.left > 0 else steps),
-            ("wide", steps),
+            ("narrow", steps if self.left > 0 else FEW),
+            ("wide", FEW),
         ]
         length = _unfolded(goal.theory.script((*goal.theory.axioms, goal.failure)))
         # z3 does not count the steps that reading a question takes.
@@ -129,7 +128,11 @@ def adds_up(place: Place) -> bool:
     return new and any(adding) and any(any(_aggregates(r, "count", "sum")) for r in rules)
 
 
-def has_manifest(place: Place) -> bool:
+def steps_to_rise(place: Place) -> int:
+    return MOST if _has_manifest(place) else USUAL if place.role.seals else SOME
+
+
+def _has_manifest(place: Place) -> bool:
     """Return whether a sender counts its rows, so that a receiver can tell when it has all."""
     return place.guard is None and any(
         sent.is_sent and any(_aggregates(rule, "count"))
@@ -141,12 +144,22 @@ def has_manifest(place: Place) -> bool:
 def shows_a_total(place: Place) -> bool:
     """Return whether a plain column has a count or sum of rows that nothing completes."""
     promised = place.role.seals or place.role.written.assumptions
-    return not promised and any(
-        rule.args[i] in [*_aggregates(rule, "count", "sum", "avg")]
-        for rule in place.rules
-        if not all(read.constant for read in place.role.read(rule))
-        for i in place.plain
-    )
+    return not promised and any(_is_total(place, i) for i in place.plain)
+
+
+def _is_total(place: Place, column: int, depth: int = 3) -> bool:
+    """Return whether a rule puts a total into a column, or copies one without a look at it."""
+    for rule in place.rules if depth else ():
+        arg = rule.args[column]
+        if arg in [*_aggregates(rule, "count", "sum", "avg")]:
+            if not all(read.constant for read in place.role.read(rule)):
+                return True
+        elif isinstance(arg, ir.Var) and [*walk(rule)].count(arg) == 2:
+            for atom, read in zip(atoms_of(rule), place.role.read(rule), strict=True):
+                if arg in atom.args and read.is_view and len(atoms_of(rule)) == 1:
+                    if _is_total(read, atom.args.index(arg), depth - 1):
+                        return True
+    return False
 
 
 def _aggregates(rule: ir.Rule, *names: str) -> Iterator[ir.Aggregate]:
