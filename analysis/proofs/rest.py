@@ -15,13 +15,13 @@ from bloomish import ir
 from bloomish.analysis.logic.clauses import Clause, Relation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.core import is_ignored, shape, to_all
 from bloomish.analysis.proofs.facts import accepts
 from bloomish.analysis.proofs.forms import without_own
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.normal import Place, Role, in_one_tick, reach, slice_of, upstream
 from bloomish.analysis.proofs.origins import State
-from bloomish.analysis.proofs.search import HOPS
 from bloomish.analysis.proofs.ticks import Node, Tick
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS
@@ -39,7 +39,12 @@ class Flow:
         self.at_rest = {node: node.views(node.state) for node in nodes}
 
     def derived(
-        self, node: Node, place: Place, ops: Sequence[str], again: bool = False, hops: int = HOPS
+        self,
+        node: Node,
+        place: Place,
+        ops: Sequence[str],
+        again: bool = False,
+        hops: int = search.HOPS,
     ) -> Iterator[Clause]:
         """Yield rows that rules have derived; with `again`, only those that they keep deriving."""
         for rule in (rule for rule in place.rules if rule.op in ops and hops):

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 
@@ -72,6 +73,15 @@ UNSOUND = {
     "a message deletes what a recursion derives": """
         reach, left = table(k=int), table(k=int); reach(k) <= put(k, _)
         reach(v) <= reach(k) & puts(k, v); left(k) <= put(k, _); left(k) <- stop(k) & reach(k)""",
+    "1 is not True": """
+        rows, new = table(x=Any), scratch(x=Any); rows(True) <= stop(_); rows(x) <+ new(x)
+        new(1) <= put(_, _) & notin(rows(True)); left = output(x=Any); left(x) <= rows(x)""",
+    "a rank is stored while lesser values still come": """
+        ranks = scratch(k=int, n=int); ranks(k, index(k)) <= stops(k)
+        left = table(k=int); left(k) <= ranks(k, 0)""",
+    "a sum of floats may fall": """
+        total = scratch(x=float); total(sum_(k - 1.5)) <= stops(k)
+        left = table(k=int); left(0) <= total(x) & (x > 0)""",
     "a late conflict stops the node": """
         step = scratch(k=int); step(k) <+ stop(k)
         left = table(k=Key(int), v=int); left <= [(1, 7)]; left(k, 0) <= step(k)""",
@@ -97,6 +107,48 @@ def test_a_node_may_sleep_before_it_resets_a_cell():
         most = table(k=Key(int), v=Max(int)); most(k, 0) <+- puts(k, _); most(k, v) <+- put(k, v)
         left = output(k=int); left(k) <= most(k, v) & (v > 0)"""
     assert prove(near(rules).program).verdict("left").word == FLAGGED
+
+
+def test_a_comment_makes_no_table():
+    program = near(
+        "s = scratch(k=int); s(k) <= stop(k); left = table(k=int)\nleft(k) <= s(k) & puts(k, _)"
+    ).program
+    marked = (replace(one, doc="kept by a frame rule") for one in program.collections)
+    assert prove(replace(program, collections=tuple(marked))).verdict("left").word == FLAGGED
+
+
+def test_two_groups_of_ints_may_have_one_float_as_their_key():
+    rules = "left = output(k=Key({}), v=int); left(k, max_(v)) <= puts(k, v)"
+    assert prove(near(rules.format("int")).program).verdict("left").word == "eventual"
+    assert prove(near(rules.format("float")).program).verdict("left").word == FLAGGED
+
+
+TWO_FUNCTIONS = """
+class Wire(Program):
+    tell = channel(to=Address, k=int, v=int)
+
+def sender(factor):
+    @function
+    def scaled(k: int) -> int:
+        return factor * k
+
+    class Sender(Wire):
+        put, stores = input(k=int), roster("store")
+        Wire.tell(to, k, scaled(k)) <~ put(k) & stores(to)
+    return Sender
+
+class Store(Wire):
+    left = table(k=Key(int), v=int)
+    left(k, v) <= Wire.tell(_, k, v)
+"""
+
+
+@pytest.mark.parametrize(
+    ("roles", "word"), [("a=sender(1)", "monotone"), ("a=sender(1), b=sender(2)", FLAGGED)]
+)
+def test_functions_of_one_name_may_differ_between_roles(roles, word):
+    made = compiled(f"{TWO_FUNCTIONS}cluster = Cluster({roles}, store=Store)")
+    assert prove(made.deployment).verdict("store.left").word == word
 
 
 def test_chance_gives_no_turn_to_each_element_of_one_row():

@@ -1,18 +1,45 @@
 """Few everyday programs are flagged although they need no coordination."""
 
+from pathlib import Path
+
 import pytest
 
 from bloomish.analysis import check
+from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs.generator import IDIOMS, idiom
 from tests.analysis.proofs.independent import tested
 
-NOT_PROVED = {"only the best three are kept"}
+PARAGRAPHS = Path(__file__).with_name("more_idioms.txt").read_text().split("\n\n")[1:]
+MORE = dict(paragraph.split("\n", 1) for paragraph in PARAGRAPHS)
+NOT_PROVED = {
+    "only the best three are kept",
+    "a friend request becomes a friendship",
+    "an upload is whole when no part is missing",
+}
+
+
+def assert_proved(name, made):
+    evidence = {verdict.evidence for verdict in check(made.program).verdicts}
+    assert evidence == {"not proved" if name in NOT_PROVED else "proved"}
 
 
 @pytest.mark.parametrize("name", IDIOMS)
 def test_an_everyday_idiom_is_proved(name):
-    evidence = {verdict.evidence for verdict in check(idiom(name).program).verdicts}
-    assert evidence == {"not proved" if name in NOT_PROVED else "proved"}
+    assert_proved(name, idiom(name))
+
+
+@pytest.mark.sample(
+    "an average rating is materialised",
+    "a budget in money is exceeded",
+    "old samples are dropped by float time",
+    "a board is keyed by rank",
+    "a rank is never better again",
+    "a load passes a weight",
+)
+@pytest.mark.parametrize("name", MORE)
+def test_another_idiom_is_proved(name):
+    text = f"from decimal import Decimal\nclass Near(Program):\n{MORE[name]}\n"
+    assert_proved(name, compiled(text))
 
 
 @pytest.mark.campaign

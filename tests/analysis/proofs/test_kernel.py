@@ -1,0 +1,86 @@
+"""Whatever a search proposes, the kernel concludes nothing wrong."""
+
+from contextlib import suppress
+from itertools import combinations
+from threading import Event
+
+import pytest
+
+from bloomish.analysis.logic import watch
+from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.proofs import facts
+from bloomish.analysis.proofs.core import shape
+from bloomish.analysis.proofs.kernel import Fact, derive
+from bloomish.analysis.proofs.prover import Prover
+from tests.analysis.proofs.test_evidence import near
+
+RACY = "left = table(k=int); left(k) <= puts(k, _) & notin(stops(k))"
+FALLING = "left = output(k=int); left(k) <= puts(k, _) & notin(stops(k))"
+
+
+def concludes(prover, claim, step, *hints, find=None):
+    def honest(premise):
+        if (theorem := prover.prove(premise).theorem) is None:
+            raise Unsupported
+        return theorem
+
+    with suppress(Unsupported):
+        return derive(claim, step, hints, find or honest).claim == claim
+    return False
+
+
+def prover_of(rules):
+    prover = Prover(near(rules).program, {"Near": 1})
+    return prover, prover.place("Near", "left")
+
+
+@pytest.mark.parametrize(
+    ("rules", "fact", "step"),
+    [(RACY, Fact.FUNCTION, facts.calm), (FALLING, Fact.KEEPS, facts.grows)],
+)
+def test_no_hint_makes_a_negation_positive(rules, fact, step):
+    def hints(left):
+        tables = [left.role.places[name] for name in ("puts", "stops")]
+        for inner in (one for n in range(4) for one in combinations([left, *tables], n)):
+            yield inner, lambda place, i: ()
+            yield inner, lambda place, i: tuple(place.role.read(place.rules[i]))
+            yield inner, lambda place, i: getattr(shape(place.role, place.rules[i]), "reads", ())
+
+    for text, holds in ((rules, False), (rules.replace("notin", ""), True)):
+        prover, left = prover_of(text)
+        assert any(concludes(prover, fact(left), step, *one) for one in hints(left)) == holds
+
+
+def test_a_theorem_about_something_else_is_no_premise():
+    prover, left = prover_of(RACY)
+    other = prover.ends(prover.place("Near", "puts")).theorem
+    assert other is not None
+    assert not concludes(prover, Fact.ENDS(left), facts.composed, find=lambda premise: other)
+
+
+def test_a_step_concludes_only_its_own_fact():
+    prover, left = prover_of(RACY)
+    assert concludes(prover, Fact.KEEPS(left), facts.stays)
+    assert not concludes(prover, Fact.ENDS(left), facts.stays)
+
+
+def test_a_table_is_no_source_for_its_own_proof():
+    prover, left = prover_of(RACY)
+    assert not concludes(prover, Fact.FUNCTION(left), facts.above, frozenset([left]))
+
+
+def test_the_solver_is_stopped_by_processor_time_alone(monkeypatch):
+    looks, clock, interrupted = iter(range(10**9)), [0.0], Event()
+    looked = Event()
+
+    def process_time():
+        if next(looks) > 3:
+            looked.set()
+        return clock[0]
+
+    monkeypatch.setattr(watch, "LOOK", 0.001)
+    monkeypatch.setattr(watch, "process_time", process_time)
+    with watch.watched(interrupted.set, 30_000) as stuck:
+        assert looked.wait(60) and not stuck.is_set()
+        clock[0] = watch.seconds_for(30_000) + 1
+        assert interrupted.wait(60) and stuck.is_set()
