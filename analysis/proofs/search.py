@@ -21,8 +21,8 @@ DEPTH, UNFOLDED, FACTS = 7, 60, 24
 """The most levels and collections that an origin unfolds, and the most facts that are written."""
 HOPS = 5
 """The most passing collections through which a message is followed."""
-FEW, SOME, USUAL, MOST = 30_000, 60_000, 150_000, 1_500_000
-"""The solver's steps for one search.  A million take about a second."""
+FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000
+"""The solver's steps for one search.  A million take about a second.  Most proofs need few."""
 
 
 @dataclass(slots=True)
@@ -33,13 +33,11 @@ class Effort:
 
     def searches(self, goal: Goal, steps: int) -> list[tuple[Search, int]]:
         """Return how to search, and for how many steps.  The second way is quick if it helps."""
-        ways: list[tuple[Search, int]] = [
-            ("narrow", steps if self.left > 0 else FEW),
-            ("wide", FEW),
-        ]
         length = _unfolded(goal.theory.script((*goal.theory.axioms, goal.failure)))
-        # z3 does not count the steps that reading a question takes.
-        return [(way, most) for way, most in ways if length <= most or goal.failure == FALSE]
+        if goal.failure != FALSE and length > (max(steps, USUAL) if self.left > 0 else FEW):
+            return []  # z3 does not count the steps that reading a question takes
+        first: tuple[Search, int] = ("narrow", steps if self.left > 0 else FEW)
+        return [first, ("wide", FEW)] if steps > SOME and length <= USUAL else [first]
 
     def spend(self, answer: Answer) -> None:
         if answer.result != "unsat":
@@ -129,7 +127,7 @@ def adds_up(place: Place) -> bool:
 
 
 def steps_to_rise(place: Place) -> int:
-    return MOST if _has_manifest(place) else USUAL if place.role.seals else SOME
+    return MOST if _has_manifest(place) else SOME
 
 
 def _has_manifest(place: Place) -> bool:
