@@ -7,7 +7,7 @@ the changes after its cursor.  The node keeps the recent changes of an object, a
 client but its question.  So a slow client costs no memory, and a lost connection loses no change.
 
 The engine finds a range by looking at all keys.  If that is slow twice, the node sorts the object's
-rows, and keeps them in order for as long as clients ask.
+rows, and keeps them in order for as long as clients ask.  A crowd waits for the sorting.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import time
 from bisect import bisect_left
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Generator, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import islice
 from secrets import token_hex
 from typing import Any, NamedTuple, Protocol
@@ -29,7 +29,7 @@ from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import MIB, Evaluator, Row
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import Kind, pack
-from bloomish.runtime.node.reading import Reading, RequestError
+from bloomish.runtime.node.reading import AT_ONCE, Reading, RequestError
 from bloomish.runtime.node.sorted_rows import SortedRows
 from bloomish.runtime.selection import LIMIT, Comparison, Selection
 
@@ -45,6 +45,8 @@ PATIENCE = 20.0
 """After so many seconds without a change, a client gets an empty answer.  It may have left."""
 REST = 4
 """If answering followers took 1 ms, the next answers wait 4 ms.  So they cannot starve ticks."""
+CROWD = 16
+"""If more requests wait for an object that is being sorted, searching for each takes longer."""
 STEP = 1000
 """How many sorted rows are sent at once."""
 LEAST: Key = ()
@@ -98,6 +100,14 @@ class _Question:
     bounds: tuple[Key, Key]
     after: int
     until: float
+
+
+@dataclass
+class _Line:
+    """Requests of one kind for one object.  They leave room for other requests."""
+
+    places: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(AT_ONCE - 1))
+    length: int = 0
 
 
 class _Tick(NamedTuple):
@@ -160,7 +170,9 @@ class Ranges:
         self.followed: dict[str, dict[object, _Followed]] = {}
         """By view, and by the name of the object."""
         self._slow = Counter[tuple[str, object]]()
-        self._sorting: set[asyncio.Task[None]] = set()
+        self._sorting: dict[tuple[str, object], asyncio.Task[None]] = {}
+        self._lines: dict[tuple[str, object, bool], _Line] = {}
+        """By view, by object, and by whether they ask for all of it."""
         self._due: set[_Followed] = set()
         """Objects whose questions may have answers."""
         self._resting = 0.0
@@ -224,7 +236,25 @@ class Ranges:
                 yield send(rows if limit is None else ())
             yield send([*held, (cursor, True)])
 
-        self._clients.reply_later(client, request, self._reading.stream(client, steps()))
+        is_whole = (start, end, limit) == (None, None, None)
+        self._clients.reply_later(client, request, self._in_line(client, asked, is_whole, steps()))
+
+    async def _in_line(
+        self, client: ClientConnection, asked: Range, is_whole: bool, steps: Iterator[int]
+    ) -> None:
+        """Take the steps of an answer when it is its turn."""
+        kind = (asked.view, asked.name, is_whole)
+        line = self._lines.setdefault(kind, _Line())
+        line.length += 1
+        try:
+            async with line.places:
+                if line.length > CROWD and (sorting := self._sorting.get(asked[:2])):
+                    await asyncio.wait([sorting])
+                await self._reading.stream(client, steps)
+        finally:
+            line.length -= 1
+            if not line.length:
+                del self._lines[kind]
 
     def _rows(self, asked: Range, limit: int | None, least: bool) -> Iterator[list[Row]]:
         """Yield the rows in steps.  Those within a limit are the `least` ones, or any."""
@@ -283,8 +313,8 @@ class Ranges:
             followed.sorting = False
 
         task = asyncio.get_running_loop().create_task(self._reading.work(steps()))
-        self._sorting.add(task)
-        task.add_done_callback(self._sorting.discard)
+        self._sorting[whole[:2]] = task
+        task.add_done_callback(lambda _: self._sorting.pop(whole[:2], None))
 
     # -- following a range
 
