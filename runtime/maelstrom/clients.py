@@ -35,6 +35,7 @@ class MaelstromClients:
 
     open = True
     initial_bytes = 0
+    reads_batches = False
 
     def __init__(self, node: Node, bodies: Bodies, send: Send) -> None:
         self._node = node
