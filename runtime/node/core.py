@@ -217,8 +217,7 @@ class Core:
         if not self._has_disk:
             return self.evaluator.series(now, self._limit, seconds)
         first = self.evaluator.series(now, self._limit, seconds, True)
-        if first.packed or not self.tick_number:
-            self._write(first)
+        self._write(first)
         if not (first.again and first.rows_out) or first.count == self._limit:
             return first
         if not self.must_sync:
@@ -269,22 +268,22 @@ class Core:
         self._write(done)
         if self.commits_series and done.rows_out:
             frames = self.evaluator.frames()
-            if self._may_leave_early(frames):
-                self._early += frames
-            else:
+            if not self._are_of_logs(frames):
                 self._held += self.delivery.keep(frames)
+            elif self._held or self.must_sync or self.delivery.unfinished:
+                self._held += frames
+            else:
+                self._early += frames
         if self._early and (self.must_sync or not done.packed):
             self._release_early()  # a log asks the others for their votes before it writes its own
 
-    def _may_leave_early(self, frames: Frames) -> bool:
-        """Return whether these are frames of logs that depend on nothing unsynced."""
-        if self._held or self.must_sync or self.delivery.unfinished:
-            return False
-        for _, body in frames:
-            if not body.startswith(self._of_one_channel):
-                if not self.logs.channels.issuperset(channels_in_frame(body)):
-                    return False
-        return True
+    def _are_of_logs(self, frames: Frames) -> bool:
+        """Return whether these frames have only rows of logs."""
+        return all(
+            body.startswith(self._of_one_channel)
+            or self.logs.channels.issuperset(channels_in_frame(body))
+            for _, body in frames
+        )
 
     def _release_early(self) -> None:
         frames, self._early = self._early, []

@@ -96,7 +96,8 @@ class Logs:
         self.tables = frozenset(one.name for one in own if one.durable)
         """The durable tables of the logs."""
         self.configurations = [log + CONFIGURATION for log in self.prefixes]
-        self.channels = frozenset(one.wire for one in own if one.kind == "channel")
+        self.channels = frozenset(c.wire for c in own if c.kind == "channel" and not c.durable)
+        """Their channels, without durable ones of a program that inherits a log."""
         listing = {prefix + DECLARED[-1] for prefix in self._declared}
         listed = {row[0] for one in program.facts if one.collection in listing for row in one.rows}
         self.heartbeats = {
