@@ -334,14 +334,16 @@ def skipped(place: Place) -> Premises:
 def prompted(place: Place) -> Premises:
     """Use that only arrivals bring new rows, and that a conflict shows in their tick."""
     adding = [rule for rule in place.rules if rule.op != "<-"]
-    require(can_reject(place) and all(map(place.role.is_prompted, adding)))
+    require(all(map(place.role.is_prompted, adding)))
     require(place.table or (not place.facts and all(rule.op == "<=" for rule in place.rules)))
-    yield None
+    yield from can_reject(place)
 
 
-def can_reject(place: Place) -> bool:
-    """Return whether a node can reject all that feeds a place: not so the step of a cursor."""
-    return not any(one.needs and not one.promise for one in in_one_tick([place, *place.reads()]))
+def can_reject(place: Place) -> Premises:
+    """Yield that a node can reject all that feeds a place.  A log skips, but a cursor cannot."""
+    for one in in_one_tick([place, *place.reads()]):
+        require(one.promise or not one.needs)
+        yield one.promise if one.makers else None
 
 
 @proves(Fact.GOES_ON)

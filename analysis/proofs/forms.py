@@ -51,6 +51,13 @@ def _now(rule: ir.Rule) -> list[ir.Atom]:
     return [atom for atom in rule.body if is_positive(atom) and atom.at is None]
 
 
+def _less(rule: ir.Rule) -> list[tuple[ir.Expr, ir.Expr]]:
+    """Return the pairs of which a condition says that the first is less."""
+    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    strict = (one for one in tests if isinstance(one, ir.Binary) and one.op in ("<", ">"))
+    return [(x.left, x.right) if x.op == "<" else (x.right, x.left) for x in strict]
+
+
 def _substituted(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule:
     args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
     return replace(rule, args=args, body=tuple(transform.literal(x, values.get) for x in rule.body))
@@ -157,10 +164,8 @@ def _maxima(table: Place) -> None:
 
     def rewritten(rule: ir.Rule) -> ir.Rule:
         sides: dict[ir.Expr, ir.AggregateName] = {}
-        for test in (one.test for one in rule.body if isinstance(one, ir.Condition)):
-            if isinstance(test, ir.Binary) and test.op in ("<", ">"):
-                high, low = (test.left, test.right) if test.op == ">" else (test.right, test.left)
-                sides |= {high: "max", low: "min"}
+        for low, high in _less(rule):
+            sides |= {high: "max", low: "min"}
         for atom in _now(rule) if sides and not mentions(rule, ir.Aggregate, ir.Random) else ():
             used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
             args = tuple(atom.args[i] for i in used)
@@ -263,10 +268,7 @@ def _cursor(at: Place) -> None:
             all(atom.args[i] == rule.args[i] for i in places)
             if atom.collection == source.name
             else (atom.collection, [*atom.args[:-1]]) == (at.name, key)
-            and any(
-                ir.Condition(ir.Binary(*test)) in rule.body  # type: ignore[arg-type]
-                for test in (("<", number, atom.args[-1]), (">", atom.args[-1], number))
-            )
+            and (number, atom.args[-1]) in _less(rule)
             for atom in _now(rule)
         )
 

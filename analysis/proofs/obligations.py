@@ -235,7 +235,7 @@ def key_by_tick(place: Place) -> Premises:
 @proves(Fact.GOES_ON)
 def goes_on(place: Place) -> Premises:
     """Show that an empty tick has no conflict, at the start and after a tick that had none."""
-    require(can_reject(place))
+    yield from can_reject(place)
     node = Node(place.role)
     yield from map(node.question.never, _conflicts(place, Tick(node, cache(node.start), nothing)))
     good = Tick(node, node.state, node.batch())

@@ -112,15 +112,18 @@ class Prover:
                 return found or self._by(claim, obligations.rises, steps=search.steps_to_rise)
             case Fact.GOES_ON:
                 found = self._by(claim, facts.prompted) or self._by(claim, facts.keyed)
-                if found or not facts.can_reject(place):
+                if found or search.has_steps(place):
                     return found
                 return self._by_ticks(claim, obligations.goes_on)
             case Fact.SHARED:
                 return self._shared(claim)
             case Fact.BELOW:
                 return self._below(claim)
-        steps = {Fact.WORD: facts.worded, Fact.FOLLOWS: facts.follows, Fact.SAME: facts.same}
-        return self._by(claim, steps[fact])
+            case Fact.FOLLOWS:
+                return self._by(claim, facts.follows)
+            case Fact.SAME:
+                return self._by(claim, facts.same)
+        return self._by(claim, facts.worded)
 
     def _by(
         self,

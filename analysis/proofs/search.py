@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.analysis.logic.formulas import FALSE
 from bloomish.analysis.logic.solver import Answer, Search
 from bloomish.analysis.proofs.kernel import Goal
-from bloomish.analysis.proofs.normal import Normal, Place, Role, reach, slice_of
+from bloomish.analysis.proofs.normal import Normal, Place, Role, in_one_tick, reach, slice_of
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
@@ -62,6 +62,11 @@ def has_order(role: Role) -> bool:
     if has_order not in role.known:
         role.known[has_order] = any(place.sequence for place in role.places.values())
     return bool(role.known[has_order])
+
+
+def has_steps(place: Place) -> bool:
+    """Return whether a cursor or a queue feeds a place within a tick."""
+    return any(one.needs and not one.promise for one in in_one_tick([place, *place.reads()]))
 
 
 def is_passed_on(table: Place) -> bool:
