@@ -468,7 +468,11 @@ class Encoder:
             if not exact or not self.lean:
                 raise Unsupported("it uses `index`")
             return self._rank(matches, *(one.term for one in operands))
-        if exact and arg.name in ("min", "max", "argmin", "argmax"):
+        # Unlike `min_` and `max_`, `argmin` and `argmax` sort None as they do any value.
+        sorts_all = all(x.bottom == FALSE and not isinstance(x.type, ir.Lattice) for x in operands)
+        if (exact and arg.name in ("min", "max")) or (
+            arg.name in ("argmin", "argmax") and (exact or (self.lean and sorts_all))
+        ):
             for one in reversed(operands):  # first the best `by`, then the best value among these
                 least = arg.name.endswith("min")
                 key = (matches.condition, one.term, least, *matches.variables, *group)

@@ -20,6 +20,7 @@ from bloomish.analysis.logic.formulas import (
     implies,
     is_positive_number,
     not_,
+    number,
     or_,
 )
 from bloomish.analysis.logic.values import Unsupported, Value, Values, carrier, is_ordered, parts
@@ -27,6 +28,8 @@ from bloomish.checks.expression_types import COMPARISONS, Clash, ExpressionCheck
 from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT, NUMBERS, STR, constant
 from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import expr_text
+from bloomish.lattices.methods import method_of
+from bloomish.lattices.structure import has_any
 
 OPERATORS = {"gt": ">", "gt_eq": ">=", "lt": "<", "lt_eq": "<=", "plus": "+", "minus": "-"}
 """Methods of `Max` and `Min` that mean an operator."""
@@ -167,28 +170,29 @@ class Scope:
         return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
 
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
-        """Return what is known of a result.  With a positive constant, most keep the order."""
-        theory, types = self.values.theory, (left.type, right.type)
-        if op in ("+", "*") and is_positive_number(left.term) and types != (INT, INT):
+        """Return what is known of a result: `+`, `-` and scaling by a constant keep the order."""
+        theory, adds = self.values.theory, op in ("+", "-")
+        if op == "*" and is_positive_number(left.term):
             left, right = right, left
-        whole = types == (INT, INT) and op != "/"
-        scaled = any(is_positive_number(one.term) for one in (left, right))
-        if whole and (op in ("+", "-") or (op == "*" and scaled)):
-            return Value(apply(op, left.term, right.term, sort="Real"), INT)
-        one, other = (getattr(type_, "name", "") for type_ in types)
-        result = "int" if whole else "float" if {*types} <= {*NUMBERS} else None
-        result = result or ARITHMETIC.get((one, op, other))
-        if not result or op not in ("+", "-", "*", "/", "//") or not is_positive_number(right.term):
+        one, other = (getattr(value.type, "name", "") for value in (left, right))
+        whole, numbers = one == other == "int" and op != "/", {one, other} <= {"int", "float"}
+        result = "int" if whole else "float" if numbers else ARITHMETIC.get((one, op, other))
+        if not result or not (adds or (op in ("*", "/", "//") and is_positive_number(right.term))):
             return None
-        key = (op, left.type, right.type, right.term)
-        scale = theory.function(["Real"], "Real", key)
+        if whole and op != "//":
+            return Value(apply(op, left.term, right.term, sort="Real"), INT)
+        key = (op, one, other, adds or right.term)
+        function = theory.function(["Real", "Real"], "Real", key)
         if theory.first_time(key):
-            x, y = theory.variables(["Real", "Real"])
-            rises = implies(compare("<=", x, y), compare("<=", scale(x), scale(y)))
-            theory.assume(forall([x, y], rises, [scale(x), scale(y)]))
-            if op in ("+", "-") and result == one:
-                theory.assume(forall([x], compare(">=" if op == "+" else "<=", scale(x), x)))
-        return Value(scale(left.term), ir.Plain(result))
+            x, y, *rest = theory.variables(["Real"] * (4 if adds else 2))
+            v, w = rest or [right.term] * 2
+            less = and_(compare("<=", x, y), compare(">=" if op == "-" else "<=", v, w))
+            both = [function(x, v), function(y, w)]
+            theory.assume(forall([x, y, *rest], implies(less, compare("<=", *both)), both))
+            if adds and result == one:
+                moves = compare("<=" if op == "-" else ">=", both[0], x)
+                theory.assume(forall([x, v], implies(compare(">=", v, number(0)), moves), both[:1]))
+        return Value(function(left.term, right.term), ir.Plain(result))
 
     def _method(
         self, name: str, receiver: ir.Expr, args: Sequence[ir.Expr], result: ir.Type
@@ -213,9 +217,29 @@ class Scope:
                 found = values.entry(own, given[0].term)
                 there = Value(not_(values.is_bottom(found, entry[1])), BOOL)
                 return found if name == "at" else there
-        optional = is_ordered(carrier(result))
-        owner = self.checker if isinstance(declared, ir.Lattice) else None
-        return values.unknown((owner, name, declared), [own, *given], result, optional)
+        key = (self.checker if isinstance(declared, ir.Lattice) else None, name, declared)
+        rises = values.whole == "Real" and self._rises(name, declared, own, given, result)
+        optional = is_ordered(carrier(result)) and not (rises and result == ir.Lattice("Bool"))
+        if rises and values.theory.first_time((key, *(one.type for one in given))):
+            types = [own.type, own.type, *(one.type for one in given)]
+            low, high, *rest = every = [
+                Value(values.theory.variable(values.sort(t)), t) for t in types
+            ]
+            before, after = (values.unknown(key, [x, *rest], result, optional) for x in (low, high))
+            law = implies(values.below(low, high, own.type), values.below(before, after, result))
+            values.theory.assume(forall([x.term for x in every], law, [before.term, after.term]))
+        return values.unknown(key, [own, *given], result, optional)
+
+    def _rises(
+        self, name: str, declared: ir.Type, own: Value, given: Sequence[Value], result: ir.Type
+    ) -> bool:
+        """Return whether the table of methods says that a result grows with a set of atoms."""
+        if not isinstance(declared, ir.Lattice) or not isinstance(result, ir.Lattice):
+            return False
+        exact = isinstance(own.type, ir.Lattice) and own.type == carrier(declared)
+        plain = not has_any(declared) and all(one.bottom == FALSE for one in given)
+        lattices = self.checker.schema.lattices
+        return exact and plain and method_of(lattices, declared, name).kind != "plain"
 
 
 def _order(op: str, left: Value, right: Value) -> Term:

@@ -3,7 +3,7 @@
 A bool is a formula.  Every other value is a number: each type has its own one-to-one numbering,
 which keeps the order if the type is *ordered*.  Ints and floats are themselves.  A `Max`, `Min` or
 `Bool` of an ordered type is its plain value, with a flag for the bottom, None.  An Enum is any str
-or int.  Nothing is known about `T | None` and lists, except that equal values have equal numbers.
+or int.  The numbers of `Any`, `T | None` and lists keep the order in which aggregates sort.
 
 Any other lattice value is the number of a set of *atoms*, and merging is the union of these sets.
 The atoms of a set are its elements.  Those of a map are its keys, each with an atom of its value.
@@ -263,6 +263,11 @@ class Values:
             return self.has_atom(self.entry(value, atom[0]), entry[1], atom[1:])
         key = "in" if parts(value.type, "SetUnion") else ("atom", value.type)
         return self.theory.unknown(key, [value.term, *atom], "Bool")
+
+    def below(self, low: Value, high: Value, type_: ir.Type) -> Term:
+        """Return that a value of a lattice has no atom that another one lacks."""
+        atom = self.theory.variables(self.atom_sorts(type_))
+        return forall(atom, implies(*(self.has_atom(one, type_, atom) for one in (low, high))))
 
     def is_bottom(self, value: Value, type_: ir.Type) -> Term:
         if is_chain(type_) and type_ != ir.Lattice("Bool"):

@@ -213,10 +213,10 @@ class Prover:
             sources = self._sources(place) if search.is_unwieldy(place) else None
             if not sources:
                 yield self._merge(claim)
-            elif (found := self._by(claim, facts.above, sources)).gap is None:
-                yield found
-            else:
-                yield _missing(claim, found.gap.why)
+                sources = self._sources(place) if search.grows_in_steps(place) else None
+            if sources:
+                found = self._by(claim, facts.above, sources)
+                yield found if found.gap is None else _missing(claim, found.gap.why)
             yield self._by(claim, rest.drains, steps=lambda place: search.USUAL)
 
     def _calm(self, claim: Claim) -> Proof:

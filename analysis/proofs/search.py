@@ -93,6 +93,13 @@ def is_unwieldy(place: Place) -> bool:
     )
 
 
+def grows_in_steps(place: Place) -> bool:
+    """Return whether a table below a place feeds itself for any number of ticks."""
+    below = (one for one in slice_of(place)[1:] if one.table and not one.loses_rows)
+    staged = ((one, rule) for one in below for rule in one.rules if rule.op == "<+")
+    return any(one in one.role.positives(rule) for one, rule in staged)
+
+
 def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
     """Return the longest chain of staged rules that leads to a place, without cycles."""
     longest = 0

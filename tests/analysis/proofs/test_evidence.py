@@ -82,6 +82,13 @@ UNSOUND = {
     "a sum of floats may fall": """
         total = scratch(x=float); total(sum_(k - 1.5)) <= stops(k)
         left = table(k=int); left(0) <= total(x) & (x > 0)""",
+    "a method falls with its argument": """
+        sets = table(one=Key(int), s=SetUnion(int))
+        sets(0, {k}) <= stop(k); sets(1, {k}) <= put(k, _)
+        left = table(k=int); left(0) <= sets(0, a) & sets(1, b) & a.contains_all(b)""",
+    "a difference of floats falls with its second number": """
+        tops = table(one=Key(int), x=Max(float)); tops(0, k) <= stop(k); tops(1, k) <= put(k, _)
+        left = table(k=int); left(0) <= tops(0, a) & tops(1, b) & (a - b >= 0.0)""",
     "a late conflict stops the node": """
         step = scratch(k=int); step(k) <+ stop(k)
         left = table(k=Key(int), v=int); left <= [(1, 7)]; left(k, 0) <= step(k)""",

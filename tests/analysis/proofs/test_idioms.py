@@ -15,6 +15,7 @@ NOT_PROVED = {
     "only the best three are kept",
     "a friend request becomes a friendship",
     "an upload is whole when no part is missing",
+    "the newest by a pair of time and node wins",
 }
 
 
@@ -35,9 +36,13 @@ def test_an_everyday_idiom_is_proved(name):
     "a board is keyed by rank",
     "a rank is never better again",
     "a load passes a weight",
+    "the newest payload of any type is upserted",
+    "required permissions are all granted",
+    "a dependent is invalidated with its source",
+    "a float total of two prices passes a limit",
 )
 @pytest.mark.parametrize("name", MORE)
-def test_another_idiom_is_proved(name):
+def test_another_idiom_is_proved(name, consistent_axioms):
     text = f"from decimal import Decimal\nclass Near(Program):\n{MORE[name]}\n"
     assert_proved(name, compiled(text))
 

@@ -10,8 +10,7 @@ from bloomish.analysis import check
 from bloomish.analysis.logic.clauses import Encoder
 from bloomish.analysis.logic.expressions import Scope
 from bloomish.analysis.logic.formulas import FALSE, TRUE
-from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.proofs import core, kernel, obligations, origins, rest, ticks
+from bloomish.analysis.proofs import core, obligations, origins, rest, ticks
 from tests.analysis.mutants import mutated
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import generator, safe
@@ -60,14 +59,7 @@ def test_each_mutation_makes_valid_programs(kind):
 
 @pytest.mark.sample("LowestPrice", "AllPages", "Scores", "Tags", "Visitors", "TwoThirds")
 @pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
-def test_the_axioms_alone_prove_nothing(program, monkeypatch):
-    def checked(theory, goal, rlimit, search):
-        answer = solve(theory, goal, rlimit, search)
-        if answer.result == "unsat" and goal != FALSE:
-            assert solve(theory, TRUE, 20_000, search).result != "unsat"
-        return answer
-
-    monkeypatch.setattr(kernel, "solve", checked)
+def test_the_axioms_alone_prove_nothing(program, consistent_axioms):
     assert not check(program).needs_coordination
 
 
