@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -12,7 +12,8 @@ from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.result import Report
-from bloomish.analysis.verdicts.proved import prove
+from bloomish.analysis.verdicts.evidence import Evidence
+from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.checks.lattice_laws import broken_laws
 from bloomish.checks.strata import strata
 from bloomish.ir.externals import Externals
@@ -37,10 +38,7 @@ def check(
 
 
 def analyse(
-    target: Checkable,
-    replicas: int | Mapping[str, int] = 1,
-    explain: bool = False,
-    judge: Callable[[Inference, dict[str, int]], Report] = prove,
+    target: Checkable, replicas: int | Mapping[str, int] = 1, explain: bool = False
 ) -> tuple[Inference, Report]:
     """Return the inference, which pictures and questions need, and the report."""
     source = loaded(target)
@@ -49,10 +47,15 @@ def analyse(
         if externals is not None and program.lattices:
             for broken in broken_laws(program, externals):
                 raise broken.error()
-    inference = infer(System(source.data), verbose=explain)
-    report = judge(inference, _replica_counts(source.data, replicas))
-    apart = local_inputs(inference.system, report.replicas)
-    return inference, replace(report, warnings=(*source.warnings, *report.warnings, *apart))
+    judge = judge_of(source, replicas, explain)
+    report, apart = judge.report(), local_inputs(judge.system, judge.replicas)
+    return judge.inference, replace(report, warnings=(*source.warnings, *report.warnings, *apart))
+
+
+def judge_of(source: Loaded, replicas: int | Mapping[str, int] = 1, explain: bool = False) -> Judge:
+    """Return the judge of a program or deployment."""
+    system = System(source.data)
+    return Judge(infer(system, explain), Evidence(system, _replica_counts(source.data, replicas)))
 
 
 @dataclass(frozen=True, slots=True)

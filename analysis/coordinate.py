@@ -22,8 +22,6 @@ from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.coordination.choose import FORCED
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
 from bloomish.analysis.coordination.search import (
-    Analysed,
-    Attempt,
     Request,
     analysed,
     best_attempt,
@@ -33,7 +31,6 @@ from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report
 from bloomish.analysis.verdicts.evidence import FLAGGED
-from bloomish.analysis.verdicts.proved import judged
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
@@ -72,63 +69,41 @@ def coordinate(
 
     A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
-    return planned(deployed_of(target, nodes), mechanism, log, shards)
-
-
-def planned(
-    deployed: CompiledCluster, mechanism: str, log: LogKind, shards: int, proved: bool = True
-) -> Coordinated:
-    """Insert coordination into a deployment.  Unless it is `proved`, the inference alone judges."""
+    deployed = deployed_of(target, nodes)
     if mechanism and mechanism not in FORCED:
         known = ", ".join(FORCED)
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
     if any(is_source(role.program) for role in deployed.deployment.roles):
         return _compiled(deployed)
-    start = analysed(deployed, proved)
-    # Without a solver, most proofs are missing for a reason that no insertion removes.
-    request = Request(FORCED.get(mechanism), log, shards, proved and bool(solver_version()))
-    best = best_attempt(start, request) if request.proved == proved else None
-    if best is None or (proved and best.unguarded):
-        best = _inferred(start, request, best)
+    start, request = analysed(deployed), Request(FORCED.get(mechanism), log, shards)
+    if start.report.status and not solver_version():
+        raise BloomishError(
+            f"{start.report.name}: coordination cannot be planned without the solver\n"
+            "  help: pip install z3-solver"
+        )
+    best = best_attempt(start, request)
+    if start.report.races.status and _is_racy(best.result.report):
+        # No plan has a proof.  One that removes every known race is better than none.
+        races = replace(start, report=start.report.races)
+        second = best_attempt(races, replace(request, proved=False))
+        best = best if second.unguarded else second
+    best.result = replace(best.result, report=best.result.whole)
+    after = best.result.report
+    gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
     plan = Plan(
         start.report.name,
         tuple(best.insertions),
         best.all_refusals(),
         tuple(best.proposals),
-        _not_proved(best.result),
+        tuple(Unproved(one.collection, one.proof) for one in gaps),
     )
-    return Coordinated(plan, best.result.deployed, start.report, best.result.report)
+    return Coordinated(plan, best.result.deployed, start.report, after)
 
 
-def _inferred(start: Analysed, request: Request, unproved: Attempt | None) -> Attempt:
-    """Return the plan that the inference asks for, if no plan has a proof and this one is complete.
-
-    A seal or a log that removes every race that can be named is better than none.
-    """
-    report = judged(start.inference, False)
-    if unproved is not None and not (report.status and _is_racy(unproved.result)):
-        return unproved
-    found = best_attempt(replace(start, report=report), replace(request, proved=False))
-    if unproved is not None and found.unguarded:
-        return unproved
-    found.result = replace(found.result, report=judged(found.result.inference, True))
-    return found
-
-
-def _is_racy(result: Analysed) -> bool:
-    """Return whether more is wrong with a deployment than that a proof is missing."""
-    if any(point.kind == PointKind.FORGOTTEN.value for point in result.report.unguarded):
-        return False  # the fix is a durable table
-    return bool(judged(result.inference, False).status)
-
-
-def _not_proved(result: Analysed) -> tuple[Unproved, ...]:
-    """Return the flagged collections against which the inference has nothing."""
-    if not result.report.status:
-        return ()
-    racy = {v.collection for v in judged(result.inference, False).verdicts if v.word == FLAGGED}
-    flagged = (v for v in result.report.verdicts if v.word == FLAGGED)
-    return tuple(Unproved(v.collection, v.proof) for v in flagged if v.collection not in racy)
+def _is_racy(report: Report) -> bool:
+    """Return whether a race is left whose fix is more than a durable table."""
+    kinds = {point.kind for point in report.races.unguarded}
+    return bool(kinds) and PointKind.FORGOTTEN.value not in kinds
 
 
 def _compiled(services: CompiledCluster) -> Coordinated:

@@ -12,7 +12,7 @@ also deletes rows, like `p(x) <- p(x) & d(x)`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -26,6 +26,11 @@ from bloomish.ir.walk import group_of
 
 MONITORS = ("invariant", "eventually")
 """Kinds of collections that only check a program."""
+
+SOURCES = ("channel", "input", "periodic")
+"""Kinds of collections whose rows arrive, and last for one tick."""
+STAGED = ("<+", "<-", "<+-")
+"""Operators that take effect in the node's next tick."""
 
 Target = ir.Program | ir.Deployment
 
@@ -276,16 +281,33 @@ class System:
     def asynchronous(self) -> frozenset[str]:
         """Collections that messages reach: channels, inputs, and everything derived from them."""
         sources = ("input", "channel")
-        queue = [id for id, node in self.nodes.items() if node.kind in sources]
-        queue += [unit.head for unit in self.units if unit.op == "<~"]
-        queue += self.given
+        first = [id for id, node in self.nodes.items() if node.kind in sources]
+        first += [unit.head for unit in self.units if unit.op == "<~"]
+        return self.downstream((*first, *self.given))
+
+    def downstream(
+        self, ids: Iterable[str], through: Callable[[Unit], bool] = lambda unit: True
+    ) -> frozenset[str]:
+        """Return some collections, and all that depend on them `through` certain rules."""
+        queue = list(ids)
         reached = set(queue)
         while queue:
             for unit in self.readers[queue.pop()]:
-                if unit.head not in reached:
+                if unit.head not in reached and through(unit):
                     reached.add(unit.head)
                     queue.append(unit.head)
         return frozenset(reached)
+
+    def upstream(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
+        """Return some collections and what feeds them, the nearest first, going `past` some."""
+        found = dict.fromkeys(ids)
+        queue = list(found)
+        for id in queue:
+            for unit in self.producers[id] if past(id) else ():
+                new = {use.node: None for use in unit.uses if use.node not in found}
+                found |= new
+                queue += new
+        return queue
 
     def shrinking(self, unit: Unit) -> str:
         """Return a table with deletions that the rule reads, directly or through views, or ""."""

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from bloomish.analysis.findings import Finding, Origin, Step
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.modes import CONST, DET, EVENT, GROW, NONDET, SEQ, Mode, worst
-from bloomish.analysis.rules import CORE, REFINEMENTS, TRANSFER
+from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.rules.case import Case, Known, Proved
 from bloomish.analysis.watched import Read, Watched
 
@@ -48,17 +48,15 @@ def infer(
     system: System,
     verbose: bool = False,
     whole: Known | None = None,
-    refined: bool = True,
     proved: Mapping[str, Proved] | None = None,
 ) -> Inference:
     """Infer the mode of every collection; `verbose` records each step of the derivation.
 
-    `whole` has the properties of the same system without given collections.  If it is not
-    `refined`, the inference makes only the excuses in `CORE`.  `proved` has what the prover has
-    found out about some collections; the inference itself never asks a solver.
+    `whole` has the properties of the same system without given collections.  `proved` has what
+    the prover has found out about some collections; the inference itself never asks a solver.
     """
     known = Known(system, whole)
-    known.refined, known.proved = refined, proved or known.proved
+    known.proved = proved or known.proved
     modes = Watched({id: base(known, id) for id in system.nodes})
     evaluation = Evaluation(known, modes)
     first_case: dict[int, Case] = {}
@@ -79,7 +77,6 @@ def infer(
                     known.cell_modes.pop(unit.head, None)
                 if case.findings:
                     first_case.setdefault(unit.id, case)
-                again |= _hold(known, case)
                 union = _union(system, unit.head, modes[unit.head], case.mode)
                 if union is not modes[unit.head]:
                     modes[unit.head] = union
@@ -119,16 +116,6 @@ def _union(system: System, id: str, before: Mode, new: Mode) -> Mode:
     return worst((before, new))
 
 
-def _hold(known: Known, case: Case) -> bool:
-    """Note what a rule inserts into a table that loses rows; return whether this is news."""
-    head = case.unit.head
-    if not case.head.persisted or case.unit.op not in ("<=", "<+"):
-        return False
-    before = known.held.get(head, base(known, head))
-    known.held[head] = NONDET if case.leaves_out else worst((before, case.mode))
-    return known.held[head] is not before
-
-
 def _fills_a_log(unit: Unit, logs: frozenset[str]) -> bool:
     """Return whether a rule inserts into a decided log, which the log's protocol answers for."""
     return unit.head in logs and unit.op not in ("<-", "<+-")
@@ -144,7 +131,7 @@ class Evaluation:
     def __init__(self, known: Known, modes: Watched) -> None:
         self._known = known
         self._modes = modes
-        self._watched = (modes, known.held, known.cell_modes)
+        self._watched = (modes, known.cell_modes)
         self._done: dict[int, tuple[Case, list[Read]]] = {}
 
     def __call__(self, unit: Unit, verbose: bool = False) -> Case:
@@ -167,7 +154,7 @@ def evaluate(known: Known, unit: Unit, modes: Watched, verbose: bool) -> Case:
     if promised is not None:
         case.become(promised, "R14", "promised by the module that the rule belongs to")
         return case
-    for refinement in REFINEMENTS if known.refined else CORE:
+    for refinement in REFINEMENTS:
         refinement(case)
     for transfer in TRANSFER:
         transfer(case)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from bloomish.analysis.library import in_library
-from bloomish.analysis.remembered import file_for, remembered
+from bloomish.analysis.remembered import file_for, remembered, remembered_data
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import to_json
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
@@ -59,11 +59,9 @@ def _coordinated(
 ) -> tuple[CompiledCluster, tuple[str, ...]]:
     """Return a program with its coordination, and what `coordinate` would warn of."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
-    from bloomish.analysis.coordinate import deployed_of, planned
+    from bloomish.analysis.coordinate import coordinate
 
-    # The library's tests show that proofs give each of its clusters the plan of the inference.
-    known = isinstance(program, Target) and program.cluster is not None and _is_ours(program)
-    found = planned(deployed_of(program, nodes), spec.mechanism, log, spec.shards, proved=not known)
+    found = coordinate(program, spec.mechanism, log, nodes, spec.shards)
     plan = found.plan
     if not found.runs:
         raise CannotBeCoordinated(f"{spec.text} cannot be coordinated: {_reasons(plan)}")
@@ -78,30 +76,19 @@ def _coordinated(
     return found.deployed, tuple(warnings)
 
 
-def _is_ours(target: Target) -> bool:
-    """Return whether all rules are the library's own.  Its tests prove these."""
-    return all(in_library(rule.span.file) for one in target.programs for rule in one.program.rules)
-
-
 def missing_coordination(target: Target) -> str:
     """Return a warning if a target runs without the coordination that it needs, else "".
 
-    A cluster waits for this at its start.  So the solver is asked only about what the inference
-    flags.  A coordinated target has been judged already, when its plan was made.
+    A cluster waits for this at its start.  So only collections with a point of order are judged,
+    and the answer is remembered.  A coordinated target was judged when its plan was made.
     """
     if all(one.program.service for one in target.programs):
         return ""
     if target.spec.coordinate:
         help_ = f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
         return "\n".join((*target.warnings, help_)) if target.warnings else ""
-    from bloomish.analysis.checking import analyse
-    from bloomish.analysis.verdicts.proved import without_proof
-    from bloomish.analysis.verdicts.verdict import conclude
-
-    inference, report = analyse(target, judge=conclude)
-    names = [one.collection for one in report.verdicts if one.word == "needs coordination"]
-    if names and not _is_ours(target):
-        names = without_proof(inference, names)
+    data = target.cluster.deployment if target.cluster else target.programs[0].program
+    names = remembered_data(f"races\n{to_json(data)}", lambda: _races(target))
     if not names:
         return ""
     # `check` judges SQL as SQL, which knows no nodes and no races.
@@ -111,6 +98,12 @@ def missing_coordination(target: Target) -> str:
         "  help: add `--coordinate`, or `coordinate=True` in Python; "
         f"`bloomish {verb} {target.spec.text}` says why"
     )
+
+
+def _races(target: Target) -> list[str]:
+    from bloomish.analysis.checking import judge_of, loaded
+
+    return judge_of(loaded(target)).races()
 
 
 def _reasons(plan: Plan) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf
 
 from bloomish import ir
@@ -204,6 +204,7 @@ class Report:
     `agreed` has those that depend on the schedule although all replicas end the same.
     `too_large` names the collections that depend on too many rules to try schedules.
     `notes` has rules that may lose a row without any effect on a verdict.
+    `only_unproved` names the flagged collections that lack a proof although no race is known.
     """
 
     name: str
@@ -218,6 +219,7 @@ class Report:
     agreed: frozenset[str] = frozenset()
     too_large: tuple[str, ...] = ()
     notes: tuple[Point, ...] = ()
+    only_unproved: frozenset[str] = frozenset()
 
     @property
     def needs_coordination(self) -> bool:
@@ -234,6 +236,12 @@ class Report:
             if not flag.point.guards
         }
         return tuple(points.values())
+
+    @property
+    def races(self) -> Report:
+        """The report without the verdicts that only lack a proof."""
+        kept = (one for one in self.verdicts if one.collection not in self.only_unproved)
+        return replace(self, verdicts=tuple(kept))
 
     @property
     def status(self) -> int:

@@ -26,14 +26,8 @@ class Rest:
     @cached_property
     def endless(self) -> frozenset[str]:
         """Collections that depend on a rule that is endless."""
-        queue = [unit.head for unit in self.system.judged if self._starts_without_end(unit)]
-        reached = set(queue)
-        while queue:
-            for unit in self.system.readers[queue.pop()]:
-                if unit.head not in reached and not self._is_triggered(unit):
-                    reached.add(unit.head)
-                    queue.append(unit.head)
-        return frozenset(reached)
+        first = (unit.head for unit in self.system.judged if self._starts_without_end(unit))
+        return self.system.downstream(first, lambda unit: not self._is_triggered(unit))
 
     def is_endless(self, unit: Unit) -> bool:
         """Return whether a rule may derive new rows for ever."""
@@ -107,11 +101,6 @@ def _takes_the_time(unit: Unit) -> bool:
         for _, value in assignments(part)
     ]
     return any(value is not None and mentions(value, *CLOCKS) for value in values)
-
-
-def mentioned(unit: Unit, *kinds: type) -> bool:
-    """Return whether a rule contains an expression of one of these classes."""
-    return any(mentions(part, *kinds) for part in (*unit.rule.args, *unit.body))
 
 
 def _is_least(type: ir.Type) -> bool:

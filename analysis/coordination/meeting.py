@@ -13,9 +13,8 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination.one_message import needs_two
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.graph import SOURCES, System, Unit
 from bloomish.analysis.inference import Inference
-from bloomish.analysis.properties.pace import SOURCES
 
 Prompts = frozenset[tuple[str, int]]
 """Messages and timers, each with the number of ticks after which its row shows."""

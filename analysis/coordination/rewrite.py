@@ -22,13 +22,13 @@ FREE = Price(0, "none of its own", 0, "nothing")
 
 
 def rewritten(
-    before: CompiledCluster, system: System, report: Report, proved: bool
+    before: CompiledCluster, system: System, report: Report
 ) -> tuple[CompiledCluster, Insertion] | None:
     """Return the deployment after one rewrite that settles a point of order, if there is one."""
     proposed = (fix for point in report.unguarded for fix in candidates(system, point))
     if not any(_keeps_meaning(system, fix) for fix in proposed):
         return None  # trying the other fixes would take most of the time of a plan
-    for point in with_tried_fixes(report, before.deployment, proved).unguarded:
+    for point in with_tried_fixes(report, before.deployment).unguarded:
         for fix in point.fixes:
             if not _keeps_meaning(system, fix):
                 continue

@@ -40,7 +40,8 @@ from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.proved import judged
+from bloomish.analysis.verdicts.evidence import Evidence
+from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.ir.walk import mentions
 from bloomish.notation.cluster import CompiledCluster
 
@@ -57,7 +58,7 @@ class Request:
     log: LogKind = "paxos"
     shards: int = 1
     proved: bool = True
-    """Whether proofs decide what is settled.  Otherwise the inference does."""
+    """Whether a missing proof counts, also if no race is known."""
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
 
@@ -87,12 +88,16 @@ class Analysed:
     deployed: CompiledCluster
     inference: Inference
     report: Report
+    """Has the verdicts that count for the search."""
+    whole: Report
 
 
-def analysed(deployed: CompiledCluster, proved: bool = False) -> Analysed:
-    """Analyse a deployment."""
-    inference = infer(System(deployed.deployment))
-    return Analysed(deployed, inference, judged(inference, proved))
+def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
+    """Analyse a deployment.  Unless it must be `proved`, only the known races count."""
+    system = System(deployed.deployment)
+    judge = Judge(infer(system), Evidence(system, system.sizes))
+    report = judge.report()
+    return Analysed(deployed, judge.inference, report if proved else report.races, report)
 
 
 @dataclass(slots=True)
@@ -150,7 +155,7 @@ def best_attempt(start: Analysed, request: Request) -> Attempt:
     """Try the strategies that can help and return the attempt with the best score."""
     rewrites: list[Insertion] = []
     while request.mechanism is None and (
-        found := rewritten(start.deployed, start.inference.system, start.report, request.proved)
+        found := rewritten(start.deployed, start.inference.system, start.report)
     ):
         start = analysed(found[0], request.proved)
         rewrites.append(found[1])

@@ -17,8 +17,7 @@ from bloomish.analysis.graph import System
 from bloomish.analysis.inference import infer
 from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
 from bloomish.analysis.verdicts.evidence import Evidence
-from bloomish.analysis.verdicts.proved import prove
-from bloomish.analysis.verdicts.verdict import conclude
+from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
 
@@ -26,20 +25,15 @@ RULES = 1_000
 """The most rules that all tries together may judge.  Other points only get general advice."""
 
 
-def with_tried_fixes(
-    report: Report, target: ir.Program | ir.Deployment, proved: bool = True
-) -> Report:
-    """Return the report with fixes that settle its points of order.
-
-    If the report is `proved`, a fix must leave no gap in a proof, either.
-    """
+def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Report:
+    """Return the report with fixes that are proved to settle its points of order."""
     system = System(target)
     if {role.program.notation for role in system.roles.values()} != {"python"}:
         return report
     tries = iter(range(RULES // max(1, len(system.units))))
     points: dict[str, Point] = {}
     for point in report.unguarded:
-        found = _found(system, point, partial(_settles, system, report, proved, point), tries)
+        found = _found(system, point, partial(_settles, system, report, point), tries)
         if found:
             certain = any(not fix.promises and not fix.changes for fix in found)
             general = (
@@ -98,7 +92,7 @@ def _settling(
     return found
 
 
-def _settles(system: System, report: Report, proved: bool, point: Point, fix: Fix) -> bool:
+def _settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
     """Return whether the point is then gone, and no other one comes up."""
     edited = apply(system.target, fix.edits)
     roles = [edited] if isinstance(edited, ir.Program) else [r.program for r in edited.roles]
@@ -107,15 +101,9 @@ def _settles(system: System, report: Report, proved: bool, point: Point, fix: Fi
             check(program)
     except ProgramError:
         return False
-    after, settled = infer(System(edited)), (point.role, point.rule, point.kind)
-    inferred = _kinds(conclude(after, report.replicas))
-    if settled in inferred:  # this saves most questions to the solver
-        head = next(u.head for u in after.system.units if (u.role, u.rule.name) == settled[:2])
-        only_promises = fix.promises and len(fix.edits) == 1
-        if not (proved and only_promises and Evidence(after.system, report.replicas).mode(head)):
-            return False
-    left = _kinds(prove(after, report.replicas)) if proved else inferred
-    return left <= _kinds(report) - {settled}
+    after = System(edited)
+    left = Judge(infer(after), Evidence(after, report.replicas)).report()
+    return _kinds(left) <= _kinds(report) - {(point.role, point.rule, point.kind)}
 
 
 def _kinds(report: Report) -> set[tuple[str, str, str]]:

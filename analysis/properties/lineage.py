@@ -1,21 +1,19 @@
 """Lineage: whether rows come from timers, clocks, decided logs or messages, and which columns.
 
-Several inference rules need more than the graph of collections. `r5_retry` asks whether an
-acknowledgement carries the value of the message. `t14_ordered` asks whether a rule applies a log
-slot by slot.
+Several inference rules need more than the graph of collections. `t13_clock` asks whether a timer
+only says when. `t14_ordered` asks whether a rule applies a log slot by slot.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Set
+from collections.abc import Callable, Mapping, Set
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.graph import SOURCES, System, Unit, Use
 from bloomish.analysis.modes import CONST, SEQ, Mode
 from bloomish.analysis.monotonicity.polarity import is_chain
-from bloomish.analysis.properties.dependencies import Dependencies
 from bloomish.ir.walk import variables_of, walk
 
 Columns = Mapping[int, frozenset[int]]
@@ -42,9 +40,8 @@ ONE_SLOT = "one slot per tick"
 class Lineage:
     """Finds out where the rows of one system come from, and remembers it."""
 
-    def __init__(self, system: System, dependencies: Dependencies) -> None:
+    def __init__(self, system: System) -> None:
         self.system = system
-        self.dependencies = dependencies
         self._pulses: dict[str, str] = {}
         self._clocks: dict[int, tuple[str, ...]] = {}
         self._traces: dict[tuple[str, str], Columns | None] = {}
@@ -150,21 +147,41 @@ class Lineage:
     @cached_property
     def _fired(self) -> frozenset[str]:
         """Return the timers, and the views that only have rows in ticks in which one fires."""
-        system = self.system
-        timers = {id for id, node in system.nodes.items() if node.kind == "periodic"}
-        fired = timers | {
+        timers = {id for id, node in self.system.nodes.items() if node.kind == "periodic"}
+        return self._only_with(timers, lambda unit: unit.op == "<=", lambda unit: False)
+
+    def is_prompted(self, unit: Unit) -> bool:
+        """Return whether a rule fires only in ticks in which something passes."""
+        return any(use.node in self._passing for use in unit.positives)
+
+    @cached_property
+    def _passing(self) -> frozenset[str]:
+        """Return the collections whose rows last for one tick: arrivals, and what they prompt."""
+        nodes, facts = self.system.nodes, self.system.facts
+        given = {id for id, node in nodes.items() if node.kind in SOURCES}
+        given |= {id for id in self.logs if not nodes[id].persisted}
+        return self._only_with(given, lambda unit: unit.head not in facts, self.one_slot)
+
+    def _only_with(
+        self, given: Set[str], may: Callable[[Unit], bool], does: Callable[[Unit], bool]
+    ) -> frozenset[str]:
+        """Return some collections, and the views that have rows only because one of them has.
+
+        `may` says which rules can pass such rows on, and `does` which ones do so anyway.
+        """
+        producers = self.system.producers
+        views = {
             id
-            for id, units in system.producers.items()
-            if units and not system.nodes[id].persisted and all(unit.op == "<=" for unit in units)
+            for id, units in producers.items()
+            if units and not self.system.nodes[id].persisted and all(map(may, units))
         }
 
-        def may_have_others(id: str) -> bool:
-            units = system.producers[id]
-            return any(fired.isdisjoint(use.node for use in unit.positives) for unit in units)
+        def needs_one(unit: Unit) -> bool:
+            return any(u.node in views or u.node in given for u in unit.positives) or does(unit)
 
-        while others := {id for id in fired - timers if may_have_others(id)}:
-            fired -= others
-        return frozenset(fired)
+        while others := {id for id in views if not all(map(needs_one, producers[id]))}:
+            views -= others
+        return frozenset(views | given)
 
     # ----------------------------------------------------------------- logs
 
@@ -428,8 +445,6 @@ class Lineage:
         if isinstance(argument, (ir.Aggregate, ir.Wild)):
             return []
         return [j for j, other in enumerate(use.atom.args) if other == argument]
-
-    # --------------------------------------------------------------- events
 
 
 def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:

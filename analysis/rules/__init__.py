@@ -17,7 +17,6 @@ from bloomish.analysis.rules.body import (
     t13_clock,
 )
 from bloomish.analysis.rules.completeness import (
-    r11_seal,
     r13_assumed,
     r14_contract,
 )
@@ -33,36 +32,18 @@ from bloomish.analysis.rules.head import (
 from bloomish.analysis.rules.refinements import (
     r1_constant,
     r2_local,
-    r3_tombstone,
     r4_once_per_key,
-    r5_retry,
     r6_threshold,
-    r7_for_all,
     r9_cell_export,
 )
-from bloomish.analysis.rules.repetition import (
-    r16_acknowledged,
-    r18_barrier,
-    r19_cursor,
-)
-
-CORE = (r1_constant, r4_once_per_key, r6_threshold, r9_cell_export, r13_assumed, r14_contract)
-"""The refinements that stay when a missing proof is explained."""
 
 REFINEMENTS = (
     r1_constant,
-    r3_tombstone,
     r4_once_per_key,
-    r5_retry,
     r6_threshold,
-    r7_for_all,
     r9_cell_export,
-    r11_seal,
     r13_assumed,
     r14_contract,
-    r16_acknowledged,
-    r18_barrier,
-    r19_cursor,
 )
 
 TRANSFER = (

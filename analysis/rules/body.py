@@ -20,6 +20,7 @@ from bloomish.analysis.modes import (
 from bloomish.analysis.monotonicity.cells import aggregate_rises, implicit_cells
 from bloomish.analysis.monotonicity.polarity import Kept
 from bloomish.analysis.rules.case import Case
+from bloomish.ir.walk import variables_of
 
 CHOICES = ("argmax", "argmin", "choose", "index")
 
@@ -214,7 +215,7 @@ def t1_join(case: Case) -> None:
     """
     if case.mode is NONDET:
         return
-    modes = _joined_modes(case) + case.implied
+    modes = _joined_modes(case)
     mode = join(modes)
     if case.pulsed:
         mode = {CONST: EVENT, GROW: EVENT, EVENT: PART, FLUX: NONDET}.get(mode, mode)
@@ -320,6 +321,9 @@ def t2_negation(case: Case) -> None:
     `q` has arrived by then: `Nondet`. The same holds if `q` itself consists of messages, and if
     `q` depends on what this very rule derives in later ticks.
 
+    A rule may send a row until it is acknowledged. If the sender keeps acknowledgements on disk,
+    the receiver must keep there what it has acknowledged. No proof withdraws this point.
+
         view(item, n) <= orders(item, n) & notin(cancels(item, n))      # Flux
         view(item, n) <= order(_, item, n) & notin(cancels(item, n))    # Nondet
 
@@ -327,6 +331,13 @@ def t2_negation(case: Case) -> None:
     "Consistency Analysis in Bloom" (CIDR 2011), section 4.
     """
     for use in case.unit.negatives:
+        if memory := _forgetful(case, use):
+            table = case.system.nodes[memory].collection.name
+            why = (
+                f"{use.atom.collection} survives a crash, but {table} forgets what its node has "
+                "acknowledged"
+            )
+            case.flag(PointKind.FORGOTTEN, "T2", why, through=memory)
         if case.is_excused(("negation", use.index)):
             continue
         mode = case.modes[use.node]
@@ -336,7 +347,7 @@ def t2_negation(case: Case) -> None:
             continue
         gate = case.gate_of(use)
         name = use.atom.collection
-        circular = case.circular(use) and not case.is_excused(("cycle", use.index))
+        circular = case.circular(use)
         if mode is NONDET:
             case.become(NONDET, "T2", f"notin({name}): {name} depends on the schedule")
             continue
@@ -356,6 +367,20 @@ def t2_negation(case: Case) -> None:
         if circular and not case.timed and _guards_own_key(case, use):
             kind = PointKind.KEY_RACE
         case.flag(kind, "T2", why, gate, use.node, origin)
+
+
+def _forgetful(case: Case, use: Use) -> str:
+    """Return a table in memory for messages that a rule stops sending for good, or ""."""
+    system, channel = case.system, case.unit.head
+    if not case.is_send or not system.nodes[use.node].collection.durable:
+        return ""
+    names_the_receiver = variables_of(case.unit.rule.args[0]) <= variables_of(use.atom)
+    if not names_the_receiver or case.known.lineage.trace(use.node, channel) is None:
+        return ""
+    in_memory = system.downstream(
+        [channel], lambda unit: unit.op != "<~" and not system.nodes[unit.head].collection.durable
+    )
+    return next((id for id in system.nodes if id in in_memory and system.nodes[id].persisted), "")
 
 
 def _guards_own_key(case: Case, use: Use) -> bool:

@@ -11,15 +11,9 @@ from bloomish.analysis.graph import MONITORS, Node, System, Unit, Use
 from bloomish.analysis.modes import CONST, NONDET, Mode
 from bloomish.analysis.monotonicity.cells import Cell, Typing, implicit_cells
 from bloomish.analysis.monotonicity.polarity import Kept
-from bloomish.analysis.properties.barriers import Barriers
 from bloomish.analysis.properties.contracts import Contracts
-from bloomish.analysis.properties.cursors import Cursors
 from bloomish.analysis.properties.dependencies import Dependencies, Level
 from bloomish.analysis.properties.lineage import Lineage
-from bloomish.analysis.properties.memory import Memory
-from bloomish.analysis.properties.pace import Pace
-from bloomish.analysis.properties.seals import Seals
-from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.analysis.watched import Watched
 
 
@@ -41,33 +35,12 @@ class Known:
 
     def __init__(self, system: System, whole: Known | None = None) -> None:
         self.system = system
-        self.refined = True
         self.proved: Mapping[str, Proved] = whole.proved if whole else {}
-        self.dependencies: Dependencies
-        self.lineage: Lineage
-        self.pace: Pace
-        self.seals: Seals
-        self.contracts: Contracts
-        self.memory: Memory
-        self.cursors: Cursors
-        if whole is not None:
-            self.dependencies, self.lineage = whole.dependencies, whole.lineage
-            self.pace, self.seals, self.contracts = whole.pace, whole.seals, whole.contracts
-            self.memory, self.cursors = whole.memory, whole.cursors
-        else:
-            self.dependencies = Dependencies(system)
-            self.lineage = Lineage(system, self.dependencies)
-            self.pace = Pace(system, self.lineage)
-            self.seals = Seals(system, self.dependencies)
-            self.contracts = Contracts(system)
-            unfolding = Unfolding(system)
-            self.memory = Memory(system, self.dependencies, self.lineage)
-            self.cursors = Cursors(system, self.dependencies, self.lineage, unfolding)
-        self.barriers = Barriers(system)
+        self.dependencies: Dependencies = whole.dependencies if whole else Dependencies(system)
+        self.lineage: Lineage = whole.lineage if whole else Lineage(system)
+        self.contracts: Contracts = whole.contracts if whole else Contracts(system)
         self.cell_modes = Watched({})
         """The modes of views with aggregates, for readers that only test thresholds."""
-        self.held = Watched({})
-        """The modes of tables that lose rows, if the deletions are left out."""
         self._typings: dict[tuple[int, frozenset[str]], Typing | None] = {}
         self._with_cells: dict[int, tuple[str, ...] | None] = {}
 
@@ -88,8 +61,7 @@ class Known:
             return None
         memo = (unit.id, frozenset(node for node in sources if modes[node] is CONST))
         if memo not in self._typings:
-            relaxed = self.barriers.relaxed(unit)
-            self._typings[memo] = Typing(self.system, relaxed, memo[1], self.fixed_cells)
+            self._typings[memo] = Typing(self.system, unit, memo[1], self.fixed_cells)
         return self._typings[memo]
 
     def fixed_cells(self, node: str) -> frozenset[int]:
@@ -146,13 +118,9 @@ class Case:
         self.cells: tuple[Cell, ...] = self.typing.cells() if self.typing else ()
         self.effective: dict[int, Mode] = {use.index: modes[use.node] for use in unit.positives}
         """The modes of the positive atoms, by index, as this rule uses them."""
-        self.implied: list[Mode] = []
-        """Modes that the join also depends on: what a double negation asks for."""
         self.excuses: dict[Hashable, Excuse] = {}
         self.pulsed = False
         """Whether a timer triggers the rule."""
-        self.leaves_out = False
-        """Whether the rule leaves out rows that would be deleted again."""
         self.settled = False
         """Whether the rule reads only complete or growing collections."""
         self.cell_of_parts = False

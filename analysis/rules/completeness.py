@@ -6,56 +6,11 @@ from collections.abc import Container, Set
 
 from bloomish import ir
 from bloomish.analysis.graph import Use
-from bloomish.analysis.modes import CONST, FLUX, GROW, LASTING, NONDET, Mode
+from bloomish.analysis.modes import CONST, GROW, LASTING, NONDET, Mode
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.properties.support import Leaf, Walk
 from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
-
-
-def r11_seal(case: Case) -> None:
-    """Accept negations and totals over a batch whose producer said how many rows it has.
-
-    Such a count is called a manifest, and it seals the batch: as soon as that many rows have
-    arrived, no more can come. The batch must have one producer, which derives both the rows and
-    the count from constants. What is counted must identify a row of the batch.
-
-        rows = table(item=str, n=int)
-        manifest = channel(to=Address, item=str, n=int)
-        expected = table(item=str, n=int)
-        arrived = scratch(item=Key(str), n=int)
-        sent(to, item, n) <~ price(item, n) & shops(to)
-        manifest(to, item, count(n)) <~ price(item, n) & shops(to)
-        rows(item, n) <= sent(_, item, n)
-        expected(item, n) <= manifest(_, item, n)
-        arrived(item, count(n)) <= rows(item, n)
-        kept(item, 0) <= expected(item, x) & arrived(item, x) & notin(rows(item, 0))  # Grow
-
-    Source: Alvaro et al., "Blazes: Coordination Analysis for Distributed Programs" (ICDE 2014),
-    on sealed streams.
-    """
-    if case.local:
-        return
-    seals = case.known.seals
-    for use in case.unit.negatives:
-        if ("negation", use.index) not in case.excuses:
-            reason = seals.closes(case.unit, use, case.modes)
-            if reason:
-                case.excuse(("negation", use.index), "R11", reason)
-    closed: dict[int, str] = {}
-    for use in case.unit.positives:
-        if case.modes[use.node] is FLUX:
-            reason = seals.reached(case.unit, use, case.modes)
-            if reason:
-                case.note("R11", reason)
-                case.effective[use.index] = GROW
-        elif case.unit.aggregates and use.node in case.system.asynchronous:
-            reason = seals.closes(case.unit, use, case.modes, _group(case))
-            if reason:
-                closed[use.index] = reason
-    if closed and _all_closed(case, closed):
-        reason = next(iter(closed.values()))
-        case.excuse("aggregate", "R11", reason)
 
 
 def _group(case: Case) -> frozenset[str]:

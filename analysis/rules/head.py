@@ -3,7 +3,18 @@
 from __future__ import annotations
 
 from bloomish.analysis.findings import CHOOSING, PointKind
-from bloomish.analysis.modes import CERTAIN, CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ
+from bloomish.analysis.modes import (
+    CERTAIN,
+    CONST,
+    DET,
+    EVENT,
+    FLUX,
+    GROW,
+    LASTING,
+    NONDET,
+    PART,
+    SEQ,
+)
 from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
@@ -139,10 +150,6 @@ def t7_deletion(case: Case) -> None:
         return
     if case.mode is NONDET:
         return
-    if case.is_excused("acknowledged"):
-        case.takes_back("deletion", head.collection.name, (), head.id, "rows are deleted")
-        case.become(FLUX, "T7", "ends without the rows that are acknowledged")
-        return
     rival = _also_inserts(case)
     kind = PointKind.OVERWRITE if rival else PointKind.DELETE_RACE
     gate = case.keys() or _matched(case)
@@ -155,7 +162,7 @@ def t7_deletion(case: Case) -> None:
     elif _matches_values(case):
         why = "the deletion names a lattice value, which depends on what was merged before"
         case.flag(kind, "T7", why, gate)
-    elif case.is_excused("delete"):
+    elif _has_a_tombstone(case):
         case.takes_back("deletion", head.collection.name, gate, head.id, "rows are deleted")
         case.become(FLUX, "T7", "ends as inserts minus deletions, in any order")
     else:
@@ -163,6 +170,11 @@ def t7_deletion(case: Case) -> None:
         if case.mode is FLUX:
             why = "the reason for the deletion may be taken back, but the row stays deleted"
         case.flag(kind, "T7", why, gate, _through(case) or _through_part(case))
+
+
+def _has_a_tombstone(case: Case) -> bool:
+    """Return whether the reason for a deletion stays, so that the rule deletes a row again."""
+    return not case.unit.negatives and (case.mode in LASTING or case.pulsed and case.mode is EVENT)
 
 
 def _also_inserts(case: Case) -> str:
@@ -226,9 +238,6 @@ def t8_overwrite(case: Case) -> None:
     if case.head.id not in case.system.asynchronous:
         case.become(DET, "T8", "overwrites a table that no message reaches")
         return
-    if case.is_excused("cursor"):
-        case.become(FLUX, "R19", "takes the same steps in every schedule")
-        return
     if case.mode in CERTAIN and case.is_excused("overwrite"):
         # A fact stays until the first row replaces it.
         case.become(FLUX if case.has_facts else GROW, "R4", "all rows of a key are equal")
@@ -275,7 +284,7 @@ def _settles(case: Case) -> bool:
     view = not case.head.persisted and (
         case.head.kind != "output" or case.system.is_live(case.head.id)
     )
-    return view and case.unit.op == "<=" and not case.known.pace.is_prompted(case.unit)
+    return view and case.unit.op == "<=" and not case.known.lineage.is_prompted(case.unit)
 
 
 def t14_ordered(case: Case) -> None:
@@ -283,9 +292,10 @@ def t14_ordered(case: Case) -> None:
 
     Replicas with the same log then go through the same states, whatever the rules do: `Seq`. The
     rule may read the log, constants, and state that is itself derived from these. A message, clock
-    or random choice beside the log ends this guarantee. So does a command whose effects take
-    several ticks, unless the log waits for them, and a second log. Only shards of one log, such as
-    `order_1` and `order_2`, may fill the same tables: their commands have different keys.
+    or random choice beside the log ends this guarantee. So does a second log. Only shards of one
+    log, such as `order_1` and `order_2`, may fill the same tables: their commands have different
+    keys. If the effects of a command take several ticks, a proof must show that the log need not
+    wait for them.
 
         log = table(slot=int, item=str, n=int)
         at = table(one=Key(int), slot=int)
@@ -308,9 +318,6 @@ def t14_ordered(case: Case) -> None:
     if lineage.follows_several(case.unit) and not _settles(case):
         why = "replicas may be at different entries of one log when they apply the same of another"
         case.flag(case.kind_at_head(), "T14", why)
-    elif case.known.pace.is_late(case.unit):
-        why = "the log may deliver the next command before the last one has taken full effect"
-        case.flag(PointKind.LATE_EFFECT, "T14", why)
 
 
 def t15_proved(case: Case) -> None:

@@ -21,6 +21,7 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import Node, System, Unit, Use
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.properties.contracts import within
@@ -57,23 +58,46 @@ class Deliveries:
         self._known_sources: dict[str, dict[str, None]] = {}
         self._several: dict[tuple[int, int], bool] = {}
 
-    def behind(self, collection: str) -> list[Loss]:
+    def behind(self, collection: str) -> list[Finding]:
         """Return the losses that make a collection differ between nodes for good.
 
         They are those of the nearest durable tables. The next ones show once these are fixed.
         """
-        found: set[int] = set()
-        queue = [collection]
-        seen = set(queue)
-        while queue:
-            node = queue.pop()
-            losses = {loss.unit.id for loss in self._by_table.get(node, ()) if loss.differs}
-            found |= losses
-            for unit in () if losses else self.system.producers[node]:
-                new = {use.node for use in unit.uses} - seen
-                seen |= new
-                queue += new
-        return [self.losses[unit] for unit in sorted(found)]
+
+        def differing(id: str) -> list[int]:
+            return [loss.unit.id for loss in self._by_table.get(id, ()) if loss.differs]
+
+        nearest = self.system.upstream([collection], lambda id: not differing(id))
+        units = sorted({unit for id in nearest for unit in differing(id)})
+        return [self._finding(self.losses[unit]) for unit in units]
+
+    def harmless(self) -> list[Finding]:
+        """Return the losses after which no nodes differ."""
+        return [self._finding(loss) for loss in self.losses.values() if not loss.differs]
+
+    def _finding(self, loss: Loss) -> Finding:
+        def name(id: str) -> str:
+            return self.system.nodes[id].collection.name
+
+        table = name(loss.table)
+        if loss.forgotten:
+            why = (
+                f"{name(loss.forgotten)} is in memory; if this node dies before {table} has the "
+                "row, nobody sends it again, and other nodes have it"
+            )
+            return Finding(loss.unit.id, PointKind.FORGOTTEN, "", why, through=loss.forgotten)
+        effect = f"{table} never gets it"
+        if loss.differs and loss.kept:
+            effect = "others never get it" if loss.kept == loss.table else effect
+            effect = f"{name(loss.kept)} has it at this node, and {effect}"
+        elif loss.differs:
+            effect = "some nodes get it, and others never do"
+        sent = "each row is sent once"
+        if loss.emptied:
+            outbox = name(loss.emptied)
+            sent = f"a row may leave {outbox} before all receivers have it, and is not sent again"
+        why = f"{sent}; if this node dies, or the network is cut, before the row arrives, {effect}"
+        return Finding(loss.unit.id, PointKind.SENT_ONCE, "", why)
 
     @cached_property
     def losses(self) -> dict[int, Loss]:

@@ -30,10 +30,23 @@ FLAGGED: Word = "needs coordination"
 class Evidence:
     """Finds the best word that can be proved for each collection of a system."""
 
-    def __init__(self, system: System, replicas: Mapping[str, int]) -> None:
-        self.system = system
-        self.prover = Prover(system.target, replicas)
+    def __init__(
+        self, system: System, replicas: Mapping[str, int], sources: frozenset[str] = frozenset()
+    ) -> None:
+        """Take the collections `sources` for inputs: nobody asks what fills them."""
+        self.system, self.replicas = system, replicas
+        given = {
+            name: frozenset(
+                c.name for c in role.program.collections if system.id(name, c.name) in sources
+            )
+            for name, role in system.roles.items()
+        }
+        self.prover = Prover(system.target, replicas, given)
         self._rest = Rest(system)
+
+    def own(self, place: Place) -> Place:
+        """Return this prover's place for that of another one."""
+        return self.prover.place(place.role.name, place.name)
 
     def places(self, id: str) -> list[Place]:
         """Return what a verdict is about: a collection, or all that is sent on a channel."""
@@ -62,14 +75,13 @@ class Evidence:
         """Return the word for a collection."""
         prover, places, gaps = self.prover, self.places(id), []
         for place in places if proposed == FLAGGED else ():
-            if any(one.guard for one in upstream(place)):
+            if any(one.guard and not one.promise for one in upstream(place)):
                 return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
         for found in self._attempts(places, proposed):
             if found.proof.gap is None:
                 return found
             gaps.append(found.proof.gap)
-        place = prover.place(gaps[0].place.role.name, gaps[0].place.name)
-        return Judgement(FLAGGED, (), missing(gaps[0].fact, place, gaps[0].why))
+        return Judgement(FLAGGED, (), missing(gaps[0].fact, self.own(gaps[0].place), gaps[0].why))
 
     def _attempts(self, places: list[Place], proposed: Word) -> Iterator[Judgement]:
         prover = self.prover
@@ -91,7 +103,8 @@ class Evidence:
         prover, places = self.prover, self.places(id)
         places = [sent for place in places for sent in place.senders or [place]]
         sources = [one for place in places for one in slice_of(place) if one.arrives]
-        if any(one.guard or (one.sequence and one.promise) for one in (*places, *sources)):
+        logs = (one for one in sources if one.sequence and one.promise)
+        if any(one.guard and not one.promise for one in (*places, *sources)) or any(logs):
             return None  # its order is a protocol's
         proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
         proof = proof and every([proof, prover.accepts(p for one in sources for p in one.needs)])

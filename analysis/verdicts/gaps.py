@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.graph import Unit
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.proofs import core
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
 from bloomish.analysis.proofs.proof import Gap
@@ -12,65 +11,57 @@ from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.evidence import Evidence, gap_text
 from bloomish.analysis.verdicts.rejections import RACES
 
+LATE = "the log may deliver the next command before the last one has taken full effect"
 
-class Gaps:
-    """Finds the rules behind a gap: those that the inference flags if it makes no excuses."""
 
-    def __init__(self, inference: Inference, evidence: Evidence) -> None:
-        self.system, self.evidence = inference.system, evidence
-        self.blame = Blame(infer(self.system, whole=inference.known, refined=False))
+def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ...]:
+    """Return the findings that may explain a gap; there is at least one.
 
-    def findings(self, gap: Gap) -> tuple[Finding, ...]:
-        """Return the findings that may explain a gap; there is at least one."""
-        places = slice_of(gap.place) if gap.fact != "ACCEPTS" else [gap.place]
-        found = [
-            (place, finding)
-            for place in places
-            for conclusion in self.blame.by_head.get(self.evidence.id(place), ())
-            if self._fills(conclusion.unit, place)
-            for finding in conclusion.findings
-            if (
-                finding.kind in RACES
-                if gap.fact == "ACCEPTS"
-                else finding.kind is not PointKind.KEY_RACE
-            )
-        ]
-        prover = self.evidence.prover
-        unproved = [one for place, one in found if place is gap.place or not prover.function(place)]
-        return tuple(dict.fromkeys(unproved)) or (self._first(gap),)
+    `blame` has those of the inference before any proof has withdrawn one.
+    """
+    is_key = gap.fact == "ACCEPTS"
+    found = [
+        finding
+        for place in ([gap.place] if is_key else slice_of(gap.place))
+        for conclusion in blame.by_head.get(evidence.id(place), ())
+        if _fills(conclusion.unit, place)
+        for finding in conclusion.findings
+        if (finding.kind in RACES if is_key else finding.kind is not PointKind.KEY_RACE)
+        if place is gap.place or not evidence.prover.function(place)
+    ]
+    return tuple(dict.fromkeys(found)) or (_nearest(gap, blame.system, evidence),)
 
-    def _fills(self, unit: Unit, place: Place) -> bool:
-        if place.senders:
-            return unit.op == "<~"
-        return unit.role == place.role.name and (unit.op == "<~") == place.name.endswith("~")
 
-    def _first(self, gap: Gap) -> Finding:
-        """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
-        units = [
-            (place, unit)
-            for place in slice_of(gap.place)
-            for unit in self.system.producers[self.evidence.id(place)]
-        ]
-        if gap.fact == "ACCEPTS":
-            adding = (unit for _, unit in units if unit.op != "<-")
-            return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap))
-        doubtful = (
-            unit
-            for place, unit in units
-            for rule in place.rules
-            if rule.name == unit.rule.name and not place.constant
-            if (shape := core.shape(place.role, rule)) is None or shape.joins
-        )
-        readers = self.system.readers[self.evidence.id(gap.place)]
-        unit = next(doubtful, None) or next(
-            iter((*(u for _, u in units), *readers, *self.system.units))
-        )
-        if unit.op in REMOVING:
-            kind = PointKind.DELETE_RACE if unit.op == "<-" else PointKind.OVERWRITE
-        elif self.system.nodes[unit.head].kind == "output":
-            kind = PointKind.FINAL_OUTPUT
-        else:
-            kind = PointKind.EXPORT if unit.op == "<~" else PointKind.LATCH
-        through = (use.node for use in (*unit.negatives, *unit.positives))
-        changing = next((id for id in through if id in self.system.asynchronous), "")
-        return Finding(unit.id, kind, "T5", gap_text(gap), through=changing)
+def _fills(unit: Unit, place: Place) -> bool:
+    if place.senders:
+        return unit.op == "<~"
+    return unit.role == place.role.name and (unit.op == "<~") == place.name.endswith("~")
+
+
+def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
+    """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
+    places = slice_of(gap.place)
+    units = [(place, unit) for place in places for unit in system.producers[evidence.id(place)]]
+    if gap.fact == "ACCEPTS":
+        adding = (unit for _, unit in units if unit.op != "<-")
+        return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap))
+    doubtful = (
+        unit
+        for place, unit in units
+        for rule in place.rules
+        if rule.name == unit.rule.name and not place.constant
+        if (shape := core.shape(place.role, rule)) is None or shape.joins
+    )
+    readers = system.readers[evidence.id(gap.place)]
+    unit = next(doubtful, None) or next(iter((*(u for _, u in units), *readers, *system.units)))
+    if gap.fact == "ENDS" and evidence.prover.is_ordered(places, by_log=True):
+        return Finding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
+    if unit.op in REMOVING:
+        kind = PointKind.DELETE_RACE if unit.op == "<-" else PointKind.OVERWRITE
+    elif system.nodes[unit.head].kind == "output":
+        kind = PointKind.FINAL_OUTPUT
+    else:
+        kind = PointKind.EXPORT if unit.op == "<~" else PointKind.LATCH
+    through = (use.node for use in (*unit.negatives, *unit.positives))
+    changing = next((id for id in through if id in system.asynchronous), "")
+    return Finding(unit.id, kind, "T5", gap_text(gap), through=changing)

@@ -8,7 +8,7 @@ A path is order-sensitive if one of its rules is a point of order, or may take r
 write if it passes a persisted collection. If only rules after the last write are order-sensitive,
 the path is an order-sensitive read.
 
-What all nodes are told counts as an input with the label `Run`, because the nodes agree on it.
+What reaches all nodes counts as an input with the label `Run`, because the nodes agree on it.
 
 Modules that seal their rows are trusted, so no path inside them is order-sensitive. A rule that
 waits for complete data also makes the path before it harmless (see `r14_contract`).
@@ -31,7 +31,8 @@ def labels(inference: Inference, replicas: dict[str, int]) -> dict[str, str]:
         return {}
     judged = set(inference.system.sinks)
     streams = blazes.label(dataflow(inference, replicas))
-    return {name: str(label) for name, label in streams.items() if name in judged}
+    found = {name: str(label) for name, label in streams.items() if name in judged}
+    return dict.fromkeys(inference.system.given, "Run") | found
 
 
 def dataflow(inference: Inference, replicas: dict[str, int]) -> blazes.Dataflow:

@@ -9,20 +9,22 @@ If a crash or a cut network has lost the other messages by then, nobody sends th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.analysis.graph import Unit, Use
+from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.analysis.rules.case import Known
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import mentions, variables_of, walk
 
 
 class Outboxes:
     """Finds rules that stop sending a row too early, because a table has lost it."""
 
     def __init__(self, known: Known, reaches_several: Callable[[Unit], bool]) -> None:
-        self.known, self.system = known, known.system
+        self.system, self.lineage = known.system, known.lineage
+        self.dependencies = known.dependencies
         self.unfolding = Unfolding(known.system)
         self.reaches_several = reaches_several
 
@@ -41,7 +43,7 @@ class Outboxes:
 
     def _carried(self, sending: Unit) -> Sequence[Use]:
         """Return the tables whose values a rule sends; without any, all that it needs."""
-        sent = frozenset[str]().union(*map(variables_of, sending.rule.args))
+        sent = _variables(sending.rule.args)
         stored = [use for use in sending.positives if self.system.nodes[use.node].persisted]
         return [use for use in stored if variables_of(use.atom) & sent] or stored
 
@@ -60,13 +62,94 @@ class Outboxes:
 
         One of them is enough if a message only asks a question.
         """
-        return self.known.memory.is_acknowledged(sending, kept, end) and (
-            sending.rule.args[0] in kept.atom.args
-            or not self.reaches_several(sending)
-            or self.known.barriers.asks_for_all(end)
-            or any(
-                self.known.memory.any_answer_will_do(sending, answer)
-                for answer in end.positives
-                if not self.system.is_own_row(end, answer)
+        answers = [use for use in end.positives if not self.system.is_own_row(end, use)]
+        return (
+            self._makes_one_message(sending, kept)
+            and any(self._acknowledges(ack, sending, kept, end) for ack in answers)
+            and (
+                sending.rule.args[0] in kept.atom.args
+                or not self.reaches_several(sending)
+                or self._counts_all(end)
+                or any(self._any_answer_will_do(sending, answer) for answer in answers)
             )
         )
+
+    def _makes_one_message(self, sending: Unit, kept: Use) -> bool:
+        """Return whether a row always gives the same messages, such as one for each receiver."""
+        nodes = self.system.nodes
+        fixed = [use for use in sending.positives if nodes[use.node].kind in ("const", "roster")]
+        changing = _variables(use.atom for use in sending.uses if use not in fixed)
+        free = _variables(use.atom for use in fixed) - changing
+        known = free | self.dependencies.closure(sending, variables_of(kept.atom), Level.NODE)
+        tests = (part for part in sending.body if variables_of(part) & free)
+        clocks = any(mentions(arg, ir.Random, ir.Now, ir.TickNumber) for arg in sending.rule.args)
+        return not clocks and _variables((*sending.rule.args, *tests)) <= known
+
+    def _acknowledges(self, ack: Use, sending: Unit, kept: Use, end: Unit) -> bool:
+        """Return whether an atom says that the message for the very row that goes has arrived."""
+        traced, message = self.lineage.trace(ack.node, sending.head), sending.rule.args
+        if traced is None:
+            return False
+        carried = {
+            (i, column)
+            for i, argument in enumerate(end.rule.args)
+            for j, other in enumerate(ack.atom.args)
+            for column in traced[j]
+            if argument == other and message[column] == kept.atom.args[i]
+        }
+        whole = len({column for _, column in carried}) == len(message)
+        if not whole and len(self.system.producers[sending.head]) > 1:
+            return False  # another rule's message may be acknowledged instead
+        own = self._returns_to_sender(sending, ack.node)
+        if not own and any(mentions(arg, ir.Here) for arg in message):
+            return False  # or another node's
+        level, named = Level.NODE if own else Level.RUN, {i for i, _ in carried}
+        return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
+
+    def _returns_to_sender(self, sending: Unit, node: str) -> bool:
+        """Return whether a node only holds rows that come from messages of its own."""
+        columns = self.lineage.holder(node, sending.head)
+        return any(sending.rule.args[column] == ir.Here() for column in columns)
+
+    def _counts_all(self, end: Unit) -> bool:
+        """Return whether a rule waits until one number of members is equal to another."""
+        counts: list[ir.Expr] = [
+            use.atom.args[place]
+            for use in end.positives
+            for view in self.system.producers[use.node]
+            for place, aggregate in view.aggregates
+            if aggregate.name == "count" and isinstance(use.atom.args[place], ir.Var)
+        ]
+        return len(set(counts)) < len(counts) or any(
+            all(isinstance(side, ir.Size) or side in counts for side in (test.left, test.right))
+            for condition in end.conditions
+            for test in walk(condition)
+            if isinstance(test, ir.Binary) and test.op == "=="
+        )
+
+    def _any_answer_will_do(self, sending: Unit, answer: Use) -> bool:
+        """Return whether a message has no effect but an answer that all receivers give alike.
+
+        Then nobody misses the message that one receiver never got.  The answers may be counted at
+        the node that asks.
+        """
+        system, args = self.system, answer.atom.args
+        named = {i for i, arg in enumerate(args) if not isinstance(arg, ir.Wild)}
+        if system.nodes[answer.node].kind == "channel":
+            named.add(0)  # the address of this node
+        effects = system.downstream(
+            [sending.head], lambda u: u.head != answer.node and u.op != "<-"
+        )
+        return len(self.dependencies.determined(answer.node, named, Level.NODE)) == len(
+            args
+        ) and all(
+            system.nodes[id].persisted
+            and not system.nodes[id].collection.durable
+            and system.readers[id]
+            and self._returns_to_sender(sending, id)
+            for id in effects.intersection(system.sinks)
+        )
+
+
+def _variables(parts: Iterable[ir.HeadArg | ir.Literal]) -> frozenset[str]:
+    return frozenset[str]().union(*map(variables_of, parts))

@@ -18,7 +18,7 @@ from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.rules.refinements import disjoint
-from bloomish.analysis.verdicts.guards import guards
+from bloomish.analysis.verdicts.protocols import guards
 from bloomish.ir.walk import conjuncts
 
 RACES = (PointKind.KEY_RACE, PointKind.OVERWRITE)
@@ -60,7 +60,7 @@ def _may_conflict(inference: Inference, unit: Unit) -> bool:
 
 def _missing(system: System, race: Unit) -> Iterable[str]:
     """Return the collections that miss a row if a rule with a key race makes a node reject it."""
-    reached = dict.fromkeys(
+    return system.downstream(
         reader.head
         for read, entry in _rejected(system, race)
         for reader in system.readers[entry.node]
@@ -68,12 +68,6 @@ def _missing(system: System, race: Unit) -> Iterable[str]:
         and reader.role == race.role
         and any(_may_share(read, entry, reader, use) for use in reader.positives)
     )
-    queue = list(reached)
-    while queue:
-        new = {unit.head: None for unit in system.readers[queue.pop()] if unit.head not in reached}
-        reached |= new
-        queue += new
-    return reached
 
 
 def _rejected(system: System, race: Unit) -> Iterator[tuple[Unit, Use]]:

@@ -1,39 +1,33 @@
-"""The verdicts that the modes and points of order of a program suggest.
+"""Verdicts: what a user may rely on.
 
-The search for coordination works with these.  What a user is told comes from `proved.py`.
+Proofs decide whether a verdict is green.  The inference explains the others: it names the points of
+order, their paths and their fixes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.convergence.cut import infer_from_told
-from bloomish.analysis.convergence.own import own
-from bloomish.analysis.convergence.told import Told, find_told
 from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.graph import Node, System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
 from bloomish.analysis.progress import counted
-from bloomish.analysis.properties.contracts import within
-from bloomish.analysis.result import (
-    Derivation,
-    Flag,
-    Invariance,
-    Point,
-    Report,
-    Verdict,
-    Word,
-)
+from bloomish.analysis.proofs.proof import every
+from bloomish.analysis.proofs.words import Judgement
+from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
+from bloomish.analysis.rules.case import Proved
 from bloomish.analysis.verdicts.blame import Blame
-from bloomish.analysis.verdicts.deliveries import Deliveries, Loss
+from bloomish.analysis.verdicts.deliveries import Deliveries
+from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, assumptions, gap_text
 from bloomish.analysis.verdicts.fixes import fixes
-from bloomish.analysis.verdicts.guards import guards
+from bloomish.analysis.verdicts.gaps import findings_of
 from bloomish.analysis.verdicts.invariants import invariances
 from bloomish.analysis.verdicts.labels import labels
+from bloomish.analysis.verdicts.protocols import Protocols, guards
 from bloomish.ir.text import rule_text
 
 ADVICE: dict[Word, str] = {
@@ -52,20 +46,24 @@ LIVE = "live: rows may be taken back; ends the same in every order"
 """The advice on an eventual output, whose readers see each change."""
 LOSSY = "depends on rows that a crash can lose"
 REJECTED = "misses the messages that a key conflict rejects"
+SPLIT = "the replicas hold different rows: some commands change only one of them"
 
-
+MODES: dict[Word, Mode] = {"snapshot": PART, "eventual": FLUX, "local": DET, "ordered": SEQ}
+WORDS = {mode: word for word, mode in MODES.items()}
 MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent")
 """Verdicts that say how a collection ends, so that replicas may be compared."""
+ROUNDS = 8
+"""How often the inference is repeated with new proofs.  More would only improve explanations."""
 
 
-def conclude(inference: Inference, replicas: dict[str, int]) -> Report:
-    """Return the report on a system whose modes are known.  Nothing in it is proved."""
-    return Judge(inference, replicas).report()
+def judged(inference: Inference) -> Report:
+    """Return the report on a deployment with the sizes that it declares."""
+    return Judge(inference, Evidence(inference.system, inference.system.sizes)).report()
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """What one run of the inference says about a collection."""
+class Guess:
+    """The word that the inference expects for a collection, and the points of order behind it."""
 
     word: Word
     findings: tuple[Finding, ...]
@@ -75,50 +73,26 @@ class Answer:
 
 
 class Judge:
-    """Gives each collection the word that its mode suggests."""
+    """Gives each collection the best word that is proved, and explains the others."""
 
-    def __init__(self, inference: Inference, replicas: dict[str, int]) -> None:
-        self.inference = inference
+    def __init__(self, inference: Inference, evidence: Evidence) -> None:
         self.system: System = inference.system
-        self.blame = Blame(inference)
-        self.deliveries = Deliveries(inference)
-        self.replicas = replicas
-        self.points: dict[Finding, Point] = {}
-        self.after_logs = self._depending_on(inference.known.lineage.logs)
-        """Collections that depend on a decided log."""
-        self.split = self._depending_on(self._rules_for_some_nodes())
+        self.evidence, self.replicas = evidence, dict(evidence.replicas)
+        self.unproved = Blame(inference)
+        """Has all points of order, also those that a proof withdraws."""
+        self.inference = _with_proofs(inference, evidence)
+        self.blame = Blame(self.inference)
+        self.deliveries = Deliveries(self.inference)
+        self.protocols = Protocols(self.inference, evidence)
+        self.points: dict[tuple[Finding, bool], Point] = {}
+        self.after_logs = self.system.downstream(inference.known.lineage.logs)
+        self.split = self.system.downstream(self._rules_for_some_nodes())
         """Collections that depend on log entries for some of the replicas only."""
-
-    @cached_property
-    def told(self) -> Told:
-        """What all nodes of a role are told."""
-        return find_told(self.inference.known, self.inference.modes, self.replicas)
-
-    @cached_property
-    def own(self) -> frozenset[str]:
-        """Collections that also depend on the inputs of the node that holds them."""
-        return own(self.system, self.told.all | self.told.broadcasts, self.replicas)
-
-    @cached_property
-    def after_telling(self) -> Blame | None:
-        """The second inference, which asks whether replicas agree; None if nothing is told."""
-        if not self.told.all:
-            return None
-        return Blame(infer_from_told(self.inference, self.told))
-
-    @cached_property
-    def labelled_after_telling(self) -> dict[str, str]:
-        """The labels of all judged collections if what is told counts as an input."""
-        if self.after_telling is None or not any(count > 1 for count in self.replicas.values()):
-            return {}
-        found = labels(self.after_telling.inference, self.replicas)
-        return dict.fromkeys(self.told.all, "Run") | found
+        self._labels: dict[Blame, dict[str, str]] = {}
 
     def report(self) -> Report:
-        labelled = labels(self.inference, self.replicas)
-        verdicts = tuple(
-            self._verdict(id, labelled) for id in counted("judging", self.system.sinks)
-        )
+        verdicts = tuple(map(self.verdict, counted("judging", self.system.sinks)))
+        flagged = (one for one in verdicts if one.word == FLAGGED)
         return Report(
             self.system.name,
             tuple(self.system.roles),
@@ -129,20 +103,156 @@ class Judge:
             self._derivations(),
             tuple(self._final_anyway()),
             self.replicas,
-            self._agreed(),
+            self._agreed() if any(one.word == "convergent" for one in verdicts) else frozenset(),
             notes=tuple(self._notes()),
+            only_unproved=frozenset(one.collection for one in flagged if not self._is_racy(one)),
         )
+
+    def races(self) -> list[str]:
+        """Return the flagged collections that have a point of order.  No others are judged."""
+        return [id for id in self.system.sinks if self._suspects(id) and self._is_flagged(id)]
+
+    def _is_flagged(self, id: str) -> bool:
+        return self.verdict(id).word == FLAGGED
+
+    def _suspects(self, id: str) -> bool:
+        return self._guess(id).word == FLAGGED or bool(self.deliveries.behind(id))
+
+    def _is_racy(self, verdict: Verdict) -> bool:
+        """Return whether more is wrong with a flagged verdict than that a proof is missing."""
+        late = any(point.kind == PointKind.LATE_EFFECT.value for point in verdict.points)
+        return late or self._suspects(verdict.collection)
+
+    # -------------------------------------------------- what the inference expects
+
+    @cached_property
+    def after_sharing(self) -> Blame | None:
+        """The inference if what is proved to reach all replicas counts as an input, or None."""
+        shared = frozenset(map(self.evidence.id, self.evidence.shared))
+        if not shared:
+            return None
+        return Blame(infer(System(self.system.target, shared), whole=self.inference.known))
 
     def _agreed(self) -> frozenset[str]:
         """Return the collections on which replicas agree although the outcome is open."""
-        if self.after_telling is None:
-            return frozenset()
-        second = self.after_telling.inference.modes
+        second = (self.after_sharing or self.blame).inference.modes
         return frozenset(
             id
             for id, mode in self.inference.modes.items()
             if mode is NONDET and second[id] in (CONST, GROW, EVENT, FLUX)
         )
+
+    def _guess(self, id: str) -> Guess:
+        guess = self._guess_by(id, self.blame)
+        if guess.word == FLAGGED and self.after_sharing is not None:
+            guess = self._guess_by(id, self.after_sharing)
+            if guess.word in ("monotone", "eventual"):
+                return replace(guess, word="convergent")
+        return guess
+
+    def _guess_by(self, id: str, blame: Blame) -> Guess:
+        node, mode = self.system.nodes[id], blame.inference.modes[id]
+        findings = blame.findings(id) if mode is NONDET else ()
+        if mode is PART and node.persisted:
+            why = (
+                "rows that arrive in different ticks miss each other, and only the others are "
+                "merged"
+            )
+            unit = self.system.producers[id][-1]
+            findings = (Finding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
+        rejections = () if findings else blame.rejections.get(id, ())
+        if findings := findings or rejections:
+            guarded = all(guards(self.inference, self.system.units[f.unit]) for f in findings)
+            return Guess("protocol" if guarded else FLAGGED, findings, blame, bool(rejections))
+        if mode is SEQ and self.protocols.keeps_a_log(node):
+            return Guess("protocol", (), blame)
+        if mode is EVENT and node.lattices:
+            mode = PART  # rows that share a tick are merged into one value
+        rising: Word = "ordered" if id in self.after_logs else "monotone"
+        return Guess(FLAGGED if mode is NONDET else WORDS.get(mode, rising), (), blame)
+
+    # ------------------------------------------------------------- verdicts
+
+    def verdict(self, id: str) -> Verdict:
+        """Return the verdict on one collection."""
+        node, guess = self.system.nodes[id], self._guess(id)
+        found = self._judged(id, guess)
+        gap, word, blame = found.proof.gap, found.word, guess.blame
+        findings = guess.findings if word in ("protocol", FLAGGED) else ()
+        advice = LIVE if word == "eventual" and node.kind == "output" else ADVICE[word]
+        if word == "protocol":
+            findings = tuple(f for f in findings if guards(self.inference, self._unit(f)))
+        elif gap is not None and (guess.word != FLAGGED or gap.why == "no solver"):
+            advice = gap_text(gap)
+            if guess.word != FLAGGED:
+                findings, blame = findings_of(gap, self.unproved, self.evidence), self.unproved
+        elif word == FLAGGED and guess.rejected:
+            advice = REJECTED
+        elif word == "ordered" and id in self.split:
+            advice = SPLIT
+        lost = self.deliveries.behind(id)
+        if lost and word != FLAGGED:
+            word, advice = FLAGGED, LOSSY
+        is_open = gap is not None and guess.word != FLAGGED
+        flags = [self._flag(finding, blame, id, is_open) for finding in findings]
+        flags += (self._flag(finding, blame, id, False) for finding in lost)
+        mode = self.inference.modes[id]
+        if found.word not in (guess.word, "protocol"):
+            rising = GROW if node.persisted or id in self.system.views else EVENT
+            mode = rising if found.word == "monotone" else MODES.get(found.word, NONDET)
+        label = self._label(id, word, guess, bool(lost))
+        span = node.collection.span
+        verdict = Verdict(
+            id, node.role, node.kind, word, mode.word, span, advice, tuple(flags), label
+        )
+        if word == FLAGGED:
+            return replace(verdict, proof=gap_text(gap) if gap else f"not proved: it {LOSSY}")
+        return self._with_evidence(verdict, found)
+
+    def _judged(self, id: str, guess: Guess) -> Judgement:
+        """Return the best word that is proved for a collection."""
+        if any(finding.kind is PointKind.FORGOTTEN for finding in guess.findings):
+            return Judgement(FLAGGED, (), every([]))  # proofs know no crashes
+        if guess.word == "protocol":
+            return self.protocols.judge(id)
+        found = self.evidence.judge(id, guess.word)
+        if found.proof.gap is None or not self.protocols.feed(id):
+            return found
+        declared = self.protocols.judge(id)
+        return declared if declared.proof or guess.word != FLAGGED else found
+
+    def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
+        facts, proof, is_own = found.facts, found.proof, False
+        id, node = verdict.collection, self.system.nodes[verdict.collection]
+        if verdict.word in MAY_BE_OWN and self.evidence.is_replicated(id):
+            same = self.evidence.same(id) if node.kind != "channel" else None
+            is_own = not same
+            if same:
+                facts, proof = (*facts, "SAME"), every([proof, same])
+        assumes = assumptions(proof.promises)
+        return replace(
+            verdict,
+            own=is_own,
+            evidence="assumed" if assumes else "proved",
+            facts=facts,
+            assumes=assumes,
+            proof=", ".join(sorted(proof.methods)),
+        )
+
+    def _label(self, id: str, word: Word, guess: Guess, is_lossy: bool) -> str:
+        """Return how far replicas may disagree on a collection, or "" without replicas."""
+        if guess.blame not in self._labels:
+            self._labels[guess.blame] = labels(guess.blame.inference, self.replicas)
+        label = self._labels[guess.blame].get(id, "")
+        if not label:
+            return ""
+        if is_lossy or (word == FLAGGED and (guess.word != FLAGGED or guess.rejected)):
+            return "Diverge"
+        if word != FLAGGED == guess.word:
+            label = {"monotone": "Async", "snapshot": "Run"}.get(word, "Inst")
+        # With one decided log, and with choices that reach all nodes, only runs differ.
+        agreed = word == "convergent" or (word == "ordered" and label in ("Inst", "Diverge"))
+        return "Run" if agreed and id not in self.split else label
 
     def _kept_by_a_log(self, invariance: Invariance) -> Invariance:
         """Accept an invariant over a decided log: replicas of a log never merge their states."""
@@ -151,174 +261,39 @@ class Judge:
         why = "it depends on a decided log, so replicas never merge different states"
         return replace(invariance, confluent=True, why=why, fixes=())
 
-    # ------------------------------------------------------------- verdicts
-
-    def _verdict(self, id: str, labelled: dict[str, str]) -> Verdict:
-        return self._worded(id, *self._proposed(id, labelled))
-
-    def _proposed(self, id: str, labelled: dict[str, str]) -> tuple[Answer, str]:
-        """Return what the inference says about a collection, and its label."""
-        answer = self._answer(id, self.blame)
-        if answer.word == "needs coordination" and self.after_telling is not None:
-            answer = self._answer(id, self.after_telling)
-            labelled = self.labelled_after_telling
-            if answer.word in ("monotone", "eventual"):
-                answer = replace(answer, word="convergent")
-        return answer, labelled.get(id, "")
-
-    def _worded(self, id: str, answer: Answer, label: str) -> Verdict:
-        node = self.system.nodes[id]
-        is_live = answer.word == "eventual" and node.kind == "output"
-        advice = LIVE if is_live else ADVICE[answer.word]
-        if answer.rejected:
-            advice = REJECTED
-            label = "Diverge" if label else ""
-        lost = tuple(map(self._lost, self.deliveries.behind(id)))
-        if lost:
-            advice = advice if answer.word == "needs coordination" else LOSSY
-            label = "Diverge" if label else ""
-            findings = (*answer.findings, *lost)
-            answer = replace(answer, word="needs coordination", findings=findings)
-        word = answer.word
-        flags = tuple(
-            Flag(self._point(finding, answer.blame), answer.blame.path(finding, id))
-            for finding in answer.findings
-        )
-        return Verdict(
-            id,
-            node.role,
-            node.kind,
-            word,
-            self.inference.modes[id].word,
-            node.collection.span,
-            advice,
-            flags,
-            label if id in self.split else _once_agreed(word, label),
-            word in MAY_BE_OWN and id in self.own,
-        )
-
-    def _answer(self, id: str, blame: Blame) -> Answer:
-        node = self.system.nodes[id]
-        mode = blame.inference.modes[id]
-        findings: tuple[Finding, ...] = ()
-        if mode is NONDET:
-            findings = blame.findings(id)
-        elif mode is PART and node.persisted:
-            findings = (self._stored_part(id),)
-        rejections = () if findings else blame.rejections.get(id, ())
-        findings = findings or rejections
-        return Answer(self._word(id, node, mode, findings), findings, blame, bool(rejections))
-
-    def _word(self, id: str, node: Node, mode: Mode, findings: tuple[Finding, ...]) -> Word:
-        if findings:
-            units = (self.system.units[finding.unit] for finding in findings)
-            guarded = all(guards(self.inference, unit) for unit in units)
-            return "protocol" if guarded else "needs coordination"
-        if mode is EVENT and any(isinstance(c.type, ir.Lattice) for c in node.collection.columns):
-            return "snapshot"  # rows that share a tick are merged into one value
-        if mode is SEQ and self._keeps_a_log(node):
-            return "protocol"
-        if mode in (CONST, GROW, EVENT):
-            return "ordered" if id in self.after_logs else "monotone"
-        words: dict[Mode, Word] = {
-            PART: "snapshot",
-            FLUX: "eventual",
-            DET: "local",
-            SEQ: "ordered",
-            NONDET: "needs coordination",
-        }
-        return words[mode]
-
-    def _keeps_a_log(self, node: Node) -> bool:
-        """Return whether a collection belongs to an embedded module that keeps a log."""
-        return any(
-            guard.ordered and guard.scope and within(node.collection.name, guard.scope)
-            for guard in self.system.program(node.role).guards
-        )
-
-    def _stored_part(self, id: str) -> Finding:
-        """Return the finding for a stored lattice value that misses rows of a join."""
-        unit = self.system.producers[id][-1]
-        why = "rows that arrive in different ticks miss each other, and only the others are merged"
-        return Finding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why)
-
-    def _lost(self, loss: Loss) -> Finding:
-        """Return the finding for a rule that sends once what a durable table needs."""
-        table = self.system.nodes[loss.table].collection.name
-        if loss.forgotten:
-            memory = self.system.nodes[loss.forgotten].collection.name
-            why = (
-                f"{memory} is in memory; if this node dies before {table} has the row, nobody "
-                "sends it again, and other nodes have it"
-            )
-            return Finding(loss.unit.id, PointKind.FORGOTTEN, "", why, through=loss.forgotten)
-        effect = f"{table} never gets it"
-        if loss.differs and loss.kept:
-            kept = self.system.nodes[loss.kept].collection.name
-            there = "others" if loss.kept == loss.table else table
-            effect = f"{kept} has it at this node, and {there} never get{'s' * (there == table)} it"
-        elif loss.differs:
-            effect = "some nodes get it, and others never do"
-        sent = "each row is sent once"
-        if loss.emptied:
-            outbox = self.system.nodes[loss.emptied].collection.name
-            sent = f"a row may leave {outbox} before all receivers have it, and is not sent again"
-        why = f"{sent}; if this node dies, or the network is cut, before the row arrives, {effect}"
-        return Finding(loss.unit.id, PointKind.SENT_ONCE, "", why)
-
-    def _notes(self) -> Iterator[Point]:
-        """Yield the rules that may lose a row although no nodes differ afterwards."""
-        harmless = (loss for loss in self.deliveries.losses.values() if not loss.differs)
-        for number, loss in enumerate(harmless, 1):
-            yield self._described(f"N{number}", self._lost(loss), self.blame)
-
-    def _rules_for_some_nodes(self) -> list[str]:
-        """Return the heads of rules that apply a log entry at some replicas only.
+    def _rules_for_some_nodes(self) -> Iterator[str]:
+        """Yield the heads of rules that apply a log entry at some replicas only.
 
         Such a rule contains a test like `node == here`, and no other rule applies the entry at the
         remaining replicas. Replicas with equal logs may then differ.
         """
-        logs = self.inference.known.lineage.logs
-        heads: list[str] = []
-        for name, role in self.system.roles.items():
-            reading = [
-                unit
-                for unit in self.system.units
-                if unit.role == name and any(use.node in logs for use in unit.positives)
-            ]
-            everywhere = {
-                _other_tests(u) for u in reading if not any(map(_asks_where, u.conditions))
-            }
-            heads += (
-                unit.head
-                for unit in reading
-                if role.size > 1
-                and any(map(_asks_where, unit.conditions))
-                and _other_tests(unit) not in everywhere
-            )
-        return heads
-
-    def _depending_on(self, collections: Iterable[str]) -> frozenset[str]:
-        """Return these collections and all that depend on them."""
-        queue = list(collections)
-        reached = set(queue)
-        while queue:
-            for unit in self.system.readers[queue.pop()]:
-                if unit.head not in reached:
-                    reached.add(unit.head)
-                    queue.append(unit.head)
-        return frozenset(reached)
+        system = self.system
+        for log in self.inference.known.lineage.logs:
+            reading = [u for u in system.readers[log] if system.sizes[u.role] > 1]
+            picking = [u for u in reading if any(map(_asks_where, u.conditions))]
+            everywhere = {_other_tests(unit) for unit in reading if unit not in picking}
+            yield from (unit.head for unit in picking if _other_tests(unit) not in everywhere)
 
     # --------------------------------------------------------------- points
 
-    def _point(self, finding: Finding, blame: Blame) -> Point:
-        if finding not in self.points:
-            self.points[finding] = self._described(f"P{len(self.points) + 1}", finding, blame)
-        return self.points[finding]
+    def _unit(self, finding: Finding) -> Unit:
+        return self.system.units[finding.unit]
+
+    def _flag(self, finding: Finding, blame: Blame, id: str, is_open: bool) -> Flag:
+        """Return a point with its path.  No protocol answers for one that `is_open`."""
+        key = finding, is_open and bool(guards(self.inference, self._unit(finding)))
+        if key not in self.points:
+            point = self._described(f"P{len(self.points) + 1}", finding, blame)
+            self.points[key] = replace(point, guards=()) if is_open else point
+        return Flag(self.points[key], blame.path(finding, id))
+
+    def _notes(self) -> Iterator[Point]:
+        """Yield the rules that may lose a row although no nodes differ afterwards."""
+        for number, finding in enumerate(self.deliveries.harmless(), 1):
+            yield self._described(f"N{number}", finding, self.blame)
 
     def _described(self, id: str, finding: Finding, blame: Blame) -> Point:
-        unit = self.system.units[finding.unit]
-        origin = blame.origin(finding)
+        unit, origin = self._unit(finding), blame.origin(finding)
         return Point(
             id,
             finding.kind.value,
@@ -357,13 +332,29 @@ class Judge:
         )
 
 
-def _once_agreed(word: Word, label: str) -> str:
-    """Return the label of a collection.
+def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
+    """Return the inference without the points of order that are proved to be harmless."""
+    verbose = any(conclusion.steps for conclusion in inference.conclusions)
+    asked: dict[str, Proved | None] = {}
+    for _ in range(ROUNDS):  # a point of order hides those behind it
+        open_ = [id for id in dict.fromkeys(_doubtful(inference)) if id not in asked]
+        new = {id: evidence.mode(id) for id in counted("proving", open_)}
+        asked |= new
+        modes: Mapping[str, Mode] = inference.modes
+        if not any(found and found.mode is not modes[id] for id, found in new.items()):
+            break
+        proved = {id: found for id, found in asked.items() if found}
+        inference = infer(inference.system, verbose, inference.known, proved)
+    return inference
 
-    With one decided log, and with choices that all nodes are told, only runs differ, not replicas.
-    """
-    agreed = word == "convergent" or (word == "ordered" and label in ("Inst", "Diverge"))
-    return "Run" if label and agreed else label
+
+def _doubtful(inference: Inference) -> Iterator[str]:
+    """Yield the collections that have a point of order, and the views that these blame."""
+    for conclusion in inference.conclusions:
+        for finding in conclusion.findings:
+            yield conclusion.unit.head
+            if finding.through and inference.modes[finding.through] is FLUX:
+                yield finding.through
 
 
 def _asks_where(condition: ir.Condition) -> bool:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import click
 
+from bloomish.analysis import checking
 from bloomish.analysis.checking import analyse
+from bloomish.analysis.graph import System
+from bloomish.analysis.inference import infer
 from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.analysis.report.service import with_verdicts
-from bloomish.analysis.verdicts.verdict import conclude
 from bloomish.cli.options import TARGET, Seconds
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.targets.load import load
@@ -55,7 +57,7 @@ def _catalog(target: str) -> Catalog:
     loaded = load(target)
     if (parts := parts_of(loaded)) is None:
         return Catalog(*analyse(loaded))
-    inference, _ = analyse(loaded, judge=conclude)
+    inference = infer(System(checking.loaded(loaded).data))
     report = parts.empty if parts.others is None else analyse(parts.others)[1]
     return Catalog(inference, with_verdicts(report, parts.explained()))
 

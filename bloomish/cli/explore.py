@@ -228,10 +228,9 @@ def explore(
 
 def _trusted(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, str]]:
     from bloomish.analysis.checking import analyse
-    from bloomish.analysis.verdicts.verdict import conclude
     from bloomish.runtime.simulation.explore.trust import trusted_collections
 
-    _, report = analyse(target, judge=conclude)  # modes need no proof
+    _, report = analyse(target)
     return trusted_collections(cluster, report.modes, len(report.roles) == 1)
 
 

@@ -43,7 +43,7 @@ from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.proved import judged
+from bloomish.analysis.verdicts.verdict import judged
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.notation.cluster import CompiledCluster
 
@@ -91,7 +91,8 @@ def insert_transactions(
             return _refused(before, points, work.refused)
         deployed = work.carry_out()
         after = infer(System(deployed.deployment))
-        still = still_open(after, work.participants, judged(after, proved).unguarded)
+        left = judged(after) if proved else judged(after).races
+        still = still_open(after, work.participants, left.unguarded)
         more = {(role, node) for role, node in still if node in system.nodes} - entries
         if not more:
             break

@@ -86,7 +86,7 @@ def _acts_alone(inference: Inference, timed: Sequence[Unit]) -> bool:
     """Return whether the time may change a table, an output or a send without any message."""
     system, queue = inference.system, [*timed]
     for unit in queue:
-        if not inference.known.pace.is_prompted(unit):
+        if not inference.known.lineage.is_prompted(unit):
             head = system.nodes[unit.head]
             if head.persisted or head.kind != "scratch":
                 return True

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bloomish.analysis.graph import MONITORS, System, Unit
+from bloomish.analysis.graph import MONITORS, STAGED, System, Unit
+from bloomish.analysis.inference import Inference
 from bloomish.analysis.properties.contracts import within
 
 
@@ -34,3 +35,56 @@ def rules_behind(system: System, role: str, commands: Iterable[str]) -> list[Uni
                 found[unit.id] = unit
                 queue += (use.node for use in unit.uses)
     return [found[id] for id in sorted(found)]
+
+
+def goes_on(after: Inference, role: str) -> list[Unit]:
+    """Return the rules through which a command of a log may still change a role in later ticks."""
+    system, units = after.system, {unit.id: unit for unit in effects(after, role)}
+    logs = (log for log in after.known.lineage.logs if system.nodes[log].role == role)
+    reached = system.downstream(logs, lambda unit: unit.id in units and unit.op != "<~")
+    return [
+        unit
+        for unit in units.values()
+        if takes_ticks(after, unit) and any(use.node in reached for use in unit.uses)
+    ]
+
+
+def takes_ticks(after: Inference, unit: Unit) -> bool:
+    """Return whether a rule acts later than a command's own changes of tables, which take one."""
+    at_once = after.known.lineage.is_prompted(unit) and after.system.nodes[unit.head].persisted
+    return unit.op in STAGED and not at_once
+
+
+def effects(after: Inference, role: str) -> list[Unit]:
+    """Return the rules of a role through which a command may take effect.
+
+    Handing a row to an embedded protocol is not an effect that a later command could see.  Of its
+    own rules, those that fill views may show what its log delivers.
+    """
+    nodes = after.system.nodes
+    scopes = [guard.scope for guard in after.system.program(role).guards if guard.scope]
+    return [
+        unit
+        for unit in after.system.units
+        if unit.role == role and nodes[unit.head].kind not in MONITORS
+        if (unit.op == "<=" and not nodes[unit.head].persisted)
+        or not any(within(unit.rule.head, scope) for scope in scopes)
+        if not _at_first(after, unit)
+    ]
+
+
+def _at_first(after: Inference, unit: Unit) -> bool:
+    """Return whether a rule fills a table once, at the start, from constants.
+
+    What it negates never loses a row, unless a snapshot of the log replaces all.
+    """
+    nodes, producers = after.system.nodes, after.system.producers
+    return all(nodes[use.node].kind in ("const", "roster") for use in unit.positives) and all(
+        nodes[use.node].persisted
+        and not nodes[use.node].lattices
+        and all(
+            other.op not in ("<-", "<+-") or any(u.node.endswith(".installed") for u in other.uses)
+            for other in producers[use.node]
+        )
+        for use in unit.negatives
+    )

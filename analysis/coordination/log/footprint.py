@@ -13,7 +13,7 @@ Follow the rules from the delivered command on.  They must meet these conditions
 - Results can be told apart: what a command sends or shows contains values of the command.  These
   become keys as well, so that no two results of a tick are equal.
 - Nothing depends on the clock, on chance, or on messages beside the log, and the effects of a
-  command are complete in the next tick (see `properties/pace.py`).
+  command are complete in the next tick.
 
 A kind of command that does not meet them is applied alone.  Live views do not count, because they
 only promise to be right in the end.
@@ -24,6 +24,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from bloomish import ir
+from bloomish.analysis.coordination.log.behind import goes_on
 from bloomish.analysis.coordination.log.effects import Effects, roots_of
 from bloomish.analysis.coordination.log.row_keys import Key, column, has_a_value, in_terms_of
 from bloomish.analysis.graph import Unit, Use
@@ -45,7 +46,7 @@ def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozen
 
     `after` has a log at `path` in this role.
     """
-    if after.known.pace.goes_on(role):
+    if goes_on(after, role):
         return {}
     roots = list(roots_of(after, after.system.id(role, f"{path}.deliver")))
 

@@ -26,7 +26,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
 from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
 from bloomish.analysis.coordination.log.keys import Shard, key_of
-from bloomish.analysis.coordination.log.refusals import goes_on, refused, unsettled
+from bloomish.analysis.coordination.log.refusals import never_rests, refused, unsettled
 from bloomish.analysis.coordination.log.senders import (
     FOR_SOME,
     SHARD_OF,
@@ -73,7 +73,7 @@ from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.proved import judged
+from bloomish.analysis.verdicts.verdict import judged
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
@@ -134,7 +134,7 @@ class LogOptions:
     shards: int = 1
     """How many logs share the work of a role, if its rules keep to one key."""
     proved: bool = True
-    """Whether a point is settled only by a proof."""
+    """Whether a missing proof counts, also if no race is known."""
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
 
@@ -229,6 +229,8 @@ class _Trial:
     paths: tuple[str, ...]
     after: Inference
     unguarded: tuple[Point, ...]
+    is_flagged: bool
+    """Whether a proof is missing in the role, also one that does not count."""
     going_on: Sequence[Unit]
     restless: Unit | None
     """A rule for which the log cannot wait, because it may never rest."""
@@ -270,16 +272,17 @@ class _Ordering:
             if not more:
                 break
             reasons |= more
-        if trial.unguarded and not trial.waits and not trial.restless:
+        if trial.is_flagged and not trial.restless:
             patient = self._tried(trial.entries, wait=True)
-            trial = patient if len(patient.unguarded) < len(trial.unguarded) else trial
+            helps = len(patient.unguarded) < len(trial.unguarded)
+            trial = patient if helps or trial.going_on else trial  # only a proof drops the wait
         if why := _breaks_a_join(system, role, trial.entries):
             refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
             return Inserted(self.before, (), tuple(refusals)), {}
         return self._inserted(trial, tuple(reasons.values())), self._left_open(trial)
 
     def _tried(self, entries: tuple[str, ...], wait: bool = False) -> _Trial:
-        """Judge a log before these entries.  It waits if asked to, or if a rule is out of step."""
+        """Judge a log before these entries."""
         system, role, options = self.inference.system, self.role, self.options
         agreed = agreement(self.inference, role, entries) if options.agreed else Agreement()
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
@@ -288,24 +291,25 @@ class _Ordering:
         after = infer(System(deployed.deployment))
         names = (ordered_name(paths[0], system.nodes[e].collection.name) for e in entries)
         rules = going_on(after, role, (after.system.id(role, name) for name in names))
-        wait |= any(after.system.units[id].role == role for id in after.known.pace.late)
-        restless = endless(after, rules)
-        if wait := wait and not restless:
+        if wait:
             deployed = waiting(deployed, after, rules, role, paths, ORIGIN)
             after = infer(System(deployed.deployment))
-        unguarded = self._unguarded(after)
-        if any(point.kind == PointKind.FORGOTTEN.value for point in unguarded):
-            deployed = _keep_state(deployed, after, role, paths, key)
-            unguarded = self._unguarded(infer(System(deployed.deployment)))
-        return _Trial(entries, agreed, key, paths, after, unguarded, rules, restless, wait)
+        report = judged(after)
+        if any(point.kind == PointKind.FORGOTTEN.value for point in self._mine(report)):
+            report = judged(
+                infer(System(_keep_state(deployed, after, role, paths, key).deployment))
+            )
+        unguarded = self._mine(report if options.proved else report.races)
+        flagged, restless = bool(self._mine(report)), endless(after, rules)
+        return _Trial(entries, agreed, key, paths, after, unguarded, flagged, rules, restless, wait)
 
-    def _unguarded(self, after: Inference) -> tuple[Point, ...]:
-        return tuple(p for p in judged(after, self.options.proved).unguarded if p.role == self.role)
+    def _mine(self, report: Report) -> tuple[Point, ...]:
+        return tuple(point for point in report.unguarded if point.role == self.role)
 
     def _left_open(self, trial: _Trial) -> dict[Point, str]:
         left = {point.rule: unsettled(point) for point in trial.unguarded}
         if trial.restless:
-            left = dict.fromkeys(left, goes_on(trial.restless.rule.name))
+            left = dict.fromkeys(left, never_rests(trial.restless.rule.name))
         return {p: left[p.rule] for p in self.points if p.role == self.role and p.rule in left}
 
     def _carried_out(

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.coordination.cut import by_a_timer, is_private
 from bloomish.analysis.coordination.log.agreed import polls
+from bloomish.analysis.coordination.log.behind import goes_on
 from bloomish.analysis.coordination.log.settle import endless
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.graph import Unit
@@ -37,7 +38,7 @@ def unsettled(point: Point) -> str:
     return f"a log does not settle it: {point.why}"
 
 
-def goes_on(rule: str) -> str:
+def never_rests(rule: str) -> str:
     """Return why a log cannot wait for a rule."""
     return (
         f"{rule} goes on by itself after a message, perhaps without end, and the next "
@@ -77,8 +78,8 @@ def _why(
         return left
     if not any(map(inference.system.is_async, goals)):
         return "no channel and no input leads to it, so there are no messages to put in order"
-    restless = endless(inference, inference.known.pace.goes_on(point.role))  # behind an earlier log
-    return goes_on(restless.rule.name) if restless else unsettled(point)
+    restless = endless(inference, goes_on(inference, point.role))  # behind an earlier log
+    return never_rests(restless.rule.name) if restless else unsettled(point)
 
 
 def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:

@@ -1,8 +1,8 @@
 """Let a log wait until a command has taken full effect, if that takes several ticks.
 
 Without it, a replica that applies the next command at once would see another state than one that
-pauses in between: see `properties/pace.py`.  The wait costs a tick per command.  It is left out if
-the prover shows that a pause changes nothing.
+pauses in between.  The wait costs a tick per command.  It is left out only if the prover shows
+that a pause changes nothing.
 """
 
 from __future__ import annotations
@@ -10,10 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-import networkx as nx
-
 from bloomish import ir
-from bloomish.analysis.coordination.log.behind import rules_behind
+from bloomish.analysis.coordination.log.behind import effects, goes_on, rules_behind, takes_ticks
 from bloomish.analysis.coordination.splice import role_of, with_role
 from bloomish.analysis.coordination.template import filled, insert
 from bloomish.analysis.coordination.templates import log as templates
@@ -24,8 +22,6 @@ from bloomish.ir.walk import atoms_of, conjuncts
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
-STAGED = ("<+", "<-", "<+-")
-
 
 def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]:
     """Return the rules for which a log waits: all that may change its state in a later tick.
@@ -33,18 +29,15 @@ def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]
     `commands` are the collections with what it delivers.  A command's own changes of tables are
     complete in the next tick.  So are the rows that a table gets from constants at the start.
     """
-    system, pace = after.system, after.known.pace
-    staged = {
-        unit.id: unit
-        for unit in (*rules_behind(system, role, commands), *pace.goes_on(role))
-        if unit.op in STAGED and not (pace.is_prompted(unit) and system.nodes[unit.head].persisted)
-    }
-    effects = {unit.id for unit in pace.effects(role)}
+    system = after.system
+    behind = (*rules_behind(system, role, commands), *goes_on(after, role))
+    staged = {unit.id: unit for unit in behind if takes_ticks(after, unit)}
+    later = {unit.id for unit in effects(after, role)}
 
     def is_done_at_once(unit: Unit) -> bool:
-        if unit.id in effects or not system.nodes[unit.head].persisted:
+        if unit.id in later or not system.nodes[unit.head].persisted:
             return False
-        reached = {unit.head, *nx.descendants(system.digraph, unit.head)}
+        reached = system.downstream([unit.head])
         others = (other for other in staged.values() if other is not unit)
         return not any(use.node in reached for other in others for use in other.uses)
 
@@ -64,7 +57,7 @@ def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
             return unit
         if not any(system.recursive(unit, use) for use in unit.positives):
             continue
-        if after.known.pace.is_prompted(unit):  # a row that passes: any other literal may end it
+        if after.known.lineage.is_prompted(unit):  # a row that passes: any other literal may end it
             if len(unit.body) == 1 and unit.positives[0].node == unit.head:
                 return unit
         elif not all(_is_bounded(unit, arg) for arg in unit.rule.args):
@@ -76,7 +69,7 @@ def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
 def _flickers(after: Inference, unit: Unit) -> bool:
     """Return whether a rule puts back the missing rows of a table that each tick empties."""
     misses = any(use.node == unit.head for use in unit.negatives)
-    if not misses or unit.op == "<-" or after.known.pace.is_prompted(unit):
+    if not misses or unit.op == "<-" or after.known.lineage.is_prompted(unit):
         return False
     if any(_is_worked_off(after, use.node) for use in unit.positives):
         return False
@@ -100,7 +93,7 @@ def _is_worked_off(after: Inference, node: str) -> bool:
             continue
         makers = [] if node == queue else system.producers[node]
         adding = (unit for unit in system.producers[queue] if unit.op != "<-")
-        if all(map(after.known.pace.is_prompted, adding)) and all(
+        if all(map(after.known.lineage.is_prompted, adding)) and all(
             not system.nodes[node].persisted and any(use.node == queue for use in maker.positives)
             for maker in makers
         ):
@@ -167,7 +160,7 @@ def _waiting(
     own: list[ir.Rule] = []
     for number, unit in enumerate(rules, 1):
         head = declared[unit.rule.head]
-        if head.kind != "table" and after.known.pace.is_prompted(unit):
+        if head.kind != "table" and after.known.lineage.is_prompted(unit):
             parts.append(
                 filled(templates.Passing, path, {"passing": head.name}, {"row": head.columns})
             )

@@ -1,0 +1,101 @@
+"""The word `protocol`: each missing proof lies in rules that a `protocol(by=...)` declares.
+
+The collections of these rules then count as sources, like inputs.  All other rules need a proof:
+those that read the protocol's results, and those that feed it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
+
+from bloomish import ir
+from bloomish.analysis.graph import Node, Unit
+from bloomish.analysis.inference import Inference
+from bloomish.analysis.modes import NONDET, PART
+from bloomish.analysis.proofs.normal import slice_of
+from bloomish.analysis.proofs.proof import Gap, Proof, by, every
+from bloomish.analysis.proofs.words import Judgement
+from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
+
+
+def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
+    """Return the protocols that a rule belongs to."""
+    if inference.known.contracts.gives(unit):
+        return []  # a module does not answer for the rows that its user hands to it
+    declared = inference.system.program(unit.role).guards
+    names = (unit.rule.name, unit.rule.head)
+    return [guard for guard in declared if any(within(name, guard.scope) for name in names)]
+
+
+def guards(inference: Inference, unit: Unit) -> tuple[str, ...]:
+    """Return what guards the order of a rule; empty if nothing does."""
+    return tuple(dict.fromkeys(chain.from_iterable(g.by for g in declaring(inference, unit))))
+
+
+class Protocols:
+    """Judges the collections that depend on a protocol."""
+
+    def __init__(self, inference: Inference, evidence: Evidence) -> None:
+        self.inference, self.system, self.evidence = inference, inference.system, evidence
+        self.promises = {
+            id: frozenset(chain.from_iterable(found))
+            for id, units in self.system.producers.items()
+            if (found := [declaring(inference, unit) for unit in units]) and all(found)
+        }
+        """The collections that only rules of protocols fill, each with these protocols."""
+        self.sources = frozenset(id for id in self.promises if self._is_doubtful(id))
+        self._fed = self.system.downstream(self.promises)
+        self._rest: dict[frozenset[str], Evidence] = {frozenset(): evidence}
+
+    def keeps_a_log(self, node: Node) -> bool:
+        """Return whether a collection belongs to an embedded module that keeps a log."""
+        return any(
+            guard.ordered and guard.scope and within(node.collection.name, guard.scope)
+            for guard in (self.system.program(node.role).guards if node.role else ())
+        )
+
+    def feed(self, id: str) -> bool:
+        """Return whether a protocol has a part in a collection."""
+        return id in self._fed
+
+    def _is_doubtful(self, id: str) -> bool:
+        return self.inference.modes[id] in (NONDET, PART)
+
+    def judge(self, id: str) -> Judgement:
+        """Return `protocol`, or the first gap that no protocol answers for."""
+        sources = self.sources | ({id} if self.keeps_a_log(self.system.nodes[id]) else set())
+        while True:
+            used, others = self._parts(id, sources)
+            proof = every(self._proof(one, sources) for one in others)
+            if proof.gap is None:
+                promises = chain.from_iterable(self.promises.get(one, ()) for one in used)
+                if used:
+                    return Judgement("protocol", (), by("promise", *promises, *proof.promises))
+                return self.evidence.judge(id, "monotone")
+            gap = proof.gap._replace(place=self.evidence.own(proof.gap.place))
+            culprit = self.evidence.id(gap.place)
+            if culprit in sources or not self._answers_for(culprit, gap):
+                return Judgement(FLAGGED, (), Proof(gap=gap))
+            sources |= {culprit}
+
+    def _parts(self, id: str, sources: frozenset[str]) -> tuple[list[str], list[str]]:
+        """Return the sources behind a collection, and what needs a proof beside them."""
+        logs, producers = self.inference.known.lineage.logs, self.system.producers
+        behind = self.system.upstream([id], lambda one: one not in logs)
+        used = [one for one in behind if one in sources]
+        read = (use.node for one in used for unit in producers[one] for use in unit.uses)
+        feeding = (one for one in read if one not in self.promises and producers[one])
+        return used, [one for one in dict.fromkeys((id, *feeding)) if one not in sources]
+
+    def _proof(self, id: str, sources: Iterable[str]) -> Proof:
+        key = frozenset(sources)
+        if key not in self._rest:
+            self._rest[key] = Evidence(self.system, self.evidence.replicas, key)
+        return self._rest[key].judge(id, "monotone").proof
+
+    def _answers_for(self, id: str, gap: Gap) -> bool:
+        """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""
+        follows_a_log = self.evidence.prover.is_ordered(slice_of(gap.place))
+        return id in self.promises and bool(gap.place.guard or not follows_a_log)
