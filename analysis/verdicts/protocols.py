@@ -1,7 +1,8 @@
 """The word `protocol`: each missing proof lies in rules that a `protocol(by=...)` declares.
 
 The collections of these rules then count as sources, like inputs.  All other rules need a proof:
-those that read the protocol's results, and those that feed it.
+those that feed the protocol, and those that read its results.  A rule needs none if only protocols
+decide when it fires: no other message, input, timer or clock reaches it at its node.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections.abc import Iterable
 from itertools import chain
 
 from bloomish import ir
-from bloomish.analysis.graph import Node, Unit
+from bloomish.analysis.graph import SOURCES, Node, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART
 from bloomish.analysis.proofs.normal import slice_of
@@ -45,7 +46,8 @@ class Protocols:
             if (found := [declaring(inference, unit) for unit in units]) and all(found)
         }
         """The collections that only rules of protocols fill, each with these protocols."""
-        self.sources = frozenset(id for id in self.promises if self._is_doubtful(id))
+        doubtful = {id for id in self.promises if inference.modes[id] in (NONDET, PART)}
+        self.sources = frozenset(doubtful | self._following(doubtful))
         self._fed = self.system.downstream(self.promises)
         self._rest: dict[frozenset[str], Evidence] = {frozenset(): evidence}
 
@@ -60,8 +62,23 @@ class Protocols:
         """Return whether a protocol has a part in a collection."""
         return id in self._fed
 
-    def _is_doubtful(self, id: str) -> bool:
-        return self.inference.modes[id] in (NONDET, PART)
+    def _following(self, doubtful: set[str]) -> set[str]:
+        """Return the collections that only follow these, and have no point of order themselves."""
+        system, lineage = self.system, self.inference.known.lineage
+        if not doubtful:
+            return set()
+        racing = {one.unit.head for one in self.inference.conclusions if one.findings}
+        racing |= {unit.head for unit in system.units if lineage.clocks(unit)}
+        arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
+        free = system.downstream(
+            (racing | arriving) - self.promises.keys(), lambda unit: unit.head not in self.promises
+        )
+        return {
+            id
+            for id in system.downstream(doubtful, lambda unit: unit.head not in lineage.logs)
+            if id not in racing and self.inference.modes[id] is NONDET
+            if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
+        }
 
     def judge(self, id: str) -> Judgement:
         """Return `protocol`, or the first gap that no protocol answers for."""
@@ -85,7 +102,9 @@ class Protocols:
         logs, producers = self.inference.known.lineage.logs, self.system.producers
         behind = self.system.upstream([id], lambda one: one not in logs)
         used = [one for one in behind if one in sources]
-        read = (use.node for one in used for unit in producers[one] for use in unit.uses)
+        declared = (one for one in behind if one in sources or one in self.promises)
+        units = (unit for one in declared if one not in logs for unit in producers[one])
+        read = (use.node for unit in units for use in unit.uses)
         feeding = (one for one in read if one not in self.promises and producers[one])
         return used, [one for one in dict.fromkeys((id, *feeding)) if one not in sources]
 

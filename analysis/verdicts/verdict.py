@@ -6,7 +6,7 @@ order, their paths and their fixes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -198,7 +198,7 @@ class Judge:
         flags += (self._flag(finding, blame, id, False) for finding in lost)
         mode = self.inference.modes[id]
         if found.word not in (guess.word, "protocol"):
-            rising = GROW if node.persisted or id in self.system.views else EVENT
+            rising = EVENT if any(one.passing for one in self.evidence.places(id)) else GROW
             mode = rising if found.word == "monotone" else MODES.get(found.word, NONDET)
         label = self._label(id, word, guess, bool(lost))
         span = node.collection.span
@@ -340,8 +340,7 @@ def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
         open_ = [id for id in dict.fromkeys(_doubtful(inference)) if id not in asked]
         new = {id: evidence.mode(id) for id in counted("proving", open_)}
         asked |= new
-        modes: Mapping[str, Mode] = inference.modes
-        if not any(found and found.mode is not modes[id] for id, found in new.items()):
+        if not any(found and found.mode is not inference.modes[id] for id, found in new.items()):
             break
         proved = {id: found for id, found in asked.items() if found}
         inference = infer(inference.system, verbose, inference.known, proved)

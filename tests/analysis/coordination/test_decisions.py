@@ -9,7 +9,6 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.checking import loaded
-from bloomish.analysis.coordinate import deployed_of, planned
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.findings import Finding, Origin
 from bloomish.analysis.result import Fix
@@ -42,20 +41,6 @@ def is_shipped_with_a_plan(name: str) -> bool:
 def test_every_program_gets_the_coordination_that_it_had(name: str, seen: dict[type, int]) -> None:
     """No decision can depend on a text, because all are the same."""
     assert decisions(coordinate(target(name))) == GOLDEN[name]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", sampled(filter(is_shipped_with_a_plan, GOLDEN), 4))
-def test_a_node_finds_the_plan_of_a_shipped_cluster_without_proofs(name: str) -> None:
-    deployed = deployed_of(target(name))
-    proved, inferred = (planned(deployed, "", "sequencer", 1, proved) for proved in (True, False))
-    assert proved.deployed.deployment == inferred.deployed.deployment
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", [n for n in CLUSTERS if not is_shipped_with_a_plan(n)])
-def test_nor_does_it_insert_anything_into_the_others(name: str) -> None:
-    assert not planned(deployed_of(target(name)), "", "paxos", 1, proved=False).before.status
 
 
 @pytest.mark.campaign

@@ -71,7 +71,7 @@ EXPECTED = (
     Expected(racing.M38, "lock", FLAGGED, "key race", ("name",), ("consensus",)),
     Expected(growing.M39, "heard", "monotone"),
     Expected(racing.M40, "register", FLAGGED, "overwrite", ("key",), ("consensus",)),
-    Expected(racing.M40batch, "register", FLAGGED, "overwrite", ("key",)),
+    Expected(racing.M40batch, "register", "ordered"),
     Expected(racing.M40slots, "register", "ordered"),
     Expected(growing.M41, "commit", "monotone"),
     Expected(racing.M41timeout, "abort", FLAGGED, "clock", ("tx", "agent"), ("atomic commit",)),
