@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.plan import Insertion, Price
 from bloomish.analysis.fixes.candidates import candidates
 from bloomish.analysis.fixes.edits import apply
-from bloomish.analysis.fixes.tried import with_tried_fixes
+from bloomish.analysis.fixes.tried import settles
 from bloomish.analysis.graph import System
 from bloomish.analysis.result import Fix, Report
 from bloomish.notation.cluster import CompiledCluster
@@ -25,12 +25,9 @@ def rewritten(
     before: CompiledCluster, system: System, report: Report
 ) -> tuple[CompiledCluster, Insertion] | None:
     """Return the deployment after one rewrite that settles a point of order, if there is one."""
-    proposed = (fix for point in report.unguarded for fix in candidates(system, point))
-    if not any(_keeps_meaning(system, fix) for fix in proposed):
-        return None  # trying the other fixes would take most of the time of a plan
-    for point in with_tried_fixes(report, before.deployment).unguarded:
-        for fix in point.fixes:
-            if not _keeps_meaning(system, fix):
+    for point in report.unguarded:
+        for fix in dict.fromkeys(candidates(system, point)):
+            if not (_keeps_meaning(system, fix) and settles(system, report, point, fix)):
                 continue
             deployment = apply(before.deployment, fix.edits)
             assert isinstance(deployment, ir.Deployment)

@@ -33,7 +33,7 @@ def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Repo
     tries = iter(range(RULES // max(1, len(system.units))))
     points: dict[str, Point] = {}
     for point in report.unguarded:
-        found = _found(system, point, partial(_settles, system, report, point), tries)
+        found = _found(system, point, partial(settles, system, report, point), tries)
         if found:
             certain = any(not fix.promises and not fix.changes for fix in found)
             general = (
@@ -54,7 +54,7 @@ def _with_points(verdict: Verdict, points: dict[str, Point]) -> Verdict:
 
 
 def _found(
-    system: System, point: Point, settles: Callable[[Fix], bool], tries: Iterator[int]
+    system: System, point: Point, works: Callable[[Fix], bool], tries: Iterator[int]
 ) -> list[Fix]:
     """Return the fixes that settle a point, or else the pairs of fixes that do so together.
 
@@ -67,7 +67,7 @@ def _found(
         for second in proposed
         if second.promises and not first.promises and not first.changes
     ]
-    return _settling(proposed, settles, tries) or _settling(pairs, settles, tries)
+    return _settling(proposed, works, tries) or _settling(pairs, works, tries)
 
 
 def _both(first: Fix, second: Fix) -> Fix:
@@ -76,7 +76,7 @@ def _both(first: Fix, second: Fix) -> Fix:
 
 
 def _settling(
-    proposed: list[Fix], settles: Callable[[Fix], bool], tries: Iterator[int]
+    proposed: list[Fix], works: Callable[[Fix], bool], tries: Iterator[int]
 ) -> list[Fix]:
     found: list[Fix] = []
     edited: list[set[tuple[str, str]]] = []
@@ -86,13 +86,13 @@ def _settling(
             continue
         if next(tries, None) is None:
             break
-        if settles(fix):
+        if works(fix):
             found.append(fix)
             edited.append(parts)
     return found
 
 
-def _settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
+def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
     """Return whether the point is then gone, and no other one comes up."""
     edited = apply(system.target, fix.edits)
     roles = [edited] if isinstance(edited, ir.Program) else [r.program for r in edited.roles]
@@ -101,9 +101,14 @@ def _settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
             check(program)
     except ProgramError:
         return False
-    after = System(edited)
-    left = Judge(infer(after), Evidence(after, report.replicas)).report()
-    return _kinds(left) <= _kinds(report) - {(point.role, point.rule, point.kind)}
+    after, settled = infer(System(edited)), (point.role, point.rule, point.kind)
+    evidence = Evidence(after.system, report.replicas)
+    for one in after.conclusions:  # this saves most questions to the solver
+        if settled in {(one.unit.role, one.unit.rule.name, f.kind.value) for f in one.findings}:
+            may_be_proved = one.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
+            if not (may_be_proved and evidence.mode(one.unit.head)):
+                return False
+    return _kinds(Judge(after, evidence).report()) <= _kinds(report) - {settled}
 
 
 def _kinds(report: Report) -> set[tuple[str, str, str]]:

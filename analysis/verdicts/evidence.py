@@ -22,7 +22,7 @@ from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
 from bloomish.analysis.rules.case import Proved
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, mentions
 
 FLAGGED: Word = "needs coordination"
 
@@ -75,7 +75,7 @@ class Evidence:
         """Return the word for a collection."""
         prover, places, gaps = self.prover, self.places(id), []
         for place in places if proposed == FLAGGED else ():
-            if any(one.guard and not one.promise for one in upstream(place)):
+            if any(one.guard and not one.given for one in upstream(place)):
                 return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
         for found in self._attempts(places, proposed):
             if found.proof.gap is None:
@@ -123,6 +123,14 @@ class Evidence:
         if self.system.nodes[id].kind == "channel" and self.system.closed:
             return False  # its verdict is about all that is sent
         return any(self.prover.is_replicated(place.role) for place in places)
+
+    def is_fed_alike(self, id: str) -> bool:
+        """Return whether all nodes of a role get the same messages for a collection."""
+        places = [one for place in self.places(id) for one in slice_of(place)]
+        arriving = (one for one in places if one.collection.kind in ("channel", "input"))
+        return all(self.prover.shared(one) for one in arriving if one.arrives) and not any(
+            mentions(rule, ir.Here) for one in places for rule in one.rules
+        )
 
     def same(self, id: str) -> Proof:
         """Prove that all nodes of a role end with the same rows in a collection."""

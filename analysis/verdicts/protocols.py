@@ -7,7 +7,6 @@ decide when it fires: no other message, input, timer or clock reaches it at its 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from itertools import chain
 
 from bloomish import ir
@@ -18,6 +17,7 @@ from bloomish.analysis.proofs.normal import slice_of
 from bloomish.analysis.proofs.proof import Gap, Proof, by, every
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.result import Word
 from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
 
 
@@ -49,7 +49,7 @@ class Protocols:
         doubtful = {id for id in self.promises if inference.modes[id] in (NONDET, PART)}
         self.sources = frozenset(doubtful | self._following(doubtful))
         self._fed = self.system.downstream(self.promises)
-        self._rest: dict[frozenset[str], Evidence] = {frozenset(): evidence}
+        self._cuts: dict[frozenset[str], Evidence] = {}
 
     def keeps_a_log(self, node: Node) -> bool:
         """Return whether a collection belongs to an embedded module that keeps a log."""
@@ -80,18 +80,25 @@ class Protocols:
             if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
         }
 
-    def judge(self, id: str) -> Judgement:
-        """Return `protocol`, or the first gap that no protocol answers for."""
+    def judge(self, id: str, expected: Word, found: Judgement | None = None) -> Judgement:
+        """Return `protocol`, or the first gap that no protocol answers for.
+
+        `found` is the failed attempt to prove the collection as a whole, if there was one.
+        """
         sources = self.sources | ({id} if self.keeps_a_log(self.system.nodes[id]) else set())
         while True:
             used, others = self._parts(id, sources)
-            proof = every(self._proof(one, sources) for one in others)
-            if proof.gap is None:
+            if used:
+                proof = every(
+                    self._rest(sources).judge(one, expected if one == id else "protocol").proof
+                    for one in others
+                )
                 promises = chain.from_iterable(self.promises.get(one, ()) for one in used)
-                if used:
-                    return Judgement("protocol", (), by("promise", *promises, *proof.promises))
-                return self.evidence.judge(id, "monotone")
-            gap = proof.gap._replace(place=self.evidence.own(proof.gap.place))
+                found = Judgement("protocol", (), proof and by("promise", *promises, *proof.promises))
+            found = found or self.evidence.judge(id, expected)
+            if found.proof.gap is None:
+                return found
+            gap = found.proof.gap._replace(place=self.evidence.own(found.proof.gap.place))
             culprit = self.evidence.id(gap.place)
             if culprit in sources or not self._answers_for(culprit, gap):
                 return Judgement(FLAGGED, (), Proof(gap=gap))
@@ -108,11 +115,10 @@ class Protocols:
         feeding = (one for one in read if one not in self.promises and producers[one])
         return used, [one for one in dict.fromkeys((id, *feeding)) if one not in sources]
 
-    def _proof(self, id: str, sources: Iterable[str]) -> Proof:
-        key = frozenset(sources)
-        if key not in self._rest:
-            self._rest[key] = Evidence(self.system, self.evidence.replicas, key)
-        return self._rest[key].judge(id, "monotone").proof
+    def _rest(self, sources: frozenset[str]) -> Evidence:
+        if sources not in self._cuts:
+            self._cuts[sources] = Evidence(self.system, self.evidence.replicas, sources)
+        return self._cuts[sources]
 
     def _answers_for(self, id: str, gap: Gap) -> bool:
         """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""

@@ -214,11 +214,11 @@ class Judge:
         if any(finding.kind is PointKind.FORGOTTEN for finding in guess.findings):
             return Judgement(FLAGGED, (), every([]))  # proofs know no crashes
         if guess.word == "protocol":
-            return self.protocols.judge(id)
+            return self.protocols.judge(id, guess.word)
         found = self.evidence.judge(id, guess.word)
         if found.proof.gap is None or not self.protocols.feed(id):
             return found
-        declared = self.protocols.judge(id)
+        declared = self.protocols.judge(id, guess.word, found)
         return declared if declared.proof or guess.word != FLAGGED else found
 
     def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:

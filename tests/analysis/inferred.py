@@ -5,10 +5,30 @@ It explains verdicts and decides none, so its tests need no proofs, and no solve
 
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import infer
+from bloomish.analysis.proofs.proof import by
+from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Report
-from bloomish.analysis.verdicts.verdict import conclude
+from bloomish.analysis.verdicts.evidence import Evidence
+from bloomish.analysis.verdicts.verdict import Judge
+
+
+class NoProofs(Evidence):
+    shared = frozenset()
+
+    def mode(self, id):
+        return None
+
+    def is_replicated(self, id):
+        return False
+
+
+class Credulous(Judge):
+    """Takes each word that the inference expects."""
+
+    def _judged(self, id, guess):
+        return Judgement(guess.word, (), by("inference"))
 
 
 def inferred(target) -> Report:
-    inference = infer(System(target), verbose=True)
-    return conclude(inference, inference.system.sizes)
+    system = System(target)
+    return Credulous(infer(system, verbose=True), NoProofs(system, system.sizes)).report()

@@ -69,12 +69,11 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     from bloomish.analysis.checking import analyse, loaded
     from bloomish.analysis.fixes.tried import with_tried_fixes
     from bloomish.analysis.report.text import render
-    from bloomish.analysis.verdicts.verdict import conclude
 
     texts, original = _texts(asked["texts"]), _texts(asked["original"])
     target = _target(asked["target"], texts)
-    inference, report = analyse(target, judge=conclude)  # the browser has no solver
-    report = with_tried_fixes(report, loaded(target).data, proved=False)
+    inference, report = analyse(target)
+    report = with_tried_fixes(report, loaded(target).data)
     failed = set(asked["failed"])
     changed = False
     if failed and texts != original:
@@ -92,12 +91,11 @@ def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> s
 
     Others differ for a good reason: each node has inputs of its own.
     """
-    from bloomish.analysis.convergence.own import own
-    from bloomish.analysis.convergence.told import find_told
+    from bloomish.analysis.verdicts.evidence import Evidence
 
-    told = find_told(inference.known, inference.modes, report.replicas)
-    each = own(inference.system, told.all | told.broadcasts, report.replicas)
-    diverging = {one.collection for one in report.verdicts if one.label == "Diverge"} - each
+    evidence = Evidence(inference.system, report.replicas)
+    diverging = (one.collection for one in report.verdicts if one.label == "Diverge")
+    diverging = (id for id in diverging if evidence.is_fed_alike(id))
     return set(differ) & {id.rpartition(".")[2] for id in diverging}
 
 
