@@ -81,9 +81,9 @@ The mode of a collection follows in three steps.
    `Event`.
 2. **Rules.** Each rule of the program gives its rows a mode. The *transfer rules* below derive it:
    first from the body (what is joined, negated and aggregated), then from the head (whether the
-   result is only shown, or stored, sent or deleted). Before that, the *refinements* recognise
-   a few patterns that look dangerous and are not, without a solver. For all others, a proof
-   withdraws the point of order ([T15](#t15-proved)).
+   result is only shown, or stored, sent or deleted). Before that, a few *refinements* say what is
+   no point of order, such as a threshold. For all else, a proof withdraws the point of order
+   ([T15](#t15-proved)).
 3. **Union.** A collection that several rules fill gets the best mode that all of them satisfy.
    `Const` is the best and `Nondet` the worst. `Event` or `Part` together with `Flux` is `Nondet`.
 
@@ -109,8 +109,7 @@ The rule of the program that first turned a good mode into `Nondet` is the *poin
 
 It judges schedules, not crashes: a row that is sent only once is lost if its sender dies too early.
 A program that gets `Nondet` may still have a proof, and is then green. A program that gets another
-mode may have none. Its points of order are then those that the transfer rules find without the
-refinements.
+mode may have none. Its points of order are then the rules at which the proof fails.
 
 ## The program in the examples
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import tarfile
@@ -11,8 +12,12 @@ from hashlib import blake2b
 from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 from mkdocs.exceptions import PluginError
+
+from bloomish.analysis.checking import analyse
+from bloomish.cli.book.systems import systems
 
 PYODIDE = "314.0.8"
 SORTABLE = "1.15.7"
@@ -54,6 +59,16 @@ def install(folder: Path, cache: Path) -> None:
     (folder / "prism.mjs").write_text("\n".join(module))
     for name, packages in ARCHIVES.items():
         shutil.copy(_compiled(name, packages, pyodide, cache), folder / f"{name}.zip")
+    (folder / "answers.txt").write_text(_answers(cache))
+
+
+def _answers(cache: Path) -> str:
+    """Return the solver's answers about the systems of the book.  The browser has no solver."""
+    with patch.dict(os.environ, XDG_CACHE_HOME=str(cache / "answers")):
+        for system in systems():
+            for part in filter(system.has, ("system", "broken", "exercise", "solution")):
+                analyse(system.target(part))
+    return "".join(file.read_text() for file in (cache / "answers").glob("*/answers-*.txt"))
 
 
 def _package(name: str, version: str, cache: Path) -> Path:

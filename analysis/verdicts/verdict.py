@@ -215,8 +215,9 @@ class Judge:
             return Judgement(FLAGGED, (), every([]))  # proofs know no crashes
         if guess.word == "protocol":
             return self.protocols.judge(id, guess.word)
-        found = self.evidence.judge(id, guess.word)
-        if found.proof.gap is None or not self.protocols.feed(id):
+        found, units = self.evidence.judge(id, guess.word), map(self._unit, guess.findings)
+        gives = self.inference.known.contracts.gives  # such a rule must not take rows back
+        if found.proof or not self.protocols.feed(id) or any(map(gives, units)):
             return found
         declared = self.protocols.judge(id, guess.word, found)
         return declared if declared.proof or guess.word != FLAGGED else found

@@ -41,7 +41,7 @@ from bloomish.analysis.checking import analyse
 from bloomish.programs.sealing import Keeper
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.analysis.test_contracts import Asking
-from tests.analysis.test_rules import A, Arrivals, _, k, mode, n, report, s, t, to, v, who, x
+from tests.analysis.test_rules import A, Arrivals, _, k, mode, n, report, s, t, to, v, who, word, x
 from tests.programs.micro.sealed import Batches
 
 (b,) = variables("b")
@@ -527,7 +527,7 @@ def test_the_result_depends_on_the_order(program: type[Program]) -> None:
 
 
 def test_who_asks_until_answered_has_asked() -> None:
-    assert mode(Questions, "left") == "Grow"
+    assert word(Questions, "left") == "monotone"
 
 
 
@@ -723,9 +723,9 @@ class FromAllNodes(Program):
 
 
 def test_a_manifest_must_announce_every_row() -> None:
-    assert mode(Announced, "absent") == "Grow"
+    assert word(Announced, "absent") == "monotone"
     for program in (CompleteByAFact, Uncounted, OneOfTwoBatches, FromAllNodes):
-        assert mode(program, "absent") == "Nondet", program
+        assert word(program, "absent") == "needs coordination", program
 
 
 class Sealed(Asking):

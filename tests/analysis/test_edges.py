@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.checking import analyse, judge_of, loaded
 from bloomish.analysis.result import Report
 from bloomish.notation.elaborate import Compiled
 from tests.analysis.inferred import inferred
@@ -54,16 +54,22 @@ class Near(Program):
     most(k, v) <= a(_, k, v)
     pending(k, v) <= got_a(k, v) & notin(got_b(k, v))
 """
-PARAGRAPHS = dict(
-    paragraph.split("\n", 1)
-    for file in sorted(Path(__file__).parent.glob("edges*.txt"))
-    for paragraph in file.read_text().split("\n\n")[1:]
-)
 
 
-def programs(title: str) -> Iterator[tuple[str, str]]:
+def paragraphs(pattern: str) -> dict[str, str]:
+    return dict(
+        paragraph.split("\n", 1)
+        for file in sorted(Path(__file__).parent.glob(pattern))
+        for paragraph in file.read_text().split("\n\n")[1:]
+    )
+
+
+PARAGRAPHS, VERDICTS = paragraphs("edges*.txt"), paragraphs("verdicts.txt")
+
+
+def programs(paragraph: str) -> Iterator[tuple[str, str]]:
     """Yield the rules of each program of a paragraph, and what the analyzer must say about it."""
-    lines = PARAGRAPHS[title].splitlines()
+    lines = paragraph.splitlines()
     rules = "".join(f"{line}\n" for line in lines if line.startswith(" "))
     mode, *changes = (line for line in lines if not line.startswith(" "))
     yield rules, mode
@@ -92,11 +98,21 @@ def said(report: Report, wanted: str) -> str:
 
 @pytest.mark.parametrize("title", PARAGRAPHS)
 def test_both_sides_of_an_edge(title: str) -> None:
-    for rules, wanted in programs(title):
+    for rules, wanted in programs(PARAGRAPHS[title]):
         made = compiled(COMMON + rules)
         assert isinstance(made, Compiled)
         report = inferred(made.program)
         assert said(report, wanted) == wanted and is_worded(report), rules
+
+
+@pytest.mark.sample("0", "3", "11", "27")
+@pytest.mark.parametrize("number", range(len(VERDICTS)))
+def test_both_sides_of_what_is_proved(number: int) -> None:
+    for rules, wanted in programs([*VERDICTS.values()][number]):
+        made = compiled(COMMON + rules)
+        assert isinstance(made, Compiled)
+        word = judge_of(loaded(made.program)).verdict("left").word
+        assert word.replace("needs coordination", "flagged") == wanted, rules
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,7 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.checking import analyse, judge_of, loaded
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Report
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
@@ -61,6 +61,11 @@ def mode(program: type[Program], collection: str) -> str:
     return report(program).modes[collection]
 
 
+def word(program: type[Program], collection: str) -> str:
+    """Return the verdict on a collection, which only a proof makes green."""
+    return judge_of(loaded(program)).verdict(collection).word
+
+
 def kinds(program: type[Program]) -> list[str]:
     return [point.kind for point in report(program).points]
 
@@ -73,7 +78,7 @@ def used(program: type[Program], rule: str) -> set[str]:
 def test_every_rule_stands_in_its_tuple_and_says_where_it_is_from() -> None:
     names = {rule.__name__.split("_")[0] for rule in (*TRANSFER, *REFINEMENTS)}
     assert {f"t{i}" for i in range(1, 16)} <= names
-    assert {f"r{i}" for i in (1, 2, 3, 4, 5, 6, 7, 9, 11, 13, 14, 16, 18, 19)} <= names
+    assert {f"r{i}" for i in (1, 2, 4, 6, 9, 13, 14)} <= names
     for rule in (*TRANSFER, *REFINEMENTS):
         assert rule.__doc__ and "\n    Source: " in rule.__doc__
 
@@ -739,7 +744,7 @@ def test_r2_negation_where_nothing_asynchronous_is() -> None:
     assert analyse(Local)[1].verdict("open").word == "local"
 
 
-def test_r3_tombstones_that_stay_and_facts_that_no_insert_can_overtake() -> None:
+def test_tombstones_that_stay_and_facts_that_no_insert_can_overtake() -> None:
     class Facts(Arrivals):
         todo = table(k=int)
         todo <= [(1,), (2,)]
@@ -753,8 +758,7 @@ def test_r3_tombstones_that_stay_and_facts_that_no_insert_can_overtake() -> None
         todo(k) <= A.a(_, k, _)
         todo(k) <- timer(k)
 
-    assert "R3" in used(T7.ByWhatStays, "got_a_2")
-    assert mode(Facts, "todo") == "Flux"
+    assert word(T7.ByWhatStays, "got_a") == word(Facts, "todo") == "eventual"
     assert mode(Numbered, "todo") == "Nondet"
 
 
@@ -931,7 +935,7 @@ class Retry(Program):
     acked(who, x) <= ack(_, who, x)
 
 
-def test_r5_retry_until_this_very_row_is_acknowledged() -> None:
+def test_retry_until_this_very_row_is_acknowledged() -> None:
     class Exact(Retry):
         Retry.msg(to, here, x) <~ Retry.wanted(x) & Retry.peers(to) & notin(Retry.acked(to, x))
 
@@ -941,8 +945,7 @@ def test_r5_retry_until_this_very_row_is_acknowledged() -> None:
     class OfAnything(Retry):
         Retry.msg(to, here, x) <~ Retry.wanted(x) & Retry.peers(to) & notin(Retry.acked(to, _))
 
-    assert "R5" in used(Exact, "msg_1")
-    assert not kinds(Exact)
+    assert not analyse(Exact)[1].points
     assert kinds(ByAnyone) == ["export"]
     assert kinds(OfAnything) == ["export"]
 
@@ -953,7 +956,7 @@ def test_r6_thresholds_are_noted_and_keep_what_they_test() -> None:
     assert mode(T4.MaxBelow, "who") == "Flux"
 
 
-def test_r7_for_all_of_a_constant_domain() -> None:
+def test_for_all_of_a_constant_domain() -> None:
     class Base(Arrivals):
         votes = table(k=int, x=int)
         open = table(k=int)
@@ -982,9 +985,8 @@ def test_r7_for_all_of_a_constant_domain() -> None:
         Base.missing(k) <+ Base.open(k) & A.fixed(x, _) & notin(Base.votes(k, x))
         Base.done(k) <= Base.open(k) & notin(Base.missing(k))
 
-    assert mode(Constant, "done") == "Grow"
-    assert "R7" in used(Constant, "done_1")
-    assert [mode(p, "done") for p in (Growing, OtherGuard, AnotherTick)] == ["Flux"] * 3
+    assert word(Constant, "done") == "monotone"
+    assert [word(p, "done") for p in (Growing, OtherGuard, AnotherTick)] == ["eventual"] * 3
 
 
 
@@ -997,16 +999,6 @@ def test_r9_is_t9_seen_from_the_use() -> None:
     assert mode(Sent, "news") == "Event"
     assert not kinds(Sent)
     assert "R9" in used(Sent, "news_1")
-
-
-
-
-def test_r11_is_tried_by_m15_and_m34() -> None:
-    from tests.programs.micro.sealed import M15, M34
-
-    assert "R11" in used(M15, "absent_1")
-    assert "R11" in used(M15, "complete_1")
-    assert "R11" not in used(M34, "absent_1")
 
 
 
@@ -1051,7 +1043,7 @@ def test_views_that_only_depend_on_each_other_are_judged() -> None:
     assert mode(Round, "stored") == "Grow"
 
 
-def test_r19_a_cursor_waits_for_rows_that_nobody_else_takes_away() -> None:
+def test_a_cursor_waits_for_rows_that_nobody_else_takes_away() -> None:
     class Cursor(Arrivals):
         letter = channel(to=Address, n=Key(int), v=int)
         letters = table(n=Key(int), v=int)
@@ -1068,8 +1060,8 @@ def test_r19_a_cursor_waits_for_rows_that_nobody_else_takes_away() -> None:
     class Taken(Cursor):
         Cursor.letters(n, v) <- Cursor.letters(n, v) & A.got_a(n, _)
 
-    assert [mode(one, "read") for one in (Cursor, Tidy, Taken)] == ["Grow", "Grow", "Nondet"]
-    assert "R19" in used(Tidy, "read_1")
+    assert word(Cursor, "read") == word(Tidy, "read") == "monotone"
+    assert word(Taken, "read") == "needs coordination"
 
 
 def test_t13_a_view_may_show_tables_whenever_a_timer_fires() -> None:

@@ -55,7 +55,7 @@ const legend = element("p", { className: "legend" }, "Rules with a yellow mark n
 const report = element("code", {}, "…");
 const judged = element("summary", {});
 const verdict = element("details", {}, judged,
-  element("p", {}, "The playground has no solver, so these verdicts are inferred. The installed command proves them."),
+  element("p", {}, "The playground has no solver, only its answers about the book. After a change, a verdict may say “not proved (no solver)”. The installed command can prove more."),
   element("pre", {}, report));
 const whole = element("iframe", { title: "the whole run" });
 const views = element("div", { className: "ways" });

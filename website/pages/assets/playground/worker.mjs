@@ -18,7 +18,13 @@ async function start() {
 }
 
 const started = start().catch(start); // once more, as in load.mjs
-const judging = started.then((python) => install(python, load("networkx.zip")));
+const judging = started.then(async (python) => {
+  const answers = load("answers.txt"); // what the solver has said about the book, as its cache
+  await install(python, load("networkx.zip"));
+  const folder = python.runPython("import os; os.environ['XDG_CACHE_HOME'] = '/tmp'; '/tmp/bloomish'");
+  python.FS.mkdirTree(folder);
+  python.FS.writeFile(`${folder}/answers-.txt`, await (await answers).text());
+});
 const newest = {}; // the number of the newest question of each kind
 
 onmessage = async ({ data }) => {
