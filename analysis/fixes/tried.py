@@ -75,9 +75,7 @@ def _both(first: Fix, second: Fix) -> Fix:
     return Fix("rewrite", text, edits=(*first.edits, *second.edits), promises=True)
 
 
-def _settling(
-    proposed: list[Fix], works: Callable[[Fix], bool], tries: Iterator[int]
-) -> list[Fix]:
+def _settling(proposed: list[Fix], works: Callable[[Fix], bool], tries: Iterator[int]) -> list[Fix]:
     found: list[Fix] = []
     edited: list[set[tuple[str, str]]] = []
     for fix in proposed:

@@ -33,3 +33,15 @@ MODE_MEANING: dict[str, str] = {
     "Query": "reads its own replica",
     "State": "a table or an invariant of a service",
 }
+
+MODE_NAMES: dict[str, str] = {
+    "Const": "constant",
+    "Grow": "only grows",
+    "Part": "may lack rows",
+    "Flux": "takes rows back",
+    "Det": "local",
+    "Seq": "follows a log",
+    "Nondet": "depends on the order",
+    "Agreed": "same at all replicas",
+}
+"""What a legend says for the modes whose names are no words."""

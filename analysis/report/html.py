@@ -13,7 +13,7 @@ from html import escape
 from importlib.resources import files
 from typing import Any
 
-from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, RED
+from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
 from bloomish.analysis.report.picture import Picture
 from bloomish.analysis.report.text import gate, judged
 from bloomish.analysis.result import Flag, Hop, Verdict
@@ -69,8 +69,8 @@ def _legend(picture: Picture) -> Iterator[str]:
     used = {box.mode for box in picture.boxes}
     for mode, colour in MODE_COLOURS.items():
         if mode in used:
-            meaning = escape(MODE_MEANING[mode])
-            yield f'<span title="{meaning}"><i style="background:{colour}"></i>{mode}</span>'
+            meaning, name = escape(MODE_MEANING[mode]), MODE_NAMES.get(mode, mode.lower())
+            yield f'<span title="{meaning}"><i style="background:{colour}"></i>{name}</span>'
     if not any(box.is_rule for box in picture.boxes) and picture.summary:
         yield "<span>solid: reads</span><span>dashed: writes</span></div>"
         return

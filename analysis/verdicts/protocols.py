@@ -94,7 +94,9 @@ class Protocols:
                     for one in others
                 )
                 promises = chain.from_iterable(self.promises.get(one, ()) for one in used)
-                found = Judgement("protocol", (), proof and by("promise", *promises, *proof.promises))
+                found = Judgement(
+                    "protocol", (), proof and by("promise", *promises, *proof.promises)
+                )
             found = found or self.evidence.judge(id, expected)
             if found.proof.gap is None:
                 return found

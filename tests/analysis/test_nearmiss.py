@@ -14,7 +14,7 @@ CAMPAIGN = 800
 
 
 @pytest.mark.slow
-@pytest.mark.sample("r15")
+@pytest.mark.sample("r4")
 @pytest.mark.parametrize("rule", GENERATORS)
 def test_near_misses(rule: str) -> None:
     _explore(rule, PROGRAMS)

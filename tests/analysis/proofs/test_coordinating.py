@@ -93,14 +93,13 @@ def test_all_three_commands_say_what_is_not_proved_behind_a_log(written, capsys,
         assert "these are not proved: total" in missing_coordination(loaded)
 
 
-@pytest.mark.parametrize("name", ["first_come_lock", "state.counter"])
-def test_a_program_of_the_library_starts_without_a_solver(name, no_solver, tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    for coordinated in (False, True):
-        warning = missing_coordination(
-            load_target(TargetSpec(f"bloomish.programs.{name}", coordinated))
-        )
-        assert bool(warning) == (name == "first_come_lock" and not coordinated)
+@pytest.mark.parametrize("name", ["user_names", "state.counter"])
+def test_a_second_start_needs_no_solver(name, request):
+    target = load_target(TargetSpec(f"bloomish.programs.{name}"))
+    warning = missing_coordination(target)
+    assert bool(warning) == (name == "user_names")
+    request.getfixturevalue("no_solver")
+    assert missing_coordination(target) == warning
 
 
 def test_a_remembered_plan_needs_no_solver(written, request):
