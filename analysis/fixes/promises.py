@@ -126,9 +126,9 @@ def _sources(
         named = _names(unit.rule.args[key] for key in keys)
         copies |= {id}
         for use in unit.positives:
-            if use.node not in copies:
+            arrives = system.nodes[use.node].kind in ("input", "channel")
+            if use.node not in copies and (arrives or node.kind == "channel"):
                 found = _sources(system, use.node, _places(use.atom.args, named), copies)
-                arrives = system.nodes[use.node].kind in ("input", "channel")
                 yield from (one for one in found if arrives or one[0] in system.external)
     first = 1 if node.kind == "channel" else 0
     keys = {key for key in keys if key >= first}

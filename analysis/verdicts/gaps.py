@@ -5,6 +5,7 @@ from __future__ import annotations
 from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.proofs import core
+from bloomish.analysis.proofs.facts import is_ordered
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
 from bloomish.analysis.proofs.proof import Gap
 from bloomish.analysis.verdicts.blame import Blame
@@ -54,7 +55,7 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
     )
     readers = system.readers[evidence.id(gap.place)]
     unit = next(doubtful, None) or next(iter((*(u for _, u in units), *readers, *system.units)))
-    if gap.fact == "ENDS" and evidence.prover.is_ordered(places, by_log=True):
+    if gap.fact == "ENDS" and is_ordered(places, by_log=True):
         return Finding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
     if unit.op in REMOVING:
         kind = PointKind.DELETE_RACE if unit.op == "<-" else PointKind.OVERWRITE

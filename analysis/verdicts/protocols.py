@@ -13,6 +13,7 @@ from bloomish import ir
 from bloomish.analysis.graph import SOURCES, Node, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART
+from bloomish.analysis.proofs.facts import is_ordered
 from bloomish.analysis.proofs.normal import slice_of
 from bloomish.analysis.proofs.proof import Gap, Proof, by, every
 from bloomish.analysis.proofs.words import Judgement
@@ -124,5 +125,5 @@ class Protocols:
 
     def _answers_for(self, id: str, gap: Gap) -> bool:
         """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""
-        follows_a_log = self.evidence.prover.is_ordered(slice_of(gap.place))
+        follows_a_log = is_ordered(slice_of(gap.place))
         return id in self.promises and bool(gap.place.guard or not follows_a_log)

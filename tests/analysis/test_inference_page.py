@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.checking import analyse, loaded
+from bloomish.analysis.graph import System
+from bloomish.analysis.inference import infer
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from tests import inference_page
 from tests.inference_page import SHOP, InferenceRule, examples, label
@@ -37,7 +39,8 @@ def test_every_rule_has_an_example_that_it_decides(rule: InferenceRule, tmp_path
         + "\n    ".join(lines)
         + "\n"
     )
-    inference, report = analyse(f"{program}:Example", explain=True)
+    report = analyse(f"{program}:Example", explain=True)[1]
+    inference = infer(System(loaded(f"{program}:Example").data))
     modes = {c.unit.rule.span.text.strip(): c.mode.word for c in inference.conclusions}
     if label(rule) == "T15":  # only the report has proofs
         modes = {one.text.strip(): one.mode for one in report.derivations}

@@ -383,7 +383,13 @@ def test_a_clock_that_is_sent_is_settled_where_it_arrives() -> None:
 
 
 def test_a_log_read_by_the_batch_is_refused() -> None:
-    made = coordinate(racing.M40batch)
+    class First(Program):
+        log = use(racing.Log)
+        owner = table(key=Key(str), value=str)
+        owner(k, min_(v)) <+ log.entries(_, k, v) & notin(owner(k, _))  # fmt: skip
+
+    assert not coordinate(racing.M40batch).before.status  # the greatest slot wins in any order
+    made = coordinate(First)
     assert made.after.status == 1
     assert "one slot per tick" in made.plan.refusals[0].why
 
