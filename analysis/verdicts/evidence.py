@@ -73,7 +73,7 @@ class Evidence:
 
     def judge(self, id: str, proposed: Word) -> Judgement:
         """Return the word for a collection."""
-        prover, places, gaps = self.prover, self.places(id), []
+        places, gaps = self.places(id), []
         for place in places if proposed == FLAGGED else ():
             if any(one.guard and not one.given for one in upstream(place)):
                 return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
@@ -107,7 +107,8 @@ class Evidence:
         if any(one.guard and not one.promise for one in (*places, *sources)) or any(logs):
             return None  # its order is a protocol's
         proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
-        proof = proof and every([proof, prover.accepts(p for one in sources for p in one.needs)])
+        numbered = (prover.has_no_conflict(rows) for one in sources for rows in one.needs)
+        proof = proof and every([proof, *numbered])
         kept = proof and every(map(prover.keeps, places))
         passing = any(place.passing for place in places)
         if not (kept if passing or places[0].collection.final else proof):

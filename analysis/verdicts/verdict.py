@@ -16,7 +16,7 @@ from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
 from bloomish.analysis.progress import counted
-from bloomish.analysis.proofs.proof import every
+from bloomish.analysis.proofs.proof import Gap, every
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
 from bloomish.analysis.rules.case import Proved
@@ -28,6 +28,7 @@ from bloomish.analysis.verdicts.gaps import findings_of
 from bloomish.analysis.verdicts.invariants import invariances
 from bloomish.analysis.verdicts.labels import labels
 from bloomish.analysis.verdicts.protocols import Protocols, guards
+from bloomish.analysis.verdicts.rejections import RACES
 from bloomish.ir.text import rule_text
 
 ADVICE: dict[Word, str] = {
@@ -178,13 +179,14 @@ class Judge:
         node, guess = self.system.nodes[id], self._guess(id)
         found = self._judged(id, guess)
         gap, word, blame = found.proof.gap, found.word, guess.blame
+        is_open = gap is not None and not self._explains(guess, gap)
         findings = guess.findings if word in ("protocol", FLAGGED) else ()
         advice = LIVE if word == "eventual" and node.kind == "output" else ADVICE[word]
         if word == "protocol":
             findings = tuple(f for f in findings if guards(self.inference, self._unit(f)))
-        elif gap is not None and (guess.word != FLAGGED or gap.why == "no solver"):
+        elif gap is not None and (is_open or gap.why == "no solver"):
             advice = gap_text(gap)
-            if guess.word != FLAGGED:
+            if is_open:
                 findings, blame = findings_of(gap, self.unproved, self.evidence), self.unproved
         elif word == FLAGGED and guess.rejected:
             advice = REJECTED
@@ -193,7 +195,6 @@ class Judge:
         lost = self.deliveries.behind(id)
         if lost and word != FLAGGED:
             word, advice = FLAGGED, LOSSY
-        is_open = gap is not None and guess.word != FLAGGED
         flags = [self._flag(finding, blame, id, is_open) for finding in findings]
         flags += (self._flag(finding, blame, id, False) for finding in lost)
         mode = self.inference.modes[id]
@@ -221,6 +222,14 @@ class Judge:
             return found
         declared = self.protocols.judge(id, guess.word, found)
         return declared if declared.proof or guess.word != FLAGGED else found
+
+    def _explains(self, guess: Guess, gap: Gap) -> bool:
+        """Return whether the points of order say why a proof is missing.
+
+        They do not if all that is missing is a key, and none of them is about one.
+        """
+        is_key = gap.fact == "ACCEPTS" and not any(one.kind in RACES for one in guess.findings)
+        return guess.word == FLAGGED and not (is_key and self.evidence.prover.function(gap.place))
 
     def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
         facts, proof, is_own = found.facts, found.proof, False

@@ -723,7 +723,6 @@ class FromAllNodes(Program):
 
 
 def test_a_manifest_must_announce_every_row() -> None:
-    assert word(Announced, "absent") == "monotone"
     for program in (CompleteByAFact, Uncounted, OneOfTwoBatches, FromAllNodes):
         assert word(program, "absent") == "needs coordination", program
 

@@ -1048,7 +1048,7 @@ def test_a_cursor_waits_for_rows_that_nobody_else_takes_away() -> None:
         letter = channel(to=Address, n=Key(int), v=int)
         letters = table(n=Key(int), v=int)
         at = table(one=Key(int), n=int)
-        read = table(n=Key(int), v=int)
+        read = table(n=int, v=int)
         at <= [(0, 1)]
         letters(n, v) <= letter(_, n, v)
         read(n, v) <+ at(0, n) & letters(n, v)

@@ -309,7 +309,9 @@ class _Ordering:
     def _left_open(self, trial: _Trial) -> dict[Point, str]:
         left = {point.rule: unsettled(point) for point in trial.unguarded}
         if trial.restless:
-            left = dict.fromkeys(left, never_rests(trial.restless.rule.name))
+            late = any(point.kind == PointKind.LATE_EFFECT.value for point in trial.unguarded)
+            rules = [point.rule for point in self.points] if late else [*left]
+            left = dict.fromkeys(rules, never_rests(trial.restless.rule.name))
         return {p: left[p.rule] for p in self.points if p.role == self.role and p.rule in left}
 
     def _carried_out(

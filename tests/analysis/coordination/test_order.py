@@ -40,6 +40,7 @@ from bloomish import (
     scratch,
     table,
     tick_number,
+    use,
     variables,
 )
 from bloomish.analysis.coordinate import Coordinated
@@ -386,7 +387,7 @@ def test_a_log_read_by_the_batch_is_refused() -> None:
     class First(Program):
         log = use(racing.Log)
         owner = table(key=Key(str), value=str)
-        owner(k, min_(v)) <+ log.entries(_, k, v) & notin(owner(k, _))  # fmt: skip
+        owner(key, min_(value)) <+ log.entries(_, key, value) & notin(owner(key, _))  # fmt: skip
 
     assert not coordinate(racing.M40batch).before.status  # the greatest slot wins in any order
     made = coordinate(First)

@@ -241,7 +241,7 @@ def test_a_log_of_ones_own_has_to_wait_too() -> None:
         log.submit(k) <= put(k)
         opening(k) <+ log.deliver(_, k)
         open_(k) <+ opening(k)
-        late(k) <= log.deliver(_, k) & notin(open_(k))
+        late(k) <= log.deliver(_, k) & open_(k)
 
     (point,) = check(Cluster(own=Own * 2)).verdict("late").points
     assert point.kind == "late effect"
