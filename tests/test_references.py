@@ -96,5 +96,11 @@ def test_what_counts_as_a_missing_reference() -> None:
         "as section 3 says",
     ]
     assert all(list(missing(text)) for text in wrong)
-    right = ["Lamport (2001), section 3", "SARIF 2.1.0", "see r4_once_per_key", "CIDR 2011", "README.md"]
+    right = [
+        "Lamport (2001), section 3",
+        "SARIF 2.1.0",
+        "see r4_once_per_key",
+        "CIDR 2011",
+        "README.md",
+    ]
     assert not [text for text in right if list(missing(text))]

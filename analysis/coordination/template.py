@@ -42,6 +42,7 @@ def filled(
     columns: Columns | None = None,
     texts: Mapping[str, ir.Expr] | None = None,
     roles: Mapping[str, str] | None = None,
+    skipped: int = 0,
 ) -> ir.Program:
     """Return a template's rules and its own collections, as the user's program needs them.
 
@@ -51,6 +52,7 @@ def filled(
     - `texts`: text in the template -> the expression that replaces it.  Its variables are named
       after the new columns.
     - `roles`: role of the template -> role of the deployment.
+    - `skipped`: how many items a command has between its name and the template's fields.
     """
 
     def name(old: str) -> str:
@@ -60,6 +62,8 @@ def filled(
         if isinstance(part, ir.Const) and isinstance(part.value, str):
             new = expressions.get(part.value)
             return None if new is None else transform.expr(new, variable)
+        if isinstance(part, ir.Field) and part.place and skipped:
+            return replace(part, place=part.place + skipped)
         return None
 
     def variable(part: ir.Expr) -> ir.Expr | None:

@@ -334,10 +334,13 @@ def t15_proved(case: Case) -> None:
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020), on confluence.
     """
     proved = case.known.proved.get(case.unit.head)
-    if proved is None or any(case.modes[source] not in CERTAIN for source in proved.sources):
-        return
-    if any(finding.kind is PointKind.FORGOTTEN for finding in case.findings):
+    if proved is None or any(one.kind is PointKind.FORGOTTEN for one in case.findings):
         return  # proofs know no crashes
+    sources = {case.modes[source] for source in proved.sources}
+    if NONDET in sources and case.mode is NONDET and not case.head.persisted:
+        case.findings.clear()  # what it gets is to blame
+    if not sources <= CERTAIN:
+        return
     if case.mode is not CONST:
         case.findings.clear()
         case.settled |= proved.mode is not FLUX

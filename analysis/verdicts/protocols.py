@@ -2,7 +2,8 @@
 
 The collections of these rules then count as sources, like inputs.  All other rules need a proof:
 those that feed the protocol, and those that read its results.  A rule needs none if only protocols
-decide when it fires: no other message, input, timer or clock reaches it at its node.
+decide when it fires: no other message, input, timer or clock reaches it at its node.  Nor does a
+rule that only hands a protocol's results to a protocol.
 """
 
 from __future__ import annotations
@@ -48,7 +49,12 @@ class Protocols:
         }
         """The collections that only rules of protocols fill, each with these protocols."""
         doubtful = {id for id in self.promises if inference.modes[id] in (NONDET, PART)}
-        self.sources = frozenset(doubtful | self._following(doubtful))
+        racing = {one.unit.head for one in inference.conclusions if one.findings}
+        logs = inference.known.lineage.logs
+        reached = self.system.downstream(doubtful, lambda unit: unit.head not in logs)
+        self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
+        """The collections that get their doubts from protocols, and have no point of order."""
+        self.sources = frozenset(doubtful | self._following(racing))
         self._fed = self.system.downstream(self.promises)
         self._cuts: dict[frozenset[str], Evidence] = {}
 
@@ -63,21 +69,16 @@ class Protocols:
         """Return whether a protocol has a part in a collection."""
         return id in self._fed
 
-    def _following(self, doubtful: set[str]) -> set[str]:
-        """Return the collections that only follow these, and have no point of order themselves."""
+    def _following(self, racing: set[str]) -> set[str]:
+        """Return the heirs that read nothing but what protocols decide."""
         system, lineage = self.system, self.inference.known.lineage
-        if not doubtful:
-            return set()
-        racing = {one.unit.head for one in self.inference.conclusions if one.findings}
-        racing |= {unit.head for unit in system.units if lineage.clocks(unit)}
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
-        free = system.downstream(
-            (racing | arriving) - self.promises.keys(), lambda unit: unit.head not in self.promises
-        )
+        timed = {unit.head for unit in system.units if lineage.clocks(unit)}
+        own = (racing | arriving | timed) - self.promises.keys()
+        free = system.downstream(own, lambda unit: unit.head not in self.promises)
         return {
             id
-            for id in system.downstream(doubtful, lambda unit: unit.head not in lineage.logs)
-            if id not in racing and self.inference.modes[id] is NONDET
+            for id in self.heirs - timed
             if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
         }
 
@@ -109,14 +110,15 @@ class Protocols:
 
     def _parts(self, id: str, sources: frozenset[str]) -> tuple[list[str], list[str]]:
         """Return the sources behind a collection, and what needs a proof beside them."""
-        logs, producers = self.inference.known.lineage.logs, self.system.producers
+        nodes, producers = self.system.nodes, self.system.producers
+        logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
         behind = self.system.upstream([id], lambda one: one not in logs)
-        used = [one for one in behind if one in sources]
-        declared = (one for one in behind if one in sources or one in self.promises)
-        units = (unit for one in declared if one not in logs for unit in producers[one])
+        inner = {*sources, *self.promises, *(self.heirs - {id})}
+        units = (u for one in behind if one in inner and one not in logs for u in producers[one])
         read = (use.node for unit in units for use in unit.uses)
-        feeding = (one for one in read if one not in self.promises and producers[one])
-        return used, [one for one in dict.fromkeys((id, *feeding)) if one not in sources]
+        feeding = (one for one in read if one not in inner and producers[one])
+        others = [one for one in dict.fromkeys((id, *feeding)) if one not in sources]
+        return [one for one in behind if one in sources], others
 
     def _rest(self, sources: frozenset[str]) -> Evidence:
         if sources not in self._cuts:
@@ -125,5 +127,7 @@ class Protocols:
 
     def _answers_for(self, id: str, gap: Gap) -> bool:
         """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""
+        if gap.fact == "ACCEPTS" and self.evidence.prover.has_no_conflict(gap.place):
+            return True  # that follows from what the sources can hold
         follows_a_log = is_ordered(slice_of(gap.place))
         return id in self.promises and bool(gap.place.guard or not follows_a_log)

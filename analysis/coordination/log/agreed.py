@@ -111,9 +111,9 @@ def with_agreed_values(
     names = {name: agreed.prefix + name for name in ("stamp", "clock", "time", "last", "seed")}
     parts: list[ir.Program] = []
     for entry, form in forms:
-        place = 1 + len(columns_of(entry.collection)["row"]) + bool(form)
+        items = len(columns_of(entry.collection)["row"]) + bool(form)
         label = {"entry": entry.texts[f"entry{form}"]}
-        parts.append(_stamp_at(place, filled(templates.Stamp, path, names, texts=label)))
+        parts.append(filled(templates.Stamp, path, names, texts=label, skipped=items))
     if any(mentions(rule, ir.Now) for rule in asking):
         parts.append(filled(templates.AgreedTime, path, names))
     if any(mentions(rule, ir.Random) for rule in asking):
@@ -125,14 +125,6 @@ def with_agreed_values(
     addressed = {entry.ordered(path) for entry, _ in forms if entry.collection.kind == "channel"}
     changed = {rule.name: (_agreeing(rule, names, columns, addressed),) for rule in asking}
     return replace_rules(deployed, role, changed)
-
-
-def _stamp_at(place: int, template: ir.Program) -> ir.Program:
-    """Return the template that reads a stamp, for commands that have it at this place."""
-    (rule,) = template.rules
-    fields = (arg for arg in rule.args if isinstance(arg, ir.Field))
-    args = tuple(replace(field, place=at) for at, field in enumerate(fields, place))
-    return replace(template, rules=(replace(rule, args=args),))
 
 
 def _agreeing(

@@ -130,7 +130,7 @@ class SeenByAll(Log):
 
 
 class Stamp(Log):
-    """The stamp of a command.  Its fields are moved behind the command's row."""
+    """The stamp of a command, as if the command had no row."""
 
     stamp = scratch(time=float, seed=float)
 
@@ -196,7 +196,7 @@ class Passing(Log):
 
 
 class Copying(Log):
-    """A rule whose rows are `next` derives other rows for a view than in the tick before."""
+    """A `<+` rule fills a view.  `next` has its rows, and `last` those of the tick before."""
 
     changing = scratch(yes=bool)
     next = scratch(row=Any)
@@ -208,7 +208,7 @@ class Copying(Log):
 
 
 class Adding(Log):
-    """A rule whose rows are `next` adds one that `state` does not have yet."""
+    """A rule will add the rows of `next` to the table `state`, which lacks one of them."""
 
     changing = scratch(yes=bool)
     next = scratch(row=Any)
@@ -218,7 +218,7 @@ class Adding(Log):
 
 
 class Removing(Log):
-    """A rule whose rows are `next` removes one from `state`."""
+    """A rule will remove the rows of `next` from the table `state`, which has one of them."""
 
     changing = scratch(yes=bool)
     next = scratch(row=Any)
