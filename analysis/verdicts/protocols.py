@@ -11,6 +11,7 @@ from __future__ import annotations
 from itertools import chain
 
 from bloomish import ir
+from bloomish.analysis.findings import Finding
 from bloomish.analysis.graph import SOURCES, Node, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART
@@ -82,6 +83,12 @@ class Protocols:
             if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
         }
 
+    def findings(self, id: str) -> tuple[Finding, ...]:
+        """Return the points of order behind a collection that protocols guard."""
+        behind = self.promises.keys() & self.system.upstream([id], lambda _: True)
+        declared = (one for one in self.inference.conclusions if one.unit.head in behind)
+        return tuple(finding for one in declared for finding in one.findings)
+
     def judge(self, id: str, expected: Word, found: Judgement | None = None) -> Judgement:
         """Return `protocol`, or the first gap that no protocol answers for.
 
@@ -127,7 +134,20 @@ class Protocols:
 
     def _answers_for(self, id: str, gap: Gap) -> bool:
         """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""
-        if gap.fact == "ACCEPTS" and self.evidence.prover.has_no_conflict(gap.place):
-            return True  # that follows from what the sources can hold
+        if gap.fact == "ACCEPTS" and self._copies_a_key(id):
+            return True
         follows_a_log = is_ordered(slice_of(gap.place))
         return id in self.promises and bool(gap.place.guard or not follows_a_log)
+
+    def _copies_a_key(self, id: str) -> bool:
+        """Return whether a table only stores the messages of a protocol, under their own key."""
+        nodes, (unit, *others) = self.system.nodes, self.system.producers[id] or [None]
+        if unit is None or others or len(unit.body) != 1 or unit.op != "<=":
+            return False
+        return any(
+            nodes[use.node].kind == "channel"
+            and use.node in self.promises
+            and unit.rule.args == use.atom.args[1:]
+            and nodes[id].keys == tuple(key - 1 for key in nodes[use.node].keys if key)
+            for use in unit.positives
+        )

@@ -182,8 +182,8 @@ class Judge:
         is_open = gap is not None and not self._explains(guess, gap)
         findings = guess.findings if word in ("protocol", FLAGGED) else ()
         advice = LIVE if word == "eventual" and node.kind == "output" else ADVICE[word]
-        if word == "protocol":
-            findings = tuple(f for f in findings if guards(self.inference, self._unit(f)))
+        if word == "protocol" != guess.word:
+            findings, blame = self.protocols.findings(id), self.blame
         elif gap is not None and (is_open or gap.why == "no solver"):
             advice = gap_text(gap)
             if is_open:
