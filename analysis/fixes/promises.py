@@ -101,6 +101,10 @@ def _parts(system: System, unit: Unit) -> Iterator[frozenset[str]]:
         yield _names(unit.rule.args[key] for key in system.nodes[unit.head].keys)
     if len(unit.positives) > 1:
         yield from (_names(use.atom.args) for use in unit.positives)
+    steps = (reader for reader in system.readers[unit.head] if reader.op == "<+-" != unit.op)
+    for use in (use for step in steps for use in step.positives if use.node == unit.head):
+        looked_up = zip(unit.rule.args, use.atom.args, strict=True)  # as by a cursor
+        yield _names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
 
 
 def _names(args: Iterable[ir.HeadArg]) -> frozenset[str]:

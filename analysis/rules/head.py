@@ -343,6 +343,6 @@ def t15_proved(case: Case) -> None:
         return
     if case.mode is not CONST:
         case.findings.clear()
-        case.settled |= proved.mode is not FLUX
+        case.settled |= proved.mode in CERTAIN
         case.origins[:] = case.origins if proved.mode is FLUX else ()
         case.become(proved.mode, "T15", f"proved by {proved.methods}")

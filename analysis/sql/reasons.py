@@ -12,9 +12,10 @@ from bloomish import ir
 from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.inference import evaluate, infer
 from bloomish.analysis.modes import CONST, GROW, Mode
-from bloomish.analysis.rules.case import Case
+from bloomish.analysis.rules.case import Case, Proved
 from bloomish.analysis.sql.project import Item, Project
 from bloomish.analysis.sql.writes import Write
+from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.watched import Watched
 from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.clauses import Clause
@@ -73,7 +74,7 @@ class Reasons:
         builder = self.builder = project.builder
         parts = (tuple(builder.collections), tuple(builder.rules))
         self.system = System(ir.Program("Views", *parts, functions=(sql_value._decl,)))
-        self.inference = infer(self.system)
+        self.inference = infer(self.system, proved=self._for_all())
         self._ids = {node.collection.name: id for id, node in self.system.nodes.items()}
         self._cases: dict[int, Case] = {}
         self._fillers: dict[str, list[Item]] = {}
@@ -88,6 +89,21 @@ class Reasons:
             before = dict(self.found)
             for item in project.items:
                 self.found[id(item)] = self._reasons(item)
+
+    def _for_all(self) -> dict[str, Proved]:
+        """Return the views that are proved to keep their rows, of those that negate a negation."""
+        system = self.system
+        denying = system.downstream(unit.head for unit in system.units if unit.negatives)
+        fixed = (id for id in system.nodes if id not in system.asynchronous)
+        of_constants = system.downstream(fixed)
+        asked = dict.fromkeys(
+            unit.head
+            for unit in system.units
+            if any(use.node in denying and use.node in of_constants for use in unit.negatives)
+        )
+        evidence = Evidence(system, system.sizes) if asked else None
+        found = {id: evidence.mode(id) for id in asked if evidence}
+        return {id: one for id, one in found.items() if one and one.mode is GROW}
 
     def mode(self, collection: str) -> Mode:
         """Return the mode of a collection."""
@@ -182,7 +198,9 @@ class Reasons:
             self._cases[unit.id] = evaluate(self.inference.known, unit, modes, False)
         case = self._cases[unit.id]
         if use.atom.negated:
-            excused = case.is_excused(("negation", use.index))
+            excused = (
+                case.is_excused(("negation", use.index)) or unit.head in self.inference.known.proved
+            )
             return not excused and self.inference.modes[use.node] is not CONST
         return case.effective[use.index] not in (CONST, GROW)
 

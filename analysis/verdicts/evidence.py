@@ -14,7 +14,7 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.graph import System
-from bloomish.analysis.modes import EVENT, FLUX, GROW
+from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
 from bloomish.analysis.proofs import core, words
 from bloomish.analysis.proofs.normal import Place, Promise, slice_of, upstream
 from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
@@ -107,8 +107,8 @@ class Evidence:
         if any(one.guard and not one.promise for one in (*places, *sources)) or any(logs):
             return None  # its order is a protocol's
         proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
-        numbered = (prover.has_no_conflict(rows) for one in sources for rows in one.needs)
-        proof = proof and every([proof, *numbered])
+        if proof and not all(prover.has_no_conflict(rows) for p in sources for rows in p.needs):
+            return Proved(NONDET, frozenset(), "cursor")  # the rows that it passes are to blame
         kept = proof and every(map(prover.keeps, places))
         passing = any(place.passing for place in places)
         if not (kept if passing or places[0].collection.final else proof):

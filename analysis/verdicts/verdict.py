@@ -229,7 +229,8 @@ class Judge:
         They do not if all that is missing is a key, and none of them is about one.
         """
         is_key = gap.fact == "ACCEPTS" and not any(one.kind in RACES for one in guess.findings)
-        return guess.word == FLAGGED and not (is_key and self.evidence.prover.function(gap.place))
+        only_key = is_key and self.evidence.prover.function(gap.place)
+        return guess.word == FLAGGED and bool(guess.findings) and not only_key
 
     def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
         facts, proof, is_own = found.facts, found.proof, False

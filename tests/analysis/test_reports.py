@@ -97,8 +97,8 @@ def test_lines_are_not_longer_than_a_screen() -> None:
 
 def test_explain_shows_how_modes_were_found() -> None:
     said = text.render(check(growing.M19, explain=True))
-    assert "R5" in said
-    assert "confirms that this very row has arrived" in said
+    assert "T15" in said
+    assert "proved by" in said
 
 
 # ----------------------------------------------------------------- exit status

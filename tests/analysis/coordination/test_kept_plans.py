@@ -1,0 +1,62 @@
+"""A node whose store was written with other commands in its log, or without a log."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from bloomish import coordinate
+from bloomish.analysis.coordination.log import order
+from bloomish.runtime.node import kept_plans
+from bloomish.runtime.node.versions import version_of
+from bloomish.targets.load import load
+from bloomish.targets.spec import TargetSpec
+
+PROGRAM = """
+from bloomish import *
+from bloomish import _
+k, v = variables("k v")
+class Server(Program):
+    put, note = channel(to=Address, k=int, v=int), channel(to=Address, k=int)
+    value, notes = table(k=Key(int), v=int, durable=True), table(k=int, durable=True)
+    value(k, v) <+- put(_, k, v)
+    notes(k) <= note(_, k)
+cluster = Cluster(server=Server)
+"""
+
+
+@pytest.fixture
+def target(tmp_path):
+    path = tmp_path / f"{tmp_path.name}.py"
+    path.write_text(PROGRAM)
+    return str(path)
+
+
+def version(deployed):
+    return version_of(deployed.deployment.roles[0].program, deployed.externals["server"])
+
+
+def chosen(saved, newest, target, monkeypatch, tmp_path):
+    monkeypatch.setattr(kept_plans, "saved_program", lambda path: saved.program)
+    file = SimpleNamespace(spec=TargetSpec(target, True), nodes=["server-0"])
+    return kept_plans.with_kept_plan(newest, file, "server-0", tmp_path).program
+
+
+def test_a_command_that_is_no_longer_ordered_stays_in_the_log(
+    target, monkeypatch, tmp_path, caplog
+):
+    newest, placement = version(coordinate(target).deployed), order.placement
+    both = ("put", "note")
+    monkeypatch.setattr(order, "placement", lambda *args: replace(placement(*args), entries=both))
+    monkeypatch.setattr(order, "nearest", lambda system, entry, goals: goals[0])
+    saved = version(coordinate(target).deployed)
+    assert saved.program != newest.program
+    assert chosen(newest, saved, target, monkeypatch, tmp_path) == saved.program and not caplog.text
+    assert chosen(saved, newest, target, monkeypatch, tmp_path) == saved.program
+    assert "keeps the coordination" in caplog.text and "(Server.note)" in caplog.text
+
+
+def test_a_new_log_is_taken_with_a_warning(target, monkeypatch, tmp_path, caplog):
+    saved, newest = version(load(target).cluster), version(coordinate(target).deployed)
+    assert chosen(saved, newest, target, monkeypatch, tmp_path) == newest.program
+    assert "server-0 gets a log" in caplog.text
