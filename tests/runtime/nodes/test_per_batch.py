@@ -17,7 +17,7 @@ import pytest
 from bloomish import Any as AnyType
 from bloomish import Program, SetUnion, input, ir, output, variables
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluators import engine_built, make_evaluator
 from bloomish.runtime.network.framing import Kind, framed, hello, pack
 from bloomish.runtime.node import questions
 from bloomish.runtime.node.clients import ClientRequests
@@ -135,6 +135,15 @@ def loaded(path: Path) -> dict[str, list[str]]:
 def dumped(path: Path) -> list[str]:
     with closing(sqlite3.connect(path)) as db:
         return list(db.iterdump())
+
+
+def test_the_engine_loads_from_pages_what_python_reads(tmp_path: Path) -> None:
+    left = filled(tmp_path / "x.sqlite")
+    node = make_evaluator(STORED, node="x-0", which="engine")
+    with closing(Store(tmp_path / "x.sqlite", "x-0", STORED, Values())) as store:
+        node.load(store.rows() or {})
+    node.tick()
+    assert {name: sorted(map(spelt, node.contents(name))) for name in left} == left
 
 
 def test_a_store_is_the_same_with_and_without_the_engine(

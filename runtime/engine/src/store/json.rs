@@ -3,6 +3,7 @@
 //! Both functions leave whatever is unusual to functions of that file.
 
 use crate::store::digest::{hex, usual};
+use crate::values::convert::set_to_python;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyFloat, PyFrozenSet, PyInt, PyString, PyTuple};
 use std::io::Write;
@@ -10,6 +11,7 @@ use std::io::Write;
 /// Python decides about values that nest deeper.
 const DEEPEST: usize = 16;
 const BYTES: &str = "{\"bytes\":\"";
+const SET: &str = "{\"set\":";
 /// The characters that have a short escape, and the letter of each.
 const ESCAPES: [(u8, u8); 7] = [
     (b'"', b'"'),
@@ -52,7 +54,7 @@ fn put<'py>(text: &mut Vec<u8>, value: &Any<'py>, in_order: &Any<'py>, depth: us
     } else if let Ok(truth) = value.cast_exact::<PyBool>() {
         write!(text, "{}", truth.is_true()).ok()?;
     } else if value.is_exact_instance_of::<PyFrozenSet>() {
-        text.extend(b"{\"set\":");
+        text.extend(SET.bytes());
         put(text, &in_order.call1((value,)).ok()?, in_order, depth)?;
         text.push(b'}');
     } else if value.is_none() {
@@ -133,14 +135,19 @@ fn read<'py>(py: Python<'py>, rest: &mut &str, depth: usize) -> Option<Any<'py>>
     if skips(rest, "\"") {
         return read_string(py, rest);
     }
+    let is_set = skips(rest, SET);
     if skips(rest, "[") {
         let mut items = Vec::new();
         while !skips(rest, "]") {
             (items.is_empty() || skips(rest, ",")).then_some(())?;
             items.push(read(py, rest, depth.checked_sub(1)?)?);
         }
-        return Some(PyTuple::new(py, items).ok()?.into_any());
+        return match is_set {
+            true => skips(rest, "}").then(|| set_to_python(py, &items).ok())?,
+            false => Some(PyTuple::new(py, items).ok()?.into_any()),
+        };
     }
+    (!is_set).then_some(())?;
     if skips(rest, BYTES) {
         let (digits, after) = rest.split_at(rest.find('"')?);
         *rest = after.strip_prefix("\"}")?;

@@ -5,9 +5,9 @@
 
 use crate::store::digest::{put_bytes, put_str, put_value, Sum};
 use crate::store::json::{plain_string, shaped};
-use crate::values::convert::quick;
+use crate::values::convert::{from_python, quick};
 use crate::values::interner::Interner;
-use crate::values::lattice::Type;
+use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::word::Word;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -59,9 +59,17 @@ impl Column {
         match (self.string(cell, type_), cell, type_) {
             (Some(text), ..) => Some(interner.str(text)),
             (_, Cell::Int(int), Type::Int) => Some(interner.int(int)),
+            (_, Cell::Text(text), _) if self.3.is_some() => of_json(py, interner, text, type_)
+                .or_else(|| quick(interner, &self.value(py, cell).ok()?, type_)),
             _ => quick(interner, &self.value(py, cell).ok()?, type_),
         }
     }
+}
+
+/// Return the word of a JSON text, such as the batch in a vote, unless that needs Python's help.
+fn of_json(py: Python, interner: &mut Interner, text: &str, type_: &Type) -> Option<Word> {
+    let word = from_python(interner, &shaped(text, py.None().bind(py))?).ok()?;
+    conform(interner, &mut NoCallbacks, word, type_).ok()
 }
 
 #[derive(Clone, Copy)]

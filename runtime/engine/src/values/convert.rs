@@ -74,7 +74,10 @@ fn scalar_from_python(value: &Bound<'_, PyAny>) -> Option<Scalar> {
 }
 
 /// Return a set. Python's own would take `1`, `1.0` and `True` for one element.
-fn set_to_python<'py>(py: Python<'py>, items: &[Bound<'py, PyAny>]) -> PyResult<Bound<'py, PyAny>> {
+pub fn set_to_python<'py>(
+    py: Python<'py>,
+    items: &[Bound<'py, PyAny>],
+) -> PyResult<Bound<'py, PyAny>> {
     let set = PyFrozenSet::new(py, items)?;
     if set.len() == items.len() {
         return Ok(set.into_any());
