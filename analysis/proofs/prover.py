@@ -56,6 +56,8 @@ class Prover:
         self.effort = search.Effort()
         self._known: dict[Claim, Proof] = {}
         self._nesting = 0
+        self._too_long: set[tuple[Step, Place]] = set()
+        """The obligations that were too long to be asked.  Those of what they feed are longer."""
 
     def place(self, role: str, collection: str) -> Place:
         return self.normal.roles[role].places[collection]
@@ -139,8 +141,10 @@ class Prover:
                 if (proof := self.prove(premise)).theorem is None:
                     raise _Unproved(proof)
                 return proof.theorem
-            why = "limit reached"
-            for way, most in self.effort.searches(premise, steps(claim.place)):
+            why, searches = "limit reached", self.effort.searches(premise, steps(claim.place))
+            if not searches:
+                self._too_long.add((step, claim.place))
+            for way, most in searches:
                 theorem, answer = refute(premise, most, way)
                 self.effort.spend(answer)
                 if theorem is not None:
@@ -164,7 +168,8 @@ class Prover:
         self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
     ) -> Proof:
         """Try an obligation about whole ticks of the slice."""
-        if search.is_large(claim.place):
+        too_long = any((step, one) in self._too_long for one in slice_of(claim.place))
+        if too_long or search.is_large(claim.place):
             return _missing(claim, "limit reached")
         return self._by(claim, step, *hints, steps=lambda place: steps)
 
