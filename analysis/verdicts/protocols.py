@@ -141,9 +141,10 @@ class Protocols:
 
     def _copies_a_key(self, id: str) -> bool:
         """Return whether a table only stores the messages of a protocol, under their own key."""
-        nodes, (unit, *others) = self.system.nodes, self.system.producers[id] or [None]
-        if unit is None or others or len(unit.body) != 1 or unit.op != "<=":
+        nodes, units = self.system.nodes, self.system.producers[id]
+        if len(units) != 1 or len(units[0].body) != 1 or units[0].op != "<=":
             return False
+        (unit,) = units
         return any(
             nodes[use.node].kind == "channel"
             and use.node in self.promises
