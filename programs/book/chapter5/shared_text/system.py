@@ -9,8 +9,7 @@ Applications" (2011), "RGA"; Grishchenko, "Deep Hypertext with Embedded Revision
 
 from bloomish import (
     Address, Any, Bool, Cluster, Max, Program, _, channel, collect, converged, function, ghost,
-    greatest, here, index, input, invariant, least, max_, not_, output, roster, scratch, table,
-    variables,
+    here, index, input, invariant, max_, not_, output, roster, scratch, table, variables,
 )
 
 after, gone, last, other, parts, path, person, place, rank, time, who, word = variables(
@@ -43,7 +42,9 @@ class Person(Program):
     # Words that share a tick get different times.  A place outside the text means its edge.
     length(max_(place)) <= shown(place, _, _)
     new(index((0 - place, word)), place, word) <= write(place, word)
-    behind(rank, greatest(0, least(place, last))) <= new(rank, place, _) & length(last)
+    behind(rank, 0) <= new(rank, place, _) & (place < 0)
+    behind(rank, place) <= new(rank, place, _) & length(last) & (place >= 0) & (place <= last)
+    behind(rank, last) <= new(rank, place, _) & length(last) & (place > last)
 
     # A word is known by its time and its author. The first one stands for the start of the text.
     words <= [(0, "", (), "", False)]
