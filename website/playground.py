@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import tarfile
@@ -42,6 +43,9 @@ ARCHIVES = {
     ),  # only the analysis needs it, so visitors can play before it is there
 }
 LEFT_OUT = {"__pycache__", "engine", "target", "tests"}
+GREEN = re.compile(
+    r"^\S+ +(monotone|eventual|convergent|snapshot|ordered|protocol)\b|none needs", re.M
+)
 SUFFIXES = {".py", ".css", ".js"}
 
 
@@ -66,8 +70,9 @@ def _answers(cache: Path) -> str:
     """Return the solver's answers about the systems of the book.  The browser has no solver."""
     with patch.dict(os.environ, XDG_CACHE_HOME=str(cache / "answers")):
         for system in systems():
-            for part in filter(system.has, ("system", "broken", "exercise", "solution")):
-                analyse(system.target(part))
+            # Searches that fail take longest, and their answers make no verdict green.
+            if system.has("system") and GREEN.search(system.page.read_text(encoding="utf-8")):
+                analyse(system.target())
     return "".join(file.read_text() for file in (cache / "answers").glob("*/answers-*.txt"))
 
 

@@ -221,7 +221,8 @@ class Judge:
         if found.proof or not self.protocols.feed(id) or any(map(gives, units)):
             return found
         declared = self.protocols.judge(id, guess.word, found)
-        return declared if declared.proof or guess.word != FLAGGED else found
+        gap = declared.proof.gap
+        return found if gap and gap.why != "no solver" and guess.word == FLAGGED else declared
 
     def _explains(self, guess: Guess, gap: Gap) -> bool:
         """Return whether the points of order say why a proof is missing.
