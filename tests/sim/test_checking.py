@@ -45,7 +45,6 @@ k, v = variables("k v")
 
 MISSED = {
     "M25": "the first tick, which takes nothing, finds all but the root unreachable",
-    "M40batch": "the log is kept, so the latest slot wins in the end whatever the batches",
 }
 
 

@@ -14,7 +14,6 @@ from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
 
 UNCONFIRMED = {
     "M25": "the first tick, which takes nothing, finds all but the root unreachable",
-    "M40batch": "the log is kept, so the latest slot wins in the end whatever the batches",
 }
 
 

@@ -24,11 +24,11 @@ WITHOUT_SENDERS = {
     "Adder", "Announcer", "Chosen", "Interested", "Last", "PairTaker", "Server",
 }  # fmt: skip
 """Programs that need a seal, while no known node sends the rows that it would count."""
-GIVEN_UP = WITHOUT_SENDERS | {"M10", "M40batch", "two_channels"}
+GIVEN_UP = WITHOUT_SENDERS | {"M10", "two_channels"}
 """Programs that remain flagged.
 
-Of the others, the first joins two messages, which would never meet behind a log. The second reads
-a log in batches. In the last, a question travels in a circle over two channels.
+Of the others, the first joins two messages, which would never meet behind a log. In the second, a
+question travels in a circle over two channels.
 """
 
 

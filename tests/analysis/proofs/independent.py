@@ -93,7 +93,7 @@ def main():
                 print(found or f"{green} green programs so far", flush=True)
     print(f"{asked.programs} programs, {green} green and tested, {wrong} contradicted")
     print(f"{(time.process_time() - start) / asked.programs:.2f} s of this process for each")
-    return int(wrong > 0)
+    return 1 if wrong else 0 if green else 3
 
 
 if __name__ == "__main__":
