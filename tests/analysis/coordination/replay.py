@@ -98,7 +98,7 @@ class _Recording:
         )
         return tick
 
-    def series(self, now: float, limit: int, patience: float) -> Series:
+    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
         return series(self.tick, now, limit, patience)
 
     def _contents(self, name: str) -> Sequence[Row]:
