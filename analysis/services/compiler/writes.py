@@ -152,7 +152,8 @@ class Writes:
             after = ir.Binary("+", before, row[-1])
             out.rule(sums(CALL, *key, after), added, self._stored(*key, before))
         masking = [name for name in ("put", "add") if name in made and row != key]
-        replaces = bool(masking) and "merge" not in made
+        # Without a key column, as in a counter of one number, `<+-` would find no row to replace.
+        replaces = bool(masking and self._size) and "merge" not in made
         if masking and (not replaces or "insert" in made or self._service.invariants):
             masked = self._scratch("masked", keys=True)(CALL, *key)
             for name in masking:
