@@ -76,6 +76,10 @@ class Token(str):
         kept = (need for need in self.needs.items() if need[0] not in lost)
         return Token.of(self.cluster, self.position, kept)
 
+    def sendable(self) -> tuple[str, int, tuple[tuple[str, int], ...]]:
+        """Return the token as rules read it."""
+        return self.parts
+
 
 NEW = Token.of("", 0, ())
 """The token of a session that has seen nothing."""
