@@ -129,10 +129,9 @@ class World:
     def saturated(self):
         """Go on with the last run, in which every message now comes in every tick."""
         for _ in range(5):
-            for node, name, row in self._waiting:
-                self._heard[node, name, row] = None
+            self._hear(self._waiting)
             for node in self.names:
-                rows = [(name, row) for to, name, row in self._heard if to == node]
+                rows = [(name, row) for to, name, row in self._heard.values() if to == node]
                 self._ticks = 0
                 self._tick(node, rows + [(timer, (1,)) for timer in self.timers])
         return self._run
@@ -155,14 +154,18 @@ class World:
             if mine and not batch and (node not in self._awake or rng.random() < 0.5):
                 batch = [rng.choice(mine)]
             for one in batch:
-                self._waiting.remove(one)
-            batch += [one for one in self._heard if one[0] == node and rng.random() < noise / 2]
-            self._heard |= dict.fromkeys(batch)
+                del self._waiting[[*map(repr, self._waiting)].index(repr(one))]
+            heard = [one for one in self._heard.values() if one[0] == node]
+            batch += [one for one in heard if rng.random() < noise / 2]
+            self._hear(batch)
             fired = [(timer, (self._ticks + 1,)) for timer in self.timers if rng.random() < noise]
             if rng.random() < noise:
                 self._tick(node, [])
             for _ in range(3 if batch and rng.random() < noise else 1):  # the same batch again
                 self._tick(node, [(name, row) for _, name, row in batch] + fired)
+
+    def _hear(self, messages):
+        self._heard |= {repr(one): one for one in messages}  # to a node, 1 is not 1.0
 
     def _tick(self, name, rows):
         self._ticks += 1
