@@ -121,9 +121,23 @@ def test_search_finds_a_page_without_another_host(browser: Any, site: str) -> No
 
 def press(browser: Any, label: str) -> None:
     """Press the first button with this label, wherever it is."""
-    button = browser.find_element("xpath", f"//button[text()='{label}']")
-    browser.execute_script("arguments[0].scrollIntoView({block: 'center'})", button)
-    button.click()
+    from selenium.common import StaleElementReferenceException
+    from selenium.webdriver.support.ui import WebDriverWait
+
+    def pressed(browser: Any) -> bool:
+        button = browser.find_element("xpath", f"//button[text()='{label}']")
+        browser.execute_script("arguments[0].scrollIntoView({block: 'center'})", button)
+        button.click()
+        return True
+
+    # The page draws its buttons anew when a result arrives.
+    WebDriverWait(browser, 30, ignored_exceptions=[StaleElementReferenceException]).until(pressed)
+
+
+def marked_lines(browser: Any) -> list[str]:
+    """Return the lines of the program that are marked red."""
+    script = "return [...document.querySelectorAll(arguments[0])].map(one => one.textContent)"
+    return list(browser.execute_script(script, ".program .editor .odd"))
 
 
 def write(browser: Any, label: str, text: str) -> None:
@@ -161,7 +175,7 @@ def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str)
     browser.find_element("css selector", button.format(3)).click()
     until(browser, ".conclusion", "differ")
     assert "World!Hello" in browser.find_element("css selector", "#hello section.odd").text
-    browser.find_element("xpath", "//button[text()='a set']").click()
+    press(browser, "a set")
     until(browser, ".conclusion", "whatever you delay")
     assert [name for name in browser.execute_script(REQUESTS) if not name.startswith(site)] == []
     assert not errors(browser)
@@ -176,8 +190,7 @@ def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     press(browser, "with one rule changed")
     until(browser, ".conclusion.odd", "shows nothing", seconds=120)
     until(browser, ".blame", "what has changed")
-    lit = browser.find_elements("css selector", ".program .editor .odd")
-    assert any("notin(known(item, _, True))" in one.get_property("textContent") for one in lit)
+    assert any("notin(known(item, _, True))" in line for line in marked_lines(browser))
     program = text_of(browser, "program")
     write(browser, "program", program.replace("items(item) <= known(", "items(item) <= unknown("))
     until(browser, ".conclusion.odd", "DEC")
@@ -200,8 +213,7 @@ def test_replicas_that_differ_turn_red_and_so_does_the_rule_to_blame(
     browser.get(f"{site}/playground.html#hello_world")
     until(browser, ".conclusion.odd", "The replicas differ in text", seconds=120)
     until(browser, "#play section .odd", "World!Hello")
-    lit = browser.find_elements("css selector", ".program .editor .odd")
-    assert ["text(1, before" in one.get_property("textContent") for one in lit] == [True]
+    assert ["text(1, before" in line for line in marked_lines(browser)] == [True]
     assert not errors(browser)
 
 
