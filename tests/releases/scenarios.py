@@ -300,6 +300,32 @@ class TimedState(Scenario):
         return set(entries)
 
 
+class LongValues(Scenario):
+    """Values that a journal holds once, and then refers to."""
+
+    target = "bloomish.programs.state"
+    coordinate = True
+    since = "0.4.0"
+    nodes = ("replica-2", "replica-1", "replica-0")
+
+    @staticmethod
+    def value(n):
+        return (f"née {n} " * 1000, bytes([n % 256]) * 5000)
+
+    async def write(self, n):
+        await self.at["replica-0"].map("map").put(n, self.value(n + 1))
+        await self.at["replica-0"].map("map").put(-n, self.value(n))
+        await self.at["replica-0"].map("map").put(n, self.value(n))
+
+    async def found(self):
+        entries = await self.at["replica-0"].map("map").items()
+        for state in self.at.values():
+            assert await state.map("map").items() == entries
+        done = {n for n, value in entries.items() if n > 0 and value == self.value(n)}
+        assert all(entries[-n] == self.value(n) for n in done)
+        return done
+
+
 SCENARIOS = {
     "tables": Tables,
     "seats": Seats,
@@ -311,5 +337,6 @@ SCENARIOS = {
     "kiosk": Kiosk,
     "wallets": Wallets,
     "timed_state": TimedState,
+    "long_values": LongValues,
 }
 ENDS = ("stopped", "killed")

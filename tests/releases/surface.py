@@ -38,6 +38,8 @@ DOCUMENTED = {
     "bloomish.runtime.trace.trace": "read to_line",
 }  # fmt: skip
 """What the documentation of some release imports, besides `bloomish.__all__`."""
+CLASSES = "Ok RemoteNode Token Watch"
+"""The exported classes whose methods the API reference lists."""
 COMMAND_LINES = (
     "check lock.py --format json",
     "check lock.py --format json --witness --states 300",
@@ -101,6 +103,9 @@ class Surface:
 
     def modules(self):
         self.add("bloomish", bloomish, bloomish.__all__)
+        for name in CLASSES.split():
+            if hasattr(bloomish, name):
+                self.add(f"bloomish.{name}", getattr(bloomish, name))
         for path, names in DOCUMENTED.items():
             with contextlib.suppress(ImportError):
                 self.add(path, importlib.import_module(path), names.split())
