@@ -6,6 +6,7 @@
 - `snapshots.py`: brings the state of one replica to another.
 - `versions.py`: which program the replicas run.
 - `rounds.py`: which commands share a tick.
+- `packing.py`: how commands, votes and snapshots fit into messages.
 - `ordering.py`: senders, their sessions, and the delivery of each command once.
 - `contract.py`: the promise of `ordering.py` without faults, for exploration.
 - `restoring.py`: the tables with which a restored log begins.

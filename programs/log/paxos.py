@@ -3,6 +3,7 @@
 - One ballot covers all slots. A new leader asks once for promises for all slots that it has not
   applied. In each of these slots it proposes the vote with the highest ballot. An empty slot below
   a voted one gets a no-op. After that, a batch of commands costs one round trip.
+- Votes that do not fit into one promise come page by page. Only the last page counts as a promise.
 - A slot holds a batch: all commands that have reached the leader when it opens the slot, or as many
   as fit into a message. The leader keeps less than `WINDOW` slots open. So slots do not wait for
   each other, commands gather under load, and slow replicas are not flooded.
@@ -38,6 +39,7 @@ from bloomish import (
 from bloomish.notation.collections import named
 from bloomish.programs.log.interface import Configuration, Reached
 from bloomish.programs.log.membership import Epochs
+from bloomish.programs.log.packing import as_received, next_page
 from bloomish.programs.log.rounds import Arranged, Round, Waiting, batched
 from bloomish.programs.log.snapshots import Snapshots
 from bloomish.programs.log.versions import Versions
@@ -126,6 +128,7 @@ class MultiPaxos(Program):
         to=Address, ballot=Ballot, acceptor=Address,
         votes=Votes,
     )
+    page = channel(to=Address, ballot=Ballot, acceptor=Address, end=int, votes=Votes)
     accept = channel(to=Address, ballot=Ballot, leader=Address, slot=int, batch=Batch)
     voted = channel(to=Address, ballot=Ballot, slot=int, acceptor=Address)
     overtaken = channel(to=Address, ballot=Ballot)
@@ -174,6 +177,7 @@ class Log(MultiPaxos, Snapshots):
     # what leaders want this node to vote for, and what it votes for
     wanted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
     accepted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
+    reported = scratch(leader=Key(Address), ballot=Key(Ballot), votes=Votes)
 
     offered(leader, ballot) <= MultiPaxos.prepare(_, ballot, leader, _)
     offered(leader, ballot) <= MultiPaxos.accept(_, ballot, leader, _, _)
@@ -185,11 +189,18 @@ class Log(MultiPaxos, Snapshots):
         wanted(leader, ballot, slot, batch) & promised(ballot) & truncated(first) & (slot >= first)
     )
     vote(slot, (ballot, batch)) <= accepted(_, ballot, slot, batch)
-    MultiPaxos.promise(leader, ballot, here, {slot: cast}) <~ (
+    reported(leader, ballot, {slot: cast}) <= (
         MultiPaxos.prepare(_, ballot, leader, first) & promised(ballot)
         & truncated(lowest) & (first >= lowest)
         & vote(slot, cast) & either(slot >= first, slot == 0)
         & either(slot == 0, cast.version().epoch == ballot.epoch)
+    )
+    MultiPaxos.promise(leader, ballot, here, votes) <~ (
+        reported(leader, ballot, votes) & (next_page(votes) == 0)
+    )
+    MultiPaxos.page(leader, ballot, here, end, {slot: cast}) <~ (
+        reported(leader, ballot, votes) & (end == next_page(votes)) & (end > 0)
+        & each(slot, cast, votes) & (slot < end)
     )
     MultiPaxos.voted(leader, ballot, slot, here) <~ (
         accepted(leader, ballot, slot, _) & (leader != here)
@@ -207,6 +218,9 @@ class Log(MultiPaxos, Snapshots):
         ballot=Key(Ballot), acceptors=SetUnion(Address),
         votes=Votes,
     )
+    # `promises` has the votes of this acceptor below this slot
+    paged = table(ballot=Key(Ballot), acceptor=Key(Address), end=Max(int))
+    resumed = scratch(acceptor=Address, first=int)
     won = scratch(
         ballot=Key(Ballot), votes=Votes
     )
@@ -222,9 +236,17 @@ class Log(MultiPaxos, Snapshots):
 
     MultiPaxos.prepare(replica, ballot, here, first) <~ (
         leading(ballot) & notin(established(ballot)) & current(first, _)
-        & Epochs.members(replica)
+        & Epochs.members(replica) & notin(resumed(replica, _))
+    )
+    MultiPaxos.prepare(replica, ballot, here, end) <~ (
+        leading(ballot) & notin(established(ballot)) & resumed(replica, end)
     )
     promises(ballot, {acceptor}, votes) <= MultiPaxos.promise(_, ballot, acceptor, votes)
+    promises(ballot, set(), votes) <= MultiPaxos.page(_, ballot, _, _, votes)
+    paged(ballot, acceptor, end) <= MultiPaxos.page(_, ballot, acceptor, end, _)
+    resumed(acceptor, end) <= (
+        paged(ballot, acceptor, end) & leading(ballot) & current(first, _) & (end > first)
+    )
     won(ballot, votes) <= (
         leading(ballot) & notin(established(ballot)) & promises(ballot, acceptors, votes)
         & Epochs.quorum(_, least) & (size(acceptors) >= least)
@@ -258,8 +280,9 @@ class Log(MultiPaxos, Snapshots):
     pending(command, keys) <= queue(command, keys) & opened(_, _)
     gathered(collect(Waiting(command, keys))) <= pending(command, keys) & opened(_, _)
     arranged(batched(commands, slot)) <= gathered(commands) & opened(_, slot)
-    closed(Batch(as_record(made, Arranged).size, as_record(made, Arranged).rounds)) <= (
-        arranged(made)
+    # The leader's own commands were in no message. It must apply the values that the others get.
+    closed(Batch(as_record(made, Arranged).size, as_received(value))) <= (
+        arranged(made) & (value == as_record(made, Arranged).rounds)
     )
     proposal(ballot, slot, batch) <= opened(ballot, slot) & closed(batch)
     free(ballot, slot + 1) <+- opened(ballot, slot) & closed(_)
@@ -336,6 +359,7 @@ class Log(MultiPaxos, Snapshots):
     promises(ballot, acceptors, votes) <- (
         promises(ballot, acceptors, votes) & campaign(mine) & (ballot != mine)
     )
+    paged(ballot, acceptor, end) <- paged(ballot, acceptor, end) & notin(promises(ballot, _, _))
     established(ballot) <- established(ballot) & campaign(mine) & (ballot != mine)
     free(ballot, slot) <- free(ballot, slot) & campaign(mine) & (ballot != mine)
 

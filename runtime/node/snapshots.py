@@ -96,8 +96,10 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
     rule(asked, "<=", atom(MORE, WILD, taker, reached, block), giving)
     rule(asked, "<-", asked, atom(SERVED, taker, WILD, block))
     served = (atom(SERVED, taker, copy, block), atom(NUMBERS, block, number), giving)
+    sent = next(one.args[4] for one in program.rules if one.head == log + PIECE)
     for part, made in (
-        (row, atom(MADE, number, row)),
+        # The rules of earlier releases do not mark the sets in a row.
+        (replace(sent, args=(row,)) if isinstance(sent, ir.Call) else row, atom(MADE, number, row)),
         (ir.Const(NO_PART), atom(MADE, number, WILD, negated=True)),
     ):
         rule(atom(PIECE, taker, reached, block, number, part, copy), "<~", *served, made)

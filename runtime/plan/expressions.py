@@ -33,7 +33,10 @@ MEASURED = ("SetUnion", "MapUnion", "Antichain")
 """Lattices whose size is the length of their carrier."""
 
 
-FAST = {"bloomish.programs.log.rounds.batched": "batched"}
+FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
+    f"bloomish.programs.log.packing.{name}": name
+    for name in ("as_received", "marked", "unmarked", "next_page")
+}
 """Functions that the engine has itself, because they take long for every batch of a log."""
 
 

@@ -32,8 +32,10 @@ class Giving(Replica):
 class Giver:
     """The core of a replica whose log is deleted below slot 7."""
 
-    def __init__(self, store: list[Any], stream: str = "first", which: str = "auto") -> None:
-        made = compile(Giving)
+    def __init__(
+        self, store: list[Any], stream: str = "first", which: str = "auto", program: type = Giving
+    ) -> None:
+        made = compile(program)
         rules, _ = rules_of_node(made.program)
         self.node = make_evaluator(rules, made.externals, node=A, rosters=ROSTERS, which=which)
         self.core = Core(made.program, self.node, REPLICAS, stream, has_disk=False, send_early=id)

@@ -43,6 +43,7 @@ mod execution {
     pub mod eval;
     pub mod exec;
     pub mod limits;
+    pub mod packing;
     pub mod turns;
 }
 

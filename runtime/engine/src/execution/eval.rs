@@ -5,8 +5,8 @@
 
 use crate::execution::batch::{Batch, Registers};
 use crate::execution::env::Env;
-use crate::execution::turns;
-use crate::plan::expr::{Expr, Field};
+use crate::execution::{packing, turns};
+use crate::plan::expr::{Expr, Field, Packing};
 use crate::relations::lanes::Lanes;
 use crate::values::interner::Interner;
 use crate::values::lattice;
@@ -187,6 +187,15 @@ impl Expr {
             Expr::Batched(commands, slot) => {
                 let (commands, slot) = (commands.eval(regs, env)?, slot.eval(regs, env)?);
                 turns::batched(env.interner, commands, slot)
+            }
+            Expr::Packed(how, value) => {
+                let value = value.eval(regs, env)?;
+                Ok(match how {
+                    Packing::AsReceived => packing::as_received(env.interner, value),
+                    Packing::Marked => packing::marked(env.interner, value),
+                    Packing::Unmarked => packing::unmarked(env.interner, value),
+                    Packing::NextPage => packing::next_page(env.interner, value),
+                })
             }
             Expr::Here => Ok(env.here),
             Expr::Now => Ok(env.now()),

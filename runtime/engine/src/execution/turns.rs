@@ -9,7 +9,7 @@ use hashbrown::HashMap;
 use std::ops::Range;
 
 /// About how many bytes a batch may have, unless it is a single command.
-const LARGEST: usize = 1 << 20;
+pub const LARGEST: usize = 1 << 20;
 
 struct Command {
     word: Word,
@@ -99,7 +99,7 @@ fn read(interner: &Interner, queue: Word) -> Result<(Vec<Command>, Vec<Word>), S
 }
 
 /// Return about how many bytes a value takes in a message, and rather too many.
-fn size_of(interner: &Interner, word: Word) -> usize {
+pub fn size_of(interner: &Interner, word: Word) -> usize {
     match interner.value(word) {
         Value::Tuple(items) | Value::Set(items) => {
             5 + items.iter().map(|&item| size_of(interner, item)).sum::<usize>()

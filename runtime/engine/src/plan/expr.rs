@@ -27,6 +27,8 @@ pub enum Expr {
     At(Box<Expr>, Box<Expr>, Box<Expr>),
     /// The commands of a log, arranged in turns.
     Batched(Box<Expr>, Box<Expr>),
+    /// A value of a log, on its way into a message or out of one.
+    Packed(Packing, Box<Expr>),
     Here,
     Now,
     TickNumber,
@@ -38,6 +40,15 @@ pub enum Expr {
     /// The value in the form of a column's type. The number identifies the message for a value that
     /// does not fit.
     Conform(Type, usize, Box<Expr>),
+}
+
+/// The functions of `execution::packing`.
+#[derive(Clone, Copy, Debug)]
+pub enum Packing {
+    AsReceived,
+    Marked,
+    Unmarked,
+    NextPage,
 }
 
 #[derive(Clone, Debug)]
@@ -57,7 +68,8 @@ impl Expr {
         let parts: Vec<&Expr> = match self {
             Expr::Reg(reg) => return regs.push(*reg),
             Expr::Const(_) | Expr::Here | Expr::Now | Expr::TickNumber => return,
-            Expr::Neg(a) | Expr::Not(a) | Expr::Size(a) | Expr::Conform(_, _, a) => vec![a],
+            Expr::Neg(a) | Expr::Not(a) | Expr::Size(a) => vec![a],
+            Expr::Conform(_, _, a) | Expr::Packed(_, a) => vec![a],
             Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b) => {
                 vec![a, b]
             }

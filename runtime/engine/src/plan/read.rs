@@ -1,6 +1,6 @@
 //! Reads the plan that `bloomish.runtime.plan.planner` makes: dataclasses and nested tuples.
 
-use crate::plan::expr::{Expr, Field};
+use crate::plan::expr::{Expr, Field, Packing};
 use crate::plan::program::{
     AggregateColumn, AggregateName, AggregatePlan, BoundPlan, DeltaPlan, FactsPlan, Kind, Plan,
     RelationPlan, RulePlan,
@@ -110,6 +110,10 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
         }
         "call" => Expr::Call(items[0].extract()?, exprs(1, interner)?),
         "batched" => Expr::Batched(sub(0, interner)?, sub(1, interner)?),
+        "as_received" => Expr::Packed(Packing::AsReceived, sub(0, interner)?),
+        "marked" => Expr::Packed(Packing::Marked, sub(0, interner)?),
+        "unmarked" => Expr::Packed(Packing::Unmarked, sub(0, interner)?),
+        "next_page" => Expr::Packed(Packing::NextPage, sub(0, interner)?),
         "size" => Expr::Size(sub(0, interner)?),
         "contains" => Expr::Contains(sub(0, interner)?, sub(1, interner)?),
         "at" => Expr::At(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),

@@ -1,0 +1,61 @@
+"""How the values of a log fit into messages, so that all replicas hold the same ones.
+
+A message has no sets: they travel as sorted tuples, and a column of `Any` keeps them so. A message
+also has a greatest size. The engine has faster versions of these functions, in `packing.rs`.
+"""
+
+from itertools import accumulate
+from typing import Any
+
+from bloomish import function
+from bloomish.ir.order import order_key
+from bloomish.ir.sets import set_of
+from bloomish.programs.log.rounds import LARGEST, size_of
+
+MARK = b"\0set"
+"""Begins a marked tuple. The next item says whether the others are those of a set."""
+PAGE = 4 * LARGEST
+"""About how many bytes of votes a message may have, unless it has a single one."""
+
+
+@function
+def as_received(value: Any) -> Any:
+    """Return a value as the receiver of a message gets it."""
+    if isinstance(value, (tuple, frozenset)):
+        return tuple(map(as_received, _in_order(value)))
+    return value
+
+
+@function
+def marked(value: Any) -> Any:
+    """Return a value without sets, from which `unmarked` makes this one again."""
+    if not isinstance(value, (tuple, frozenset)):
+        return value
+    items, is_set = tuple(map(marked, _in_order(value))), isinstance(value, frozenset)
+    return (MARK, is_set, *items) if is_set or items[:1] == (MARK,) else items
+
+
+@function
+def unmarked(value: Any) -> Any:
+    """Return the value that `marked` was given."""
+    if not isinstance(value, tuple):
+        return value
+    if value[:1] != (MARK,):
+        return tuple(map(unmarked, value))
+    items = tuple(map(unmarked, value[2:]))
+    return set_of(items) if value[1:] and value[1] is True else items
+
+
+@function
+def next_page(votes: Any) -> int:
+    """Return the first slot whose vote does not fit into a message, or 0 if all fit.
+
+    `votes` has pairs of a slot and a vote, sorted. The first one is that of slot 0, which is empty.
+    """
+    sizes = accumulate(map(size_of, votes))
+    late = (pair[0] for n, (pair, size) in enumerate(zip(votes, sizes)) if n > 1 and size > PAGE)
+    return next(late, 0)
+
+
+def _in_order(value: Any) -> Any:
+    return value if isinstance(value, tuple) else sorted(value, key=order_key)

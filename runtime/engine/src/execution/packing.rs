@@ -1,0 +1,81 @@
+//! The functions of `programs/log/packing.py`, which says what they mean.
+
+use crate::execution::turns::{size_of, LARGEST};
+use crate::values::interner::Interner;
+use crate::values::word::{bool_word, Value, Word, TRUE};
+
+const MARK: &[u8] = b"\0set";
+const PAGE: usize = 4 * LARGEST;
+
+pub fn as_received(interner: &mut Interner, word: Word) -> Word {
+    match changed_items(interner, word, |_, _| false, as_received) {
+        Some(items) => interner.tuple(&items),
+        None => word,
+    }
+}
+
+pub fn marked(interner: &mut Interner, word: Word) -> Word {
+    let Some(items) = changed_items(interner, word, is_marked, marked) else {
+        return word;
+    };
+    let is_set = matches!(interner.value(word), Value::Set(_));
+    if !is_set && !is_marked(interner, &items) {
+        return interner.tuple(&items);
+    }
+    let mark = [interner.bytes(MARK), bool_word(is_set)];
+    interner.tuple(&[&mark[..], &items].concat())
+}
+
+pub fn unmarked(interner: &mut Interner, word: Word) -> Word {
+    let Value::Tuple(items) = interner.value(word) else {
+        return word;
+    };
+    let (has_mark, is_set) = (is_marked(interner, items), items.get(1) == Some(&TRUE));
+    match changed_items(interner, word, is_marked, unmarked) {
+        Some(items) if !has_mark => interner.tuple(&items),
+        Some(mut items) if is_set => interner.set(items.split_off(2)),
+        Some(items) => interner.tuple(items.get(2..).unwrap_or_default()),
+        None => word,
+    }
+}
+
+pub fn next_page(interner: &mut Interner, votes: Word) -> Word {
+    let mut size = 0;
+    let late = interner.tuple_items(votes).iter().enumerate().find(|&(place, &pair)| {
+        size += size_of(interner, pair);
+        place > 1 && size > PAGE
+    });
+    let slot = late.and_then(|(_, &pair)| interner.tuple_items(pair).first().copied());
+    slot.unwrap_or_else(|| interner.int(0))
+}
+
+type Special = fn(&Interner, &[Word]) -> bool;
+
+fn is_marked(interner: &Interner, items: &[Word]) -> bool {
+    items.first().is_some_and(|&first| matches!(interner.value(first), Value::Bytes(MARK)))
+}
+
+/// Return the items of a value after a `change`, unless it has no set and no `special` tuple.
+fn changed_items(
+    interner: &mut Interner,
+    word: Word,
+    special: Special,
+    change: fn(&mut Interner, Word) -> Word,
+) -> Option<Vec<Word>> {
+    let mut items = match interner.value(word) {
+        Value::Tuple(items) | Value::Set(items) if has(interner, word, special) => items.to_vec(),
+        _ => return None,
+    };
+    items.iter_mut().for_each(|item| *item = change(interner, *item));
+    Some(items)
+}
+
+fn has(interner: &Interner, word: Word, special: Special) -> bool {
+    match interner.value(word) {
+        Value::Set(_) => true,
+        Value::Tuple(items) => {
+            special(interner, items) || items.iter().any(|&item| has(interner, item, special))
+        }
+        _ => false,
+    }
+}
