@@ -399,7 +399,11 @@ def below(
 ) -> Premises:
     """Show that rules that rise lead to a place, from functions of the inputs."""
     require(place in inner and all(one.passing and not one.given for one in inner))
+    require(place.kind != "output" or place.name in place.role.events)  # a view takes rows back
     outer = yield from rising(inner, reads, joins=True)
+    for one in reach((p for p in outer if p.passing), lambda p: () if p.table else p.reads()):
+        negated = (a.collection for rule in one.rules for a in atoms_of(rule) if a.negated)
+        require(one.table or not any(one.role.places[name].passing for name in negated))
     for one in (*outer, *(sent for p in inner for sent in p.senders if sent not in inner)):
         yield Fact.FOLLOWS(one, shared) if one in following else Fact.ENDS(one)
     yield from accepts([*inner, *(one for one in outer if one.passing)])

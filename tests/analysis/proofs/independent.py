@@ -37,7 +37,13 @@ for line in sys.stdin:
 
 def verdicts_here(program):
     found = check(program).verdicts
-    return [(v.collection, v.word, v.own, v.kind) for v in found if not v.assumes]
+    return [(v.collection, *_promised(v), v.kind) for v in found if not v.assumes]
+
+
+def _promised(verdict):
+    """Return the word to test.  Events with lattices are a `snapshot` even if they have ENDS."""
+    has_one_end = verdict.word == "snapshot" and "ENDS" in verdict.facts
+    return ("eventual", True) if has_one_end else (verdict.word, verdict.own)
 
 
 @contextmanager

@@ -52,7 +52,8 @@ class World:
             for name in self.names
         }
         self._start = {name: node.snapshot() for name, node in self.nodes.items()}
-        self._patience = 12 if any(mentions(r, ir.Random) for r in program.rules) else 1
+        self._patience = 40 if any(mentions(r, ir.Random) for r in program.rules) else 1
+        """Quiet rounds until a run is at rest.  A chance of 0.3 misses 40 once in a million."""
 
     def inputs(self, rng):
         """Return rows from outside, one for each key, with values near the program's constants."""

@@ -125,3 +125,23 @@ def test_runs_contradict_a_prover_with_a_fault(fault, monkeypatch):
     assert not tested(made.program, made.externals, size, 0)
     monkeypatch.setattr(*planted)
     assert tested(made.program, made.externals, size, 0, workloads=30)
+
+
+NO_SNAPSHOTS = {
+    "a view that takes its rows back": (
+        "at = table(one=Key(int), k=int); at <= [(0, 0)]; at(0, k + 1) <+- at(0, k) & stops(k);"
+        "left = output(k=int); left(k) <+ at(0, k) & stops(k)"
+    ),
+    "a row that needs a tick without a message": (
+        "late, later = scratch(k=int), scratch(k=int); late(k) <+ stop(k);"
+        "later(k) <+ late(k) & notin(stop(k)); left = output(k=int); left(k) <= put(k, _) & later(_)"
+    ),
+}
+
+
+@pytest.mark.parametrize("case", NO_SNAPSHOTS)
+def test_a_snapshot_has_only_rows_that_kept_messages_would_give(case):
+    made = compiled(f"{START}    {NO_SNAPSHOTS[case]}\n")
+    assert check(made.program).verdict("left").word == "needs coordination"
+    claim = [("left", "snapshot", False, "output")]
+    assert tested(made.program, made.externals, 1, 0, lambda _: claim, workloads=30)
