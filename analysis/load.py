@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from bloomish.analysis.remembered import file_for, remembered, remembered_data
 from bloomish.analysis.replicated import replicated, target_of
+from bloomish.analysis.shipped_plan import SPEC, shipped_plan
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.notation.cluster import CompiledCluster
@@ -31,6 +32,8 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     What must be inserted is found out only once. Every node of a cluster loads the same program,
     each restart loads it again, and so does each simulation.
     """
+    if spec == SPEC and log == "paxos" and (shipped := shipped_plan()):
+        return replace(target_of(spec, shipped[0]), warnings=shipped[1])
     plain = load(spec.text)
     if any(one.program.service for one in plain.programs):
         return replicated(replace(plain, spec=spec))

@@ -59,7 +59,7 @@ def _our_version() -> str:
 
 def remembered(file: Path, find_out: Callable[[], Planned]) -> Planned:
     """Return the deployment in a file.  If there is none, find it out, and write it there."""
-    return _once(file, find_out, _planned, _planned_text)
+    return _once(file, find_out, planned_in, planned_text)
 
 
 def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
@@ -96,11 +96,12 @@ def _data(text: str) -> Any:
         return json.loads(text)
 
 
-def _planned_text(planned: Planned) -> str:
+def planned_text(planned: Planned) -> str:
+    """Return a deployment and its warnings as text."""
     return f"{json.dumps(planned[1])}\n{to_json(planned[0].deployment)}"
 
 
-def _planned(text: str) -> Planned | None:
+def planned_in(text: str) -> Planned | None:
     """Return the deployment in a text, or None if its functions are missing."""
     warnings, _, text = text.partition("\n")
     deployment = from_json(text)

@@ -1,0 +1,34 @@
+"""The coordinated form of the shared state, which comes with the package.
+
+It is the same for all users, and finding it would delay each first `join` by many seconds.
+`python -m tests.programs.shared_plan` writes the file, and a test holds it to the rules.
+"""
+
+from __future__ import annotations
+
+import gzip
+import json
+from pathlib import Path
+
+import bloomish
+from bloomish.analysis.library import PROGRAMS
+from bloomish.analysis.remembered import Planned, planned_in, planned_text
+from bloomish.targets.spec import TargetSpec
+
+SPEC = TargetSpec("bloomish.programs.state", coordinate=True)
+FILE = PROGRAMS / "state" / "plan.gz"
+_HERE = '"file": ' + json.dumps(f"{Path(bloomish.__file__).parent}/", ensure_ascii=False)[:-1]
+_ANYWHERE = '"file": "bloomish/'
+"""How the name of a source file begins: in this installation, and in `FILE`."""
+
+
+def shipped_plan() -> Planned | None:
+    """Return the plan for `SPEC`, or None if the package lacks the file."""
+    if not FILE.exists():
+        return None
+    return planned_in(gzip.decompress(FILE.read_bytes()).decode().replace(_ANYWHERE, _HERE))
+
+
+def shipped_text(planned: Planned) -> bytes:
+    """Return what `FILE` holds of a plan, before it is compressed."""
+    return planned_text(planned).replace(_HERE, _ANYWHERE).encode()
