@@ -95,6 +95,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            # The node keeps its proofs and plans, so that only its first start waits.  # if durable
+            - name: XDG_CACHE_HOME  # if durable
+              value: /var/lib/bloomish/cache  # if durable
           ports:
             - name: node
               containerPort: 7000
