@@ -21,7 +21,7 @@ deadline, key, keys, map, old, pair, pairs, ttl, value = variables(
 
 Items = SetUnion((Any, Any))
 """Keys with their values."""
-PAIR = field(pair, 0, Any), field(pair, 1, Any)
+KEY, VALUE = field(pair, 0, Any), field(pair, 1, Any)
 
 
 class Maps(Service):
@@ -39,20 +39,20 @@ class Maps(Service):
     written = scratch(map=str, key=Any, value=Any)
     wanted = scratch(map=str, key=Any)
 
-    expects(map, *PAIR) <= change(map, pairs, _) & each(pair, pairs)
-    expects(map, *PAIR) <= change_for(map, _, pairs, _) & each(pair, pairs)
+    expects(map, KEY, VALUE) <= change(map, pairs, _) & each(pair, pairs)
+    expects(map, KEY, VALUE) <= change_for(map, _, pairs, _) & each(pair, pairs)
     other(key) <= expects(map, key, value) & items(map, key, old) & (old != value)
     other(key) <= expects(map, key, value) & notin(items(map, key, _)) & (value != None)
     change.refuse("not as expected") <= other(_)
     change_for.refuse("not as expected") <= other(_)
 
-    written(map, *PAIR) <= change(map, _, pairs) & each(pair, pairs)
-    written(map, *PAIR) <= change_for(map, _, _, pairs) & each(pair, pairs)
+    written(map, KEY, VALUE) <= change(map, _, pairs) & each(pair, pairs)
+    written(map, KEY, VALUE) <= change_for(map, _, _, pairs) & each(pair, pairs)
     items(map, key, value) <+- written(map, key, value) & (value != None)
     items(map, key, old) <- written(map, key, None) & items(map, key, old)
 
     expiring(map, key, deadline) <- written(map, key, _) & expiring(map, key, deadline)
-    expiring(map, PAIR[0], rounded_up(now() + ttl)) <+ (
+    expiring(map, KEY, rounded_up(now() + ttl)) <+ (
         change_for(map, ttl, _, pairs) & each(pair, pairs)
     )
     sweep.due(deadline) <= expiring(_, _, deadline) & (deadline <= now())

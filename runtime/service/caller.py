@@ -81,7 +81,7 @@ class Caller:
         row = ("", token.parts, not is_query and (id_, False, False), *arguments)
         first = session.question(name, row, timeout, False, is_query)
         try:
-            _, (_, (outcome, _, rows), parts) = await first.answer
+            _output, (_request, (outcome, _reason, rows), parts) = await first.answer
         except asyncio.CancelledError:
             session.cancelled(first)
             raise
@@ -119,7 +119,10 @@ class Caller:
     async def _finish(
         self, attempts: Attempts, timeout: float, own: bool, first: Request | None = None
     ) -> Ok[Any]:
-        """Retry a call, and keep the token of its answer.  It may have begun with our `own`."""
+        """Retry a call, and keep the token of its answer.
+
+        `own` says that the call has begun with the token of this connection.
+        """
         try:
             answer = await self.retry(attempts, timeout, first)
         except (Refused, Failed) as answered:
@@ -136,7 +139,10 @@ class Caller:
     async def retry(
         self, attempts: Attempts, timeout: float, first: Request | None = None
     ) -> Ok[Any]:
-        """Make attempts until one has an answer, or the time is over.  The `first` may be made."""
+        """Make attempts until one has an answer, or the time is over.
+
+        `first` is the first attempt, if the caller has sent it already.
+        """
         name, read_only = attempts.signature.name, attempts.signature.is_query
         time = asyncio.get_running_loop().time
         end, left = first.deadline if first else time() + timeout, timeout

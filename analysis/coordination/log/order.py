@@ -230,7 +230,7 @@ class _Trial:
     after: Inference
     unguarded: tuple[Point, ...]
     is_flagged: bool
-    """Whether a proof is missing in the role, also one that does not count."""
+    """Whether the role lacks a proof, even if `LogOptions.proved` ignores that."""
     going_on: Sequence[Unit]
     restless: Unit | None
     """A rule for which the log cannot wait, because it may never rest."""
