@@ -17,11 +17,14 @@ from bloomish import ir
 from bloomish.analysis.library import in_library
 from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
+from bloomish.checks.expression_types import Clash
+from bloomish.checks.type_relations import constant
 from bloomish.checks.types import RuleChecker
 from bloomish.checks.waking import waiting_rules
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import atoms_of
-from bloomish.lattices.structure import has_any
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.walk import atoms_of, walk
+from bloomish.lattices.structure import expand, has_any, leaves
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.Collection
 """What a program states, and a proof may rest on.  For a collection, see `Place.mixes`."""
@@ -87,6 +90,26 @@ class Place:
     def mixes(self) -> bool:
         """Whether it has a map with keys of `Any`: a lattice, unless it gets both 1 and 1.0."""
         return any(map(_mixes, self.types))
+
+    @cached_property
+    def flattens(self) -> bool:
+        """Whether a message may have a set in a column of `Any`.  That arrives as a tuple."""
+        sources = (one for sent in self.senders for one in slice_of(sent))
+        return any(map(has_any, self.types)) and any(one.hides_a_set for one in sources)
+
+    @cached_property
+    def hides_a_set(self) -> bool:
+        """Whether a fact or a rule may give a column with `Any` more sets than its type has."""
+        checker, loose = self.role.checker, [i for i, t in enumerate(self.types) if has_any(t)]
+        given = [(i, constant(row[i])) for i in loose for row in self.facts]
+        try:
+            for rule in self.makers if loose else ():
+                types = checker.rule(rule)
+                parts = ((i, x) for i in loose for x in walk(rule.args[i]))
+                given += ((i, checker.expr(x, types)) for i, x in parts if isinstance(x, ir.Expr))
+        except (ProgramError, Clash):
+            return True
+        return any(_sets(type_) > _sets(self.types[i]) for i, type_ in given)
 
     @property
     def restores(self) -> bool:
@@ -291,6 +314,13 @@ def _mixes(type_: ir.Type, is_key: bool = False) -> bool:
         return any(_mixes(item, is_key) for item in type_.items)
     keyed = type_.name in ("MapUnion", "Antichain")
     return any(_mixes(arg, is_key or (keyed and i == 0)) for i, arg in enumerate(type_.args))
+
+
+def _sets(type_: ir.Type) -> int:
+    if isinstance(type_, ir.Lattice):
+        core = expand(type_)
+        return (core.name in ("SetUnion", "Antichain")) + sum(map(_sets, core.args))
+    return sum(_sets(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))
 
 
 def _entries(sealed: Place) -> Iterator[Place]:

@@ -162,6 +162,7 @@ class Question(Encoder):
             first = bool(_receivers(place.senders))  # who got one copy shows that all were sent
             known.append(not_(f.all_equal(row[first:], barred[1][first:])))
         unknown = place.arrives and not place.senders and not (place.promise and place.needs)
+        unknown |= place.flattens
         self._left = (self._left if path else search.UNFOLDED) - 1
         if unknown or place.timed or place in path or len(path) >= search.DEPTH or self._left < 0:
             return and_(*known)

@@ -76,7 +76,7 @@ class Flow:
         clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
         if place.kind == "periodic":
             clauses.append(question.fact(place.collection, (1,)))
-        for sent in () if place.given else place.senders:
+        for sent in () if place.given or place.flattens else place.senders:
             for sender in (one for one in self.nodes if one.role is sent.role):
                 messages = [*self.derived(sender, sent, ("<=",), again, hops)]
                 messages += [] if again else _acknowledged(sent, sender, sender.state)

@@ -134,7 +134,8 @@ NO_SNAPSHOTS = {
     ),
     "a row that needs a tick without a message": (
         "late, later = scratch(k=int), scratch(k=int); late(k) <+ stop(k);"
-        "later(k) <+ late(k) & notin(stop(k)); left = output(k=int); left(k) <= put(k, _) & later(_)"
+        "later(k) <+ late(k) & notin(stop(k));"
+        "left = output(k=int); left(k) <= put(k, _) & later(_)"
     ),
 }
 
@@ -145,3 +146,23 @@ def test_a_snapshot_has_only_rows_that_kept_messages_would_give(case):
     assert check(made.program).verdict("left").word == "needs coordination"
     claim = [("left", "snapshot", False, "output")]
     assert tested(made.program, made.externals, 1, 0, lambda _: claim, workloads=30)
+
+
+@pytest.mark.parametrize(
+    ("column", "value", "is_same"),
+    [
+        ("Any", "(k, v)", True),
+        ("SetUnion(Any)", "{k}", True),
+        ("Any", "{k}", False),
+        ("Any", "(k, {v})", False),
+        ("SetUnion(Any)", "{(k, frozenset({1}))}", False),
+    ],
+)
+def test_a_set_in_a_column_of_any_does_not_reach_the_others_as_a_set(column, value, is_same):
+    rules = (
+        f"left = table(v={column}); tell = channel(to=Address, v={column});"
+        f"left({value}) <= put(k, v); tell(to, v) <~ left(v) & peers(to); left(v) <= tell(_, v);"
+        f"shown = output(v={column}); shown(v) <= left(v)"
+    )
+    verdict = check(compiled(f"{START}    {rules}\n").program, replicas=2).verdict("shown")
+    assert ("SAME" in verdict.facts) == is_same
