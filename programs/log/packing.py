@@ -52,9 +52,8 @@ def next_page(votes: Any) -> int:
 
     `votes` has pairs of a slot and a vote, sorted. The first one is that of slot 0, which is empty.
     """
-    sizes = accumulate(map(size_of, votes))
-    late = (pair[0] for n, (pair, size) in enumerate(zip(votes, sizes)) if n > 1 and size > PAGE)
-    return next(late, 0)
+    sizes = enumerate(accumulate(map(size_of, votes)))
+    return next((votes[place][0] for place, size in sizes if place > 1 and size > PAGE), 0)
 
 
 def _in_order(value: Any) -> Any:

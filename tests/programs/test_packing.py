@@ -155,7 +155,9 @@ SMALL = [
 
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(500), marks=pytest.mark.campaign)])
 def test_small_pages_are_safe_under_faults(seeds, tmp_path):
-    runs = campaign(planted(Bug("small pages", "log.paxos", SMALL, ""), "multipaxos:cluster", tmp_path))
+    runs = campaign(
+        planted(Bug("small pages", "log.paxos", SMALL, ""), "multipaxos:cluster", tmp_path)
+    )
     assert [seed for seed in seeds if runs.broken(seed)] == []
 
 
