@@ -10,14 +10,13 @@ import gzip
 import json
 from pathlib import Path
 
-import bloomish
 from bloomish.analysis.library import PROGRAMS
 from bloomish.analysis.remembered import Planned, planned_in, planned_text
 from bloomish.targets.spec import TargetSpec
 
 SPEC = TargetSpec("bloomish.programs.state", coordinate=True)
 FILE = PROGRAMS / "state" / "plan.gz"
-_HERE = '"file": ' + json.dumps(f"{Path(bloomish.__file__).parent}/", ensure_ascii=False)[:-1]
+_HERE = '"file": ' + json.dumps(f"{Path(__file__).parents[1]}/", ensure_ascii=False)[:-1]
 _ANYWHERE = '"file": "bloomish/'
 """How the name of a source file begins: in this installation, and in `FILE`."""
 

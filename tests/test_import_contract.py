@@ -65,6 +65,8 @@ EXCEPTIONS = {
         (f"programs/log/{name}.py", "bloomish.notation.collections")
         for name in ("membership", "ordering", "paxos", "snapshots")
     ),
+    # It takes sets apart in the order of a message, and keeps 1 and True apart in them.
+    *(("programs/log/packing.py", f"bloomish.ir.{name}") for name in ("order", "sets")),
     # It writes the rules of a program from those of a service.
     *(
         ("programs/state/replication.py", f"bloomish.{name}")

@@ -5,7 +5,8 @@
 
 use crate::execution::batch::{Batch, Registers};
 use crate::execution::env::Env;
-use crate::execution::{packing, turns};
+use crate::execution::packing;
+use crate::execution::turns;
 use crate::plan::expr::{Expr, Field, Packing};
 use crate::relations::lanes::Lanes;
 use crate::values::interner::Interner;
