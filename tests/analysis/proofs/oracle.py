@@ -7,9 +7,11 @@ they ask for it, or by chance.  Rows that cause a key conflict are rejected as a
 import random
 from dataclasses import dataclass, field
 from decimal import Decimal
+from unittest.mock import patch
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.ir import limits
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import TickFailed
@@ -215,6 +217,7 @@ class World:
         return self.merged(name, rows)
 
 
+@patch.object(limits, "ROUNDS", 100)  # an endless recursion would take minutes to fail
 def contradiction(world, words, seed, workloads=3, runs=4):
     """Return a promise that some runs break, or "".  Return None if no run could be used.
 
