@@ -87,7 +87,13 @@ fn replica(me: u64, ports: &[u16]) {
     let nodes: Vec<u64> = (1..=ports.len() as u64).collect();
     let others = nodes.iter().filter(|&&node| node != me);
     let peers: Vec<_> = others.map(|&node| (node, connect(ports[node as usize - 1]))).collect();
-    let server = ServerConfig { pid: me, leader_priority: (me == 1).into(), ..Default::default() };
+    let server = ServerConfig {
+        pid: me,
+        leader_priority: (me == 1).into(),
+        // A short stall must cause no election: it may lose puts, which no client repeats.
+        election_tick_timeout: 75,
+        ..Default::default()
+    };
     let cluster = ClusterConfig { configuration_id: 1, nodes, flexible_quorum: None };
     let mut log = cluster.build_for_server(server, MemoryStorage::<Put>::default()).unwrap();
     let (mut values, mut applied, mut client) = (HashMap::new(), 0, None);
