@@ -2,6 +2,8 @@
 
 A message has no sets: they travel as sorted tuples, and a column of `Any` keeps them so. A message
 also has a greatest size. The engine has faster versions of these functions, in `packing.rs`.
+
+These functions share one namespace with those of each replicated program, so their names are long.
 """
 
 from itertools import accumulate
@@ -19,35 +21,35 @@ PAGE = 4 * LARGEST
 
 
 @function
-def as_received(value: Any) -> Any:
+def as_log_receives(value: Any) -> Any:
     """Return a value as the receiver of a message gets it."""
     if isinstance(value, (tuple, frozenset)):
-        return tuple(map(as_received, _in_order(value)))
+        return tuple(map(as_log_receives, _in_order(value)))
     return value
 
 
 @function
-def marked(value: Any) -> Any:
-    """Return a value without sets, from which `unmarked` makes this one again."""
+def with_set_marks(value: Any) -> Any:
+    """Return a value without sets, from which `without_set_marks` makes this one again."""
     if not isinstance(value, (tuple, frozenset)):
         return value
-    items, is_set = tuple(map(marked, _in_order(value))), isinstance(value, frozenset)
+    items, is_set = tuple(map(with_set_marks, _in_order(value))), isinstance(value, frozenset)
     return (MARK, is_set, *items) if is_set or items[:1] == (MARK,) else items
 
 
 @function
-def unmarked(value: Any) -> Any:
-    """Return the value that `marked` was given."""
+def without_set_marks(value: Any) -> Any:
+    """Return the value that `with_set_marks` was given."""
     if not isinstance(value, tuple):
         return value
     if value[:1] != (MARK,):
-        return tuple(map(unmarked, value))
-    items = tuple(map(unmarked, value[2:]))
+        return tuple(map(without_set_marks, value))
+    items = tuple(map(without_set_marks, value[2:]))
     return set_of(items) if value[1:] and value[1] is True else items
 
 
 @function
-def next_page(votes: Any) -> int:
+def end_of_vote_page(votes: Any) -> int:
     """Return the first slot whose vote does not fit into a message, or 0 if all fit.
 
     `votes` has pairs of a slot and a vote, sorted. The first one is that of slot 0, which is empty.

@@ -39,7 +39,7 @@ from bloomish import (
 from bloomish.notation.collections import named
 from bloomish.programs.log.interface import Configuration, Reached
 from bloomish.programs.log.membership import Epochs
-from bloomish.programs.log.packing import as_received, next_page
+from bloomish.programs.log.packing import as_log_receives, end_of_vote_page
 from bloomish.programs.log.rounds import Arranged, Round, Waiting, batched
 from bloomish.programs.log.snapshots import Snapshots
 from bloomish.programs.log.versions import Versions
@@ -128,7 +128,7 @@ class MultiPaxos(Program):
         to=Address, ballot=Ballot, acceptor=Address,
         votes=Votes,
     )
-    page = channel(to=Address, ballot=Ballot, acceptor=Address, end=int, votes=Votes)
+    vote_page = channel(to=Address, ballot=Ballot, acceptor=Address, end=int, votes=Votes)
     accept = channel(to=Address, ballot=Ballot, leader=Address, slot=int, batch=Batch)
     voted = channel(to=Address, ballot=Ballot, slot=int, acceptor=Address)
     overtaken = channel(to=Address, ballot=Ballot)
@@ -177,7 +177,7 @@ class Log(MultiPaxos, Snapshots):
     # what leaders want this node to vote for, and what it votes for
     wanted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
     accepted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
-    reported = scratch(leader=Key(Address), ballot=Key(Ballot), votes=Votes)
+    votes_to_report = scratch(leader=Key(Address), ballot=Key(Ballot), votes=Votes)
 
     offered(leader, ballot) <= MultiPaxos.prepare(_, ballot, leader, _)
     offered(leader, ballot) <= MultiPaxos.accept(_, ballot, leader, _, _)
@@ -189,17 +189,17 @@ class Log(MultiPaxos, Snapshots):
         wanted(leader, ballot, slot, batch) & promised(ballot) & truncated(first) & (slot >= first)
     )
     vote(slot, (ballot, batch)) <= accepted(_, ballot, slot, batch)
-    reported(leader, ballot, {slot: cast}) <= (
+    votes_to_report(leader, ballot, {slot: cast}) <= (
         MultiPaxos.prepare(_, ballot, leader, first) & promised(ballot)
         & truncated(lowest) & (first >= lowest)
         & vote(slot, cast) & either(slot >= first, slot == 0)
         & either(slot == 0, cast.version().epoch == ballot.epoch)
     )
     MultiPaxos.promise(leader, ballot, here, votes) <~ (
-        reported(leader, ballot, votes) & (next_page(votes) == 0)
+        votes_to_report(leader, ballot, votes) & (end_of_vote_page(votes) == 0)
     )
-    MultiPaxos.page(leader, ballot, here, end, {slot: cast}) <~ (
-        reported(leader, ballot, votes) & (end == next_page(votes)) & (end > 0)
+    MultiPaxos.vote_page(leader, ballot, here, end, {slot: cast}) <~ (
+        votes_to_report(leader, ballot, votes) & (end == end_of_vote_page(votes)) & (end > 0)
         & each(slot, cast, votes) & (slot < end)
     )
     MultiPaxos.voted(leader, ballot, slot, here) <~ (
@@ -219,8 +219,8 @@ class Log(MultiPaxos, Snapshots):
         votes=Votes,
     )
     # `promises` has the votes of this acceptor below this slot
-    paged = table(ballot=Key(Ballot), acceptor=Key(Address), end=Max(int))
-    resumed = scratch(acceptor=Address, first=int)
+    vote_pages_end = table(ballot=Key(Ballot), acceptor=Key(Address), end=Max(int))
+    next_prepare = scratch(acceptor=Address, first=int)
     won = scratch(
         ballot=Key(Ballot), votes=Votes
     )
@@ -236,16 +236,16 @@ class Log(MultiPaxos, Snapshots):
 
     MultiPaxos.prepare(replica, ballot, here, first) <~ (
         leading(ballot) & notin(established(ballot)) & current(first, _)
-        & Epochs.members(replica) & notin(resumed(replica, _))
+        & Epochs.members(replica) & notin(next_prepare(replica, _))
     )
     MultiPaxos.prepare(replica, ballot, here, end) <~ (
-        leading(ballot) & notin(established(ballot)) & resumed(replica, end)
+        leading(ballot) & notin(established(ballot)) & next_prepare(replica, end)
     )
     promises(ballot, {acceptor}, votes) <= MultiPaxos.promise(_, ballot, acceptor, votes)
-    promises(ballot, set(), votes) <= MultiPaxos.page(_, ballot, _, _, votes)
-    paged(ballot, acceptor, end) <= MultiPaxos.page(_, ballot, acceptor, end, _)
-    resumed(acceptor, end) <= (
-        paged(ballot, acceptor, end) & leading(ballot) & current(first, _) & (end > first)
+    promises(ballot, set(), votes) <= MultiPaxos.vote_page(_, ballot, _, _, votes)
+    vote_pages_end(ballot, acceptor, end) <= MultiPaxos.vote_page(_, ballot, acceptor, end, _)
+    next_prepare(acceptor, end) <= (
+        vote_pages_end(ballot, acceptor, end) & leading(ballot) & current(first, _) & (end > first)
     )
     won(ballot, votes) <= (
         leading(ballot) & notin(established(ballot)) & promises(ballot, acceptors, votes)
@@ -281,7 +281,7 @@ class Log(MultiPaxos, Snapshots):
     gathered(collect(Waiting(command, keys))) <= pending(command, keys) & opened(_, _)
     arranged(batched(commands, slot)) <= gathered(commands) & opened(_, slot)
     # The leader's own commands were in no message. It must apply the values that the others get.
-    closed(Batch(as_record(made, Arranged).size, as_received(value))) <= (
+    closed(Batch(as_record(made, Arranged).size, as_log_receives(value))) <= (
         arranged(made) & (value == as_record(made, Arranged).rounds)
     )
     proposal(ballot, slot, batch) <= opened(ballot, slot) & closed(batch)
@@ -359,7 +359,9 @@ class Log(MultiPaxos, Snapshots):
     promises(ballot, acceptors, votes) <- (
         promises(ballot, acceptors, votes) & campaign(mine) & (ballot != mine)
     )
-    paged(ballot, acceptor, end) <- paged(ballot, acceptor, end) & notin(promises(ballot, _, _))
+    vote_pages_end(ballot, acceptor, end) <- (
+        vote_pages_end(ballot, acceptor, end) & notin(promises(ballot, _, _))
+    )
     established(ballot) <- established(ballot) & campaign(mine) & (ballot != mine)
     free(ballot, slot) <- free(ballot, slot) & campaign(mine) & (ballot != mine)
 

@@ -3,7 +3,7 @@
 - A snapshot is the state of one tick, and is kept until nobody needs it. It travels in blocks of
   rows, each when the taker asks for it. So no message is large, and a broken connection costs one
   block.
-- Rows travel `marked`, so that a set in a column of `Any` is still a set at the taker.
+- Rows travel with marks, so that a set in a column of `Any` is still a set at the taker.
 - These rules derive and sort all rows at once. A real node only copies its tables, and derives a
   block when it is asked for: see `runtime/node/snapshots.py`. Two such *copies* of the same state
   may differ in their order, so a taker never mixes them.
@@ -21,7 +21,7 @@ from bloomish import (
 from bloomish.notation.collections import named
 from bloomish.programs.log.interface import BLOCK, Member, Reached
 from bloomish.programs.log.membership import Members
-from bloomish.programs.log.packing import marked, unmarked
+from bloomish.programs.log.packing import with_set_marks, without_set_marks
 from bloomish.programs.log.versions import Versions
 
 beats, block, giver, member, mine, n, number, reached = variables(
@@ -74,7 +74,7 @@ class Snapshots(Versions):
     offered_to(replica) <= takers(replica)
     offered_to(replica) <+ copying(replica)
     offer(replica, here, reached, rows) <~ offered_to(replica) & giving(_, reached, rows)
-    piece(replica, reached, block, number, marked(row), "") <~ (
+    piece(replica, reached, block, number, with_set_marks(row), "") <~ (
         more(_, replica, reached, block) & giving(_, reached, _) & kept(block, number, row)
     )
     kept(block, number, row) <- outdated(_) & kept(block, number, row)
@@ -126,7 +126,7 @@ class Snapshots(Versions):
     finished(reached) <= (
         taking(_, _, reached, rows) & place(_, block) & (block * BLOCK >= rows)
     )
-    whole(collect(unmarked(row))) <= finished(_) & taken(_, _, row)
+    whole(collect(without_set_marks(row))) <= finished(_) & taken(_, _, row)
     ended(True) <= finished(_)
     ended(True) <= mixed(_)
     ended(True) <= idle(_, beats) & (beats > PATIENCE)

@@ -35,7 +35,7 @@ MEASURED = ("SetUnion", "MapUnion", "Antichain")
 
 FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
     f"bloomish.programs.log.packing.{name}": name
-    for name in ("as_received", "marked", "unmarked", "next_page")
+    for name in ("as_log_receives", "with_set_marks", "without_set_marks", "end_of_vote_page")
 }
 """Functions that the engine has itself, because they take long for every batch of a log."""
 

@@ -10,7 +10,14 @@ from bloomish.ir.order import order_key
 from bloomish.ir.sets import set_of
 from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
-from bloomish.programs.log.packing import MARK, PAGE, as_received, marked, next_page, unmarked
+from bloomish.programs.log.packing import (
+    MARK,
+    PAGE,
+    as_log_receives,
+    end_of_vote_page,
+    with_set_marks,
+    without_set_marks,
+)
 from bloomish.runtime.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.reference.expressions import pack
@@ -37,8 +44,13 @@ class Packing(Program):
     votes = input(votes=Any)
     end = scratch(slot=int)
 
-    made(as_received(x), marked(x), unmarked(marked(x)), unmarked(as_received(x))) <= given(x)
-    end(next_page(x)) <= votes(x)
+    made(
+        as_log_receives(x),
+        with_set_marks(x),
+        without_set_marks(with_set_marks(x)),
+        without_set_marks(as_log_receives(x)),
+    ) <= given(x)
+    end(end_of_vote_page(x)) <= votes(x)
 
 
 def derived(which, given, value, read):
@@ -122,7 +134,7 @@ def test_a_node_marks_the_rows_of_its_copy_too():
     giver = Giver([], program=Giving)
     ((_to, reached, _rows),) = giver.hears("fetch", (ROSTERS["replica"][1], 1))["offer"]
     pieces = giver.hears("more", (ROSTERS["replica"][1], reached, 0))["piece"]
-    assert ("set", frozenset({""})) in [unmarked(piece[3]) for piece in pieces]
+    assert ("set", frozenset({""})) in [without_set_marks(piece[3]) for piece in pieces]
 
 
 def test_a_new_leader_gets_votes_that_are_too_large_for_one_message():
@@ -133,17 +145,17 @@ def test_a_new_leader_gets_votes_that_are_too_large_for_one_message():
         acceptor.hears("accept", (five.HIGH, five.C, slot, batch))
     said = leader.hears("overtaken", (five.HIGH,))
     leader.hears("promise", (ballot, five.C, (five.NO_VOTE,)))
-    for first, kind in enumerate(("page", "page", "promise"), 1):
+    for first, kind in enumerate(("vote_page", "vote_page", "promise"), 1):
         assert said["accept"] == [] and (five.B, ballot, five.A, first) in said["prepare"]
         ((name, (row,)),) = acceptor.hears("prepare", (ballot, five.A, first)).items()
         assert name == kind and len(pack(row)) < FRAME_MAXIMUM
         said = leader.hears(kind, row[1:])
     assert five.proposed(said, ballot) == large
-    assert leader.keeps("paged", "promises") == []
+    assert leader.keeps("vote_pages_end", "promises") == []
 
 
 SMALL = [
-    ("next_page(votes)", "one_vote(votes)"),
+    ("end_of_vote_page(votes)", "one_vote(votes)"),
     (
         "@function\ndef gaps(",
         "@function\ndef one_vote(votes: Any) -> int:\n"
@@ -163,8 +175,8 @@ def test_small_pages_are_safe_under_faults(seeds, tmp_path):
 
 def test_these_runs_find_a_page_that_is_taken_for_a_promise(tmp_path):
     hasty = (
-        "promises(ballot, set(), votes) <= MultiPaxos.page(_, ballot, _,",
-        "promises(ballot, {acceptor}, votes) <= MultiPaxos.page(_, ballot, acceptor,",
+        "promises(ballot, set(), votes) <= MultiPaxos.vote_page(_, ballot, _,",
+        "promises(ballot, {acceptor}, votes) <= MultiPaxos.vote_page(_, ballot, acceptor,",
     )
     bug = Bug("a page for a promise", "log.paxos", [*SMALL, hasty], "torn", seed=16)
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None

@@ -192,10 +192,10 @@ impl Expr {
             Expr::Packed(how, value) => {
                 let value = value.eval(regs, env)?;
                 Ok(match how {
-                    Packing::AsReceived => packing::as_received(env.interner, value),
-                    Packing::Marked => packing::marked(env.interner, value),
-                    Packing::Unmarked => packing::unmarked(env.interner, value),
-                    Packing::NextPage => packing::next_page(env.interner, value),
+                    Packing::AsReceived => packing::as_log_receives(env.interner, value),
+                    Packing::Marked => packing::with_set_marks(env.interner, value),
+                    Packing::Unmarked => packing::without_set_marks(env.interner, value),
+                    Packing::NextPage => packing::end_of_vote_page(env.interner, value),
                 })
             }
             Expr::Here => Ok(env.here),

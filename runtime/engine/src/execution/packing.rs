@@ -7,15 +7,15 @@ use crate::values::word::{bool_word, Value, Word, TRUE};
 const MARK: &[u8] = b"\0set";
 const PAGE: usize = 4 * LARGEST;
 
-pub fn as_received(interner: &mut Interner, word: Word) -> Word {
-    match changed_items(interner, word, |_, _| false, as_received) {
+pub fn as_log_receives(interner: &mut Interner, word: Word) -> Word {
+    match changed_items(interner, word, |_, _| false, as_log_receives) {
         Some(items) => interner.tuple(&items),
         None => word,
     }
 }
 
-pub fn marked(interner: &mut Interner, word: Word) -> Word {
-    let Some(items) = changed_items(interner, word, is_marked, marked) else {
+pub fn with_set_marks(interner: &mut Interner, word: Word) -> Word {
+    let Some(items) = changed_items(interner, word, is_marked, with_set_marks) else {
         return word;
     };
     let is_set = matches!(interner.value(word), Value::Set(_));
@@ -26,12 +26,12 @@ pub fn marked(interner: &mut Interner, word: Word) -> Word {
     interner.tuple(&[&mark[..], &items].concat())
 }
 
-pub fn unmarked(interner: &mut Interner, word: Word) -> Word {
+pub fn without_set_marks(interner: &mut Interner, word: Word) -> Word {
     let Value::Tuple(items) = interner.value(word) else {
         return word;
     };
     let (has_mark, is_set) = (is_marked(interner, items), items.get(1) == Some(&TRUE));
-    match changed_items(interner, word, is_marked, unmarked) {
+    match changed_items(interner, word, is_marked, without_set_marks) {
         Some(items) if !has_mark => interner.tuple(&items),
         Some(mut items) if is_set => interner.set(items.split_off(2)),
         Some(items) => interner.tuple(items.get(2..).unwrap_or_default()),
@@ -39,7 +39,7 @@ pub fn unmarked(interner: &mut Interner, word: Word) -> Word {
     }
 }
 
-pub fn next_page(interner: &mut Interner, votes: Word) -> Word {
+pub fn end_of_vote_page(interner: &mut Interner, votes: Word) -> Word {
     let mut size = 0;
     let late = interner.tuple_items(votes).iter().enumerate().find(|&(place, &pair)| {
         size += size_of(interner, pair);
