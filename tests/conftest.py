@@ -44,10 +44,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         sample = item.get_closest_marker("sample")
         if sample is not None and item.name.partition("[")[2][:-1] not in sample.args:
             item.add_marker(pytest.mark.campaign)
-    if "campaign" in config.option.markexpr:
-        return
     campaigns = [item for item in items if item.get_closest_marker("campaign")]
-    if campaigns:
+    if "campaign" in config.option.markexpr:
+        for item in campaigns:  # a test's own limit comes first
+            item.add_marker(pytest.mark.timeout(3600))
+    elif campaigns:
         config.hook.pytest_deselected(items=campaigns)
         items[:] = [item for item in items if not item.get_closest_marker("campaign")]
 
