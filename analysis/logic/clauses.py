@@ -37,7 +37,6 @@ from bloomish.analysis.logic.values import (
     Values,
     carrier,
     is_chain,
-    is_ordered,
     parts,
 )
 from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
@@ -463,7 +462,7 @@ class Encoder:
         group = [term for value in plain for term in values.terms(value)]
         xs = theory.variables(term.sort for term in group)
         operands = [scope.value(one) for one in (arg.value, arg.by) if one is not None]
-        exact = all(is_ordered(one.type) and one.bottom == FALSE for one in operands)
+        exact = all(one.is_certain for one in operands)
         if arg.name == "index":
             if not exact or not self.lean:
                 raise Unsupported("it uses `index`")

@@ -120,7 +120,7 @@ class Scope:
             case ir.SetExpr(items):
                 elements = [*map(self.value, items)]
                 kinds = {(one.type, one.bottom) for one in elements}
-                if len(kinds) == 1 and is_ordered(elements[0].type) and elements[0].bottom == FALSE:
+                if len(kinds) == 1 and elements[0].is_certain:
                     return values.set_of(elements, ir.Lattice("SetUnion", (elements[0].type,)))
                 return values.unknown("set", elements, ANY)
             case ir.MapExpr(pairs):
@@ -220,6 +220,7 @@ class Scope:
         key = (self.checker if isinstance(declared, ir.Lattice) else None, name, declared)
         rises = values.whole == "Real" and self._rises(name, declared, own, given, result)
         optional = is_ordered(carrier(result)) and not (rises and result == ir.Lattice("Bool"))
+        optional &= not (is_ordered(declared) and all(one.is_certain for one in (own, *given)))
         if rises and values.theory.first_time((key, *(one.type for one in given))):
             types = [own.type, own.type, *(one.type for one in given)]
             low, high, *rest = every = [

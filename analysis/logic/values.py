@@ -63,6 +63,10 @@ class Value(NamedTuple):
     atoms: Callable[..., Term] | None = None
     items: tuple[Value, ...] | None = None
 
+    @property
+    def is_certain(self) -> bool:
+        return is_ordered(self.type) and self.bottom == FALSE
+
 
 def is_ordered(type_: ir.Type) -> bool:
     """Return whether `==` and `<` on a type are those of its numbers.  On `Any`, 1 equals 1.0."""
@@ -161,7 +165,7 @@ class Values:
         return Value(self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain)
 
     def tuple_of(self, items: Sequence[Value]) -> Value:
-        if not all(is_ordered(item.type) and item.bottom == FALSE for item in items):
+        if not all(item.is_certain for item in items):
             return self.unknown("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))
         term = self._one_to_one(type_, [item.term for item in items])
@@ -222,11 +226,10 @@ class Values:
         plain = carrier(type_)
         if value.type == plain:
             return value
-        certain = is_ordered(value.type) and value.bottom == FALSE
-        if plain == ANY and certain:
+        if plain == ANY and value.is_certain:
             return Value(self._one_to_one(("any", value.type), [value.term]), ANY)
         optional = not takes_none(plain)
-        return self.unknown("cast", [value], plain, bottom=optional and not certain)
+        return self.unknown("cast", [value], plain, bottom=optional and not value.is_certain)
 
     def same(self, left: Value, right: Value) -> Term:
         """Return that two values are identical, as a join compares them."""

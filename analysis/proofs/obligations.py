@@ -16,11 +16,13 @@ from bloomish.analysis.logic.formulas import (
     forall,
     implies,
     not_,
+    or_,
 )
+from bloomish.analysis.logic.values import is_chain
 from bloomish.analysis.proofs.facts import Reads, can_reject, ordered_rules, standing
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of, upstream
-from bloomish.analysis.proofs.origins import Question
+from bloomish.analysis.proofs.origins import Question, State
 from bloomish.analysis.proofs.ticks import Batch, Node, Tick, bases, is_state, nothing
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.binding import is_positive
@@ -162,13 +164,46 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
     yield from question.below(place, before, after)
 
 
+@proves(Fact.FUNCTION)
+def refresh(place: Place) -> Premises:
+    """Show that rules which only overwrite a table never stop deriving a key.
+
+    At rest the table then has the rows that they derive from the ends, and the facts of other keys.
+    """
+    require(place.table and not (place.arrives or place.volatile))
+    require(all(rule.op == "<+-" for rule in place.rules))
+    reads = dict.fromkeys(one for rule in place.rules for one in bases(place.role, rule))
+    require(not any(one.passing for one in reads))
+    yield from map(Fact.FUNCTION, reads)
+    node = Node(place.role)
+    question, later = node.question, node.any_state()
+    for one in reads:
+        if one.table and one.loses_rows and all(rule.op != "<-" for rule in one.rules):
+            old, new = (question.rows(one.collection, rows(one)) for rows in (node.state, later))
+            stays = new.some(new.terms(one.key), old.terms(one.key))  # overwriting keeps a key
+            question.theory.assume(forall(old.variables, implies(old.condition, stays)))
+        else:
+            yield Fact.KEEPS(one)
+            _assume_below(question, one, node.state(one), later(one))
+    key = [x for i, x in zip(place.plain, question.row(place), strict=True) if i in place.key]
+
+    def derives(moment: State) -> Term:
+        clauses = [node.clause(rule, moment) for rule in place.rules]
+        return or_(*(clause.some(clause.terms(place.key), key) for clause in clauses))
+
+    yield question.never(derives(node.views(node.state)), not_(derives(node.views(later))))
+
+
 def _assume_below(question: Question, place: Place, low: Relation, high: Relation) -> None:
     theory, values, xs = question.theory, question.values, question.variables(place)
     theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
     for i in place.cells:
-        atom = theory.variables(values.atom_sorts(place.types[i]))
-        mine, theirs = (values.has_atom(r.cells[i](*xs), place.types[i], atom) for r in (low, high))
-        theory.assume(forall(xs + atom, implies(and_(low.has(*xs), mine), theirs)))
+        type_ = place.types[i]
+        atom = free = theory.variables(values.atom_sorts(type_))
+        if is_chain(type_) and atom:  # its own value is the one atom that matters
+            atom, free = [low.cells[i](*xs).term], []
+        mine, theirs = (values.has_atom(r.cells[i](*xs), type_, atom) for r in (low, high))
+        theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
 
 def _conflict(question: Question, place: Place, has: Function, bound: bool = False) -> Term:

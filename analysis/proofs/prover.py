@@ -214,6 +214,8 @@ class Prover:
                 yield self._by_ticks(claim, obligations.pace)
         yield self._calm(claim)
         yield self._by(claim, facts.cursor)
+        if search.is_refreshed(place) and (found := self._by(claim, obligations.refresh)):
+            yield found
         if place.guard is None or not place.guard.scope:
             sources = self._sources(place) if search.is_unwieldy(place) else None
             if not sources:
@@ -279,12 +281,19 @@ class Prover:
             yield self._by(claim, facts.grows, inner, _formed)
         if search.shows_a_total(place):
             return
-        if place.is_view and (place.role.seals or search.is_unwieldy(place)):
-            below = [one for i in range(len(place.rules)) for one in _bases(place, i)]
-            if not any(one.passing or one is place for one in below):
-                kept = every(map(self.keeps, below))
-                yield kept and self._by(claim, facts.grows, [place], _bases)
-        yield self._by_ticks(claim, obligations.keeps, steps=search.SOME)
+        early = bool(place.role.seals) or search.is_unwieldy(place)
+        if early:
+            yield from self._view_grows(claim)
+        yield (found := self._by_ticks(claim, obligations.keeps, steps=search.SOME))
+        if not early and found.gap and found.gap.why == REASONS["unknown"]:
+            yield from filter(None, self._view_grows(claim))
+
+    def _view_grows(self, claim: Claim) -> Iterator[Proof]:
+        """Try each rule of a view alone, which is a smaller question than two ticks are."""
+        place = claim.place
+        below = [one for i in range(len(place.rules)) for one in _bases(place, i)]
+        if place.is_view and not any(one.passing or one is place for one in below):
+            yield every(map(self.keeps, below)) and self._by(claim, facts.grows, [place], _bases)
 
     def _key(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place

@@ -30,12 +30,17 @@ class Effort:
     """How many steps the searches for one program may still take without finding a proof."""
 
     left: int = 6_000_000
+    letters: int = 2_000_000
+    """How much the questions may have in all that are up to four times as long as their limit."""
 
     def searches(self, goal: Goal, steps: int) -> list[tuple[Search, int]]:
         """Return how to search, and for how many steps.  The second way is quick if it helps."""
         length = _unfolded(goal.theory.script((*goal.theory.axioms, goal.failure)))
-        if goal.failure != FALSE and length > (max(steps, USUAL) if self.left > 0 else FEW):
-            return []  # z3 does not count the steps that reading a question takes
+        most = max(steps, USUAL) if self.left > 0 else FEW
+        if goal.failure != FALSE and length > most:  # z3 counts no steps while it reads
+            if length > min(4 * most, self.letters):
+                return []
+            self.letters -= length
         first: tuple[Search, int] = ("narrow", steps if self.left > 0 else FEW)
         return [first, ("wide", FEW)] if steps > SOME and length <= USUAL else [first]
 
@@ -79,6 +84,12 @@ def is_passed_on(table: Place) -> bool:
 def is_overwritten(table: Place) -> bool:
     """Return whether a key is meant to get other rows, so that only whole ticks can tell."""
     return any(rule.op == "<+-" for rule in table.rules) and not is_large(table)
+
+
+def is_refreshed(table: Place) -> bool:
+    """Return whether the rules of a table only overwrite it with rows of other state."""
+    overwritten = all(rule.op == "<+-" for rule in table.rules)
+    return overwritten and not any(p.passing or table in slice_of(p) for p in table.reads())
 
 
 def is_large(place: Place) -> bool:
@@ -139,7 +150,7 @@ def adds_up(place: Place) -> bool:
 
 
 def steps_to_rise(place: Place) -> int:
-    return MOST if _has_manifest(place) else SOME
+    return MOST if _has_manifest(place) else USUAL if place.collection.final else SOME
 
 
 def _has_manifest(place: Place) -> bool:
@@ -166,10 +177,17 @@ def _is_total(place: Place, column: int, depth: int = 3) -> bool:
                 return True
         elif isinstance(arg, ir.Var) and [*walk(rule)].count(arg) == 2:
             for atom, read in zip(atoms_of(rule), place.role.read(rule), strict=True):
-                if arg in atom.args and read.is_view and len(atoms_of(rule)) == 1:
+                if arg in atom.args and read.is_view and _tests_nothing(rule):
                     if _is_total(read, atom.args.index(arg), depth - 1):
                         return True
     return False
+
+
+def _tests_nothing(rule: ir.Rule) -> bool:
+    """Return whether a rule has one atom, and compares none of its columns with a number."""
+    atoms = atoms_of(rule)
+    numbers = (x for x in atoms[0].args if isinstance(x, ir.Const) and type(x.value) is int)
+    return len(atoms) == 1 and not any(numbers) and not any(_tests(rule, "=="))
 
 
 def _aggregates(rule: ir.Rule, *names: str) -> Iterator[ir.Aggregate]:

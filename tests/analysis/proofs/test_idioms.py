@@ -16,6 +16,9 @@ NOT_PROVED = {
     "a friend request becomes a friendship",
     "an upload is whole when no part is missing",
     "the newest by a pair of time and node wins",
+    "the greatest offset of each partition is committed",
+    "the shortest name wins",
+    "a read repair sends the newer version",
 }
 
 
@@ -40,6 +43,13 @@ def test_an_everyday_idiom_is_proved(name):
     "required permissions are all granted",
     "a dependent is invalidated with its source",
     "a float total of two prices passes a limit",
+    "an hourly maximum is rolled up",
+    "a document keeps its longest draft",
+    "a page is indexed by its words",
+    "all shards have reported a sum",
+    "all shards have reported, by a missing view",
+    "a queue is drained into a table by a timer",
+    "a score is the best of each level",
 )
 @pytest.mark.parametrize("name", MORE)
 def test_another_idiom_is_proved(name, consistent_axioms):

@@ -127,6 +127,31 @@ def test_runs_contradict_a_prover_with_a_fault(fault, monkeypatch):
     assert tested(made.program, made.externals, size, 0, workloads=30)
 
 
+TOTAL = "total = table(k=Key(int), n=int); total(0, count(k)) <+- stops(k);"
+STALE = {
+    "a negation": "left(k, 1) <+- puts(k, _) & notin(stops(k))",
+    "a key that is an aggregate": "left(max_(k), 1) <+- stops(k)",
+    "a key that is overwritten": f"{TOTAL} left(n, k) <+- total(k, n)",
+    "a test of what is overwritten": f"{TOTAL} left(k, n) <+- total(k, n) & (n == 1)",
+    "a cell below a limit": (
+        "most = table(k=Key(int), n=Max(int)); most(0, k) <= stop(k);"
+        "left(k, n) <+- most(k, n) & (n < 2)"
+    ),
+    "rows that are deleted": (
+        "own = table(k=Key(int), v=int); own(k, 0) <+- put(k, _) & notin(stops(k));"
+        "own(k, v) <- own(k, v) & stops(k); left(k, v) <+- own(k, v)"
+    ),
+}
+
+
+@pytest.mark.parametrize("case", STALE)
+def test_an_overwritten_table_keeps_keys_that_its_rules_no_longer_derive(case):
+    made = compiled(f"{START}    left = table(k=Key(int), n=int); {STALE[case]}\n")
+    assert check(made.program).verdict("left").word == "needs coordination"
+    claim = [("left", "eventual", True, "table")]
+    assert tested(made.program, made.externals, 1, 0, lambda _: claim, workloads=60)
+
+
 NO_SNAPSHOTS = {
     "a view that takes its rows back": (
         "at = table(one=Key(int), k=int); at <= [(0, 0)]; at(0, k + 1) <+- at(0, k) & stops(k);"
