@@ -46,7 +46,7 @@ MANY = 10_000
 """How many rows are read at a time."""
 IN_MEMORY = 256 << 20
 """The engine reads a file of up to so many bytes from a copy in memory, which is faster."""
-HEAVY, GLANCE = 16 << 20, 0.001
+HEAVY, GLANCE = 1 << 20, 0.001
 """Another thread commits more bytes than that.  Each step then waits so many seconds for it."""
 NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""

@@ -88,6 +88,11 @@ class Journal:
         """Whether half of the room is used."""
         return self.room <= ROOM // 2
 
+    @property
+    def early_room(self) -> int:
+        """The room up to the last quarter.  By then, the other journal should be empty."""
+        return self.room - ROOM // 4
+
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `synced`."""
         header = _HEADER.pack(len(content), commit.checksum)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Generator, Iterator
+from itertools import count
 
 from bloomish.runtime.store.changes import turned_removals
 from bloomish.runtime.store.commit_marker import CommitId
@@ -31,8 +32,9 @@ class Moving:
     def __init__(
         self, journal: Journal, database: Database, last: CommitId, later: Journal | None = None
     ) -> None:
-        self._left = 2 * len(journal.contents)
-        """How many steps are left, more or less."""
+        self._left = 8 * len(journal.contents)
+        """How many steps are left.  At first it is far more, so that those for SQLite get time."""
+        self._written = self._commits = 0
         self._journal, self._database, self._last = journal, database, last
         self._later = later if journal.long else None
         self._until = time.monotonic() + PATIENCE
@@ -77,10 +79,15 @@ class Moving:
         return Omitted(self._last.number + len(contents), b"".join(rows)) if any(rows) else None
 
     def go_on(self, written: int, room: int) -> None:
-        """Take some steps, so that none is left when so much room for commits has been used."""
-        for _ in range(1 + max(self._left, 0) * written // max(room, written, 1)):
+        """Take some steps, so that none is left when so much room for commits has been used.
+
+        Each commit counts as one of the mean size.  Otherwise a large one would stall the node.
+        """
+        self._written, self._commits = self._written + written, self._commits + 1
+        mean = self._written // self._commits
+        for taken in count(1):
             self._left -= 1
-            if next(self._steps, True):
+            if next(self._steps, True) or taken * max(room, 0) > self._left * mean:
                 return
 
     def hurry(self, seconds: float) -> None:

@@ -274,7 +274,7 @@ class Store:
             self._journal, self._other = self._other, self._journal
             self._moving = Moving(self._other, self._database, commit, self._journal)
         elif self._moving is not None:
-            self._moving.go_on(weight, self._journal.room // 2)
+            self._moving.go_on(weight, self._journal.early_room)
 
     def _finish_moving(self) -> None:
         """Empty the other journal.  Raise StoreError if that has failed."""

@@ -53,6 +53,25 @@ def test_commits_may_be_longer_than_a_journal(
     store.close()
 
 
+def test_a_large_commit_does_not_move_much_of_the_full_journal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A log deletes many entries in one commit.  Its clients should not wait for SQLite then."""
+    monkeypatch.setattr(journal, "ROOM", 200_000)
+    moved, write_rows = [], Database._write_rows
+    monkeypatch.setattr(
+        Database, "_write_rows", lambda *args: moved.extend(args[3]) or write_rows(*args)
+    )
+    store, last = opened(tmp_path), 0
+    while not moved:
+        commit(store, added(*range(last, last := last + 20)))
+    before = len(moved)
+    commit(store, added(*range(last, last + last // 4)))
+    assert 0 < len(moved) - before < last // 20
+    store.close()
+    assert rows(tmp_path) == [*range(last + last // 4)]
+
+
 def test_what_a_node_has_read_is_synced(tmp_path: Path) -> None:
     """Others may hear of it, and the process that wrote it may have been killed before its sync."""
     store = opened(tmp_path / "store")

@@ -83,7 +83,7 @@ class Killed:
 def killed(tmp_path_factory: pytest.TempPathFactory) -> Killed:
     folder = tmp_path_factory.mktemp("killed")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(journal, "ROOM", 3_200)
+        patch.setattr(journal, "ROOM", 3_300)
         return _killed(folder)
 
 
