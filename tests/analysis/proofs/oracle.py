@@ -18,8 +18,8 @@ from bloomish.runtime.evaluator import TickFailed
 from bloomish.runtime.node.rejected_rows import RejectedRows, UnrecoverableTick, recover
 from bloomish.runtime.reference.evaluator import ReferenceEvaluator
 
-TICKS = 150
-"""A run that is not at rest after so many ticks proves nothing."""
+TICKS, MESSAGES = 150, 1_000
+"""A run proves nothing if it is not at rest after so many ticks, or has more messages under way."""
 
 
 class Unusable(Exception):
@@ -172,7 +172,7 @@ class World:
 
     def _tick(self, name, rows):
         self._ticks += 1
-        if self._ticks > TICKS * self._patience:
+        if self._ticks > TICKS * self._patience or len(self._waiting) > MESSAGES:
             raise Unusable
         node, now = self.nodes[name], self._ticks + self._rng.random()
         node.set_arrivals(rows)
