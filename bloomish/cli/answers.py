@@ -5,16 +5,18 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any
 
 import click
 from rich.cells import cell_len
 
-from bloomish.cli.terminal import unfiltered
+from bloomish import ir
+from bloomish.cli.terminal import write_data
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
+from bloomish.runtime.input.cells import holds_json, is_ambiguous, may_be_empty
 from bloomish.runtime.query.questions import Answer
 
 FORMS = click.option(
@@ -29,16 +31,22 @@ WIDEST = 60
 """A longer cell does not widen its column."""
 _FORMULA = re.compile(r"[\t\r\n]|[\s\0-\x1f\ufeff]*[-+=@\uff0d\uff0b\uff1d\uff20]")
 """How a text begins that a spreadsheet may run, also in the full-width signs of East Asia."""
-_SEPARATES = re.compile(r'[",;\t\r\n]')
+_APOSTROPHES = (
+    "NOTE: a text that a spreadsheet would run has got a `'` before it\n"
+    "  help: `bloomish query --exact` changes no value"
+)
+_NEEDS_QUOTES = re.compile(r'[",;\t\r\n\0]|\A[\s\ufeff]|\s\Z|\A(\\[N.])?\Z')
+"""Separators, spaces that a reader would remove, and texts that would stand for None or the end."""
+_NULL = object()
 
 
-def show(answer: Answer, form: str) -> None:
-    """Print an answer."""
+def show(answer: Answer, form: str, exact: bool = False) -> None:
+    """Print an answer.  With `exact`, CSV has every value unchanged."""
     if form == "json":
         objects = [json_text(dict(zip(answer.columns, row, strict=True))) for row in answer.rows]
-        print("[\n  " + ",\n  ".join(objects) + "\n]" if objects else "[]")
+        write_data(visible("[\n  " + ",\n  ".join(objects) + "\n]\n" if objects else "[]\n"))
     elif form == "csv":
-        _write_csv([answer.columns, *answer.rows])
+        _write_csv(answer, exact)
     else:
         print("\n".join(Table(answer).lines(answer.rows, heading=True)))
         print(counted(len(answer.rows), "row") + (", and more beyond the limit" * answer.more))
@@ -47,8 +55,8 @@ def show(answer: Answer, form: str) -> None:
 class Changes:
     """Prints the rows that an answer loses and gains."""
 
-    def __init__(self, form: str) -> None:
-        self._form = form
+    def __init__(self, form: str, exact: bool = False) -> None:
+        self._form, self._exact = form, exact
         self._table: Table | None = None
 
     def show(self, lost: Answer, gained: Answer) -> None:
@@ -61,7 +69,8 @@ class Changes:
                 print(json_text({"added": added, "row": dict(zip(names, row, strict=True))}))
         elif self._form == "csv":
             rows = [("added" if added else "removed", *row) for added, row in changes]
-            _write_csv([("change", *names)] * first + rows)
+            declared = gained.declared and (ir.Column("change", ir.Plain("str")), *gained.declared)
+            _write_csv(Answer(("change", *names), rows, declared=declared), self._exact, first)
         else:
             signs = [" "] * 2 * first + ["+" if added else "-" for added, _ in changes]
             lines = table.lines([row for _, row in changes], heading=first)
@@ -114,14 +123,46 @@ def _on_one_line(cell: Any) -> str:
     return text if text.isprintable() else visible(text).replace("\n", "\\n").replace("\t", "\\t")
 
 
-def _write_csv(rows: Iterable[Sequence[Any]]) -> None:
-    """Write lines of CSV.  A file gets the exact text, and a terminal no control character."""
-    out = sys.stdout if sys.stdout.isatty() else unfiltered(sys.stdout)
-    out.write("".join((",".join(map(_csv_cell, row)) or '""') + "\n" for row in rows))
+def _write_csv(answer: Answer, exact: bool, heading: bool = True) -> None:
+    """Write lines of CSV.  Unless they must be `exact`, a spreadsheet can open them safely."""
+    rows: list[Sequence[Any]] = [answer.columns] * heading
+    if exact:
+        writers = [*map(_exact_writer, answer.declared)] or [_exact_cell] * len(answer.columns)
+        for row in answer.rows:
+            cells = [write(cell) for write, cell in zip(writers, row, strict=True)]
+            if all(cell is None for cell in cells):
+                cells[0] = _NULL  # readers skip a line of empty cells
+            rows.append(cells)
+    else:
+        rows += answer.rows
+        if any(_is_formula(cell) for row in rows for cell in row):
+            click.echo(_APOSTROPHES, err=True)
+            rows = [[f"'{cell}" if _is_formula(cell) else cell for cell in row] for row in rows]
+    write_data("".join((",".join(map(_csv_cell, row)) or '""') + "\n" for row in rows))
+
+
+def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:
+    """Return the function that turns a cell into what is read back as the same value."""
+    if not holds_json(column):
+        return _exact_cell
+    is_optional = may_be_empty(column)
+    return lambda cell: None if cell is None and is_optional else json_text(cell)
+
+
+def _exact_cell(cell: Any) -> Any:
+    if isinstance(cell, Decimal) and is_ambiguous(text := _text(cell)):
+        return f"{text}0"  # 1.234 could be a thousand times as much
+    if isinstance(cell, dict) and [*cell] == ["bytes"]:
+        return f"\\x{cell['bytes']}"
+    return cell
+
+
+def _is_formula(cell: Any) -> bool:
+    return isinstance(cell, str) and bool(_FORMULA.match(cell))
 
 
 def _csv_cell(cell: Any) -> str:
-    text = "" if cell is None else _text(cell)
-    if isinstance(cell, str) and _FORMULA.match(text):
-        text = f"'{text}"
-    return '"' + text.replace('"', '""') + '"' if _SEPARATES.search(text) else text
+    if cell is None or cell is _NULL:
+        return "" if cell is None else "\\N"
+    text = _text(cell)
+    return '"' + text.replace('"', '""') + '"' if _NEEDS_QUOTES.search(text) else text

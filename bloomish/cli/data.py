@@ -6,7 +6,9 @@ from pathlib import Path
 
 import click
 
+from bloomish.cli.terminal import write_data
 from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.visible import visible
 from bloomish.readers.text import input_lines
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
@@ -53,7 +55,7 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             if cluster_file is not None and is_format_2(store):
                 running = node_program(ClusterFile.read(cluster_file), store.stem)[1].program
             for line in signed(export_rows(store, TABLES, running), store):
-                print(line)
+                write_data(f"{visible(line)}\n")
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")

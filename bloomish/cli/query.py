@@ -31,6 +31,12 @@ from bloomish.runtime.query.source import Source
 @click.option("--follow", is_flag=True, help="Go on, and print each row that comes or goes.")
 @FORMS
 @click.option(
+    "--exact",
+    is_flag=True,
+    help="Write CSV or JSON that `--feed` and PostgreSQL's COPY load unchanged. Do not open such "
+    "CSV in a spreadsheet, which would run its formulas.",
+)
+@click.option(
     "--seconds",
     type=Seconds(0.001),
     default=SECONDS,
@@ -44,6 +50,7 @@ def query(
     limit: int | None,
     follow: bool,
     form: str,
+    exact: bool,
     seconds: float,
 ) -> int:
     """Print rows of a running cluster or of a stopped store.
@@ -62,15 +69,17 @@ def query(
     """
     if text is None and (filters or follow or limit is not None):
         raise BloomishError("there is no query\n  help: name a collection, such as `orders`")
+    if exact and form not in ("csv", "json"):
+        raise BloomishError("`--exact` is for files\n  help: add `--format csv` or `--format json`")
 
     async def run() -> None:
         async with place.open() as source:
             if text is None:
                 return show(collections(source), form)
-            question = Question(source, text, filters, limit, seconds)
+            question = Question(source, text, filters, limit, seconds, tagged=exact)
             if not follow:
-                return show(await _with_progress(question), form)
-            changes = Changes(form)
+                return show(await _with_progress(question), form, exact)
+            changes = Changes(form, exact)
             async for lost, gained in question.changes():
                 changes.show(lost, gained)
 

@@ -46,6 +46,15 @@ def filter_streams() -> None:
             setattr(sys, name, _Filtered(stream))
 
 
+def write_data(text: str) -> None:
+    """Print text that programs read.  A file or a pipe gets it unchanged, and as UTF-8."""
+    stream = unfiltered(sys.stdout)
+    if stream.isatty() or not isinstance(stream, io.TextIOWrapper):
+        sys.stdout.write(text)
+    else:
+        stream.buffer.write(text.encode(errors="backslashreplace"))
+
+
 def unfiltered(stream: TextIO) -> TextIO:
     """Return the stream for colours and cursor movements.  Pass users' text through `visible`."""
     return cast(TextIO, getattr(stream, "original", stream))

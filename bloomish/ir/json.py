@@ -115,7 +115,7 @@ def decode_value(data: Any) -> object:
             raise BloomishError(str(fault)) from None
     if isinstance(data, (dict, list)):
         raise BloomishError(f"not an IR: {data!r} is not a value")
-    return data
+    return float(data) if isinstance(data, float) else data  # a parser may give a subclass
 
 
 def _decode(data: Any) -> Any:

@@ -2,6 +2,9 @@
 
 The text has no byte order mark, and its lines end in `\\n`.  The bytes may be UTF-8, UTF-16 or
 UTF-32.  Windows-1252 is read with a note.  Anything else is refused, with the line and the fix.
+
+CSV that a program has written is the exception: its quoted cells keep every character.  Such a file
+is UTF-8, and its first line ends in a bare `\\n`.
 """
 
 from __future__ import annotations
@@ -76,7 +79,7 @@ def file_lines(path: str | Path, report: Report | None = None) -> Iterator[str]:
     except (OSError, ValueError) as fault:  # ValueError: a NUL in the name
         raise BadText(f"{path}: {getattr(fault, 'strerror', fault)}") from None
     with stream:
-        yield from lines(stream, str(path), report)
+        yield from lines(stream, str(path), report, is_table=suffix(path) == ".csv")
 
 
 def input_lines(report: Report | None = None) -> Iterator[str]:
@@ -90,6 +93,7 @@ def lines(
     name: str,
     report: Report | None = None,
     idle: Callable[[], bool] = lambda: False,
+    is_table: bool = False,
 ) -> Iterator[str]:
     """Yield each line of a stream as soon as it has arrived, or raise BadText.
 
@@ -105,13 +109,17 @@ def lines(
             raise BadText(f"{name}: this is not text: it is {kind}\n  help: {fix}")
     encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
     legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
-    number = 0
-    for line in _split(chain([head], chunks), encoding, name, idle):
+    verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
+    number = quotes = 0
+    for line in _split(chain([head], chunks), encoding, name, idle, verbatim):
         number += bool(line)
+        in_cell = quotes % 2
+        quotes += line.count('"') if verbatim else 0
         try:
-            if "\0" in line:
+            if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
                 raise BadText(f"{name}:{number}: this line has a NUL\n  help: {_NUL}")
-            yield line if line.isascii() else legacy.decoded(line, number)
+            text = line if line.isascii() else legacy.decoded(line, number)
+            yield text if in_cell else text.lstrip("\ufeff")  # `cat` leaves the mark of each file
         except BadText as fault:
             if report is None:
                 raise
@@ -120,11 +128,12 @@ def lines(
 
 
 def _split(
-    chunks: Iterable[bytes], encoding: str, name: str, idle: Callable[[], bool]
+    chunks: Iterable[bytes], encoding: str, name: str, idle: Callable[[], bool], verbatim: bool
 ) -> Iterator[str]:
     """Yield lines in which bytes that the encoding does not allow are lone surrogates."""
     errors = "surrogateescape" if encoding == "utf-8" else "bloomish.mark"
-    decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(errors), True)
+    characters = codecs.getincrementaldecoder(encoding)(errors)
+    decoder = io.IncrementalNewlineDecoder(characters, translate=not verbatim)
     begun = io.StringIO()
     number = 1
     for chunk in chain(chunks, [b""]):
@@ -163,7 +172,7 @@ class _Legacy:
                     f"{where}: this line is UTF-8, but earlier ones are not\n  help: {_SAVE}"
                 )
             self._encoding = self._encoding or "UTF-8"
-            return line.lstrip("\ufeff")  # `cat` leaves the mark of each file
+            return line
         if self._encoding in ("", "Windows-1252") and (western := _western(line)):
             if not self._encoding:
                 _note(f"NOTE: {where}: this is not UTF-8, so the file is read as Windows-1252")

@@ -18,8 +18,9 @@ NOT_TO_SEND = -1
 
 
 def has_state(log: str, tables: Tables) -> bool:
-    """Return whether the replica ever had the state of its log."""
-    return bool(tables.get(log + CONFIGURATION))
+    """Return whether the replica ever had the state of its log.  Format 2 has no configuration."""
+    has_applied = any(number > 1 for (number,) in tables.get(log + APPLIED, ()))
+    return has_applied or bool(tables.get(log + CONFIGURATION))
 
 
 def new_epoch(

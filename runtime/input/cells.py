@@ -13,15 +13,19 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, from_tagged
+from bloomish.ir.sets import set_of
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import DEPTH, shortened
-from bloomish.runtime.input.json_values import INFINITIES, shape
+from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, shape
 
 _TRUE = "true t yes y 1 wahr ja vrai oui verdadero verdadeiro vero waar sant prawda истина"
 _FALSE = "false f no n 0 falsch nein faux non falso onwaar falskt fałsz ложь"
 _BOOLS = dict.fromkeys(_TRUE.split(), True) | dict.fromkeys(_FALSE.split(), False)
-_NULLS = ("", "\\N")
+NULLS = ("", "\\N")
+"""The cells that stand for None."""
+_HEX = re.compile(r'\\x((?:[0-9a-f]{2})*)|\{"bytes": ?"((?:[0-9a-f]{2})*)"\}')
 _NULLS_OF_NUMBERS = ("null", "na", "n/a", "#n/a")
+_NOT_JSON = {"str", "Address", "bytes", "int", "float", "bool", "Bool", *BY_NAME}
 _NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
 
 
@@ -33,6 +37,10 @@ def _numbers_with(mark: str, group: str) -> re.Pattern[str]:
 
 _NOTATIONS = {".": _numbers_with(".", ","), ",": _numbers_with(",", ".")}
 _MARKS = {".": "point", ",": "comma"}
+
+
+class Quoted(str):
+    """A cell that is text because of its quotes, and would be None without them."""
 
 
 class Ambiguous(ValueError):
@@ -130,7 +138,8 @@ def _readings(cell: str) -> dict[str, Decimal]:
 
 def _unless_null(column: ir.Column) -> ir.Type | None:
     """Return the type of the other values of a column whose cells may be empty."""
-    return shape(column.type)[1][0] if is_optional(column.type) else column.nullable
+    kind, parts = shape(column.type)
+    return parts[0] if kind == "optional" else column.nullable
 
 
 def cell_parser(column: ir.Column, numbers: Numbers) -> Callable[[str], object]:
@@ -140,15 +149,30 @@ def cell_parser(column: ir.Column, numbers: Numbers) -> Callable[[str], object]:
         return _parser(column.type, numbers)
     parse = _parser(inner, numbers)
     is_text = isinstance(inner, ir.Plain) and inner.name in ("str", "Address", "bytes", "Any")
-    words = () if is_text else _NULLS_OF_NUMBERS
-    return lambda cell: None if cell in _NULLS or cell.lower() in words else parse(cell)
+    if is_text:
+        return lambda cell: None if cell in NULLS and type(cell) is not Quoted else parse(cell)
+    return lambda cell: None if cell in NULLS or cell.lower() in _NULLS_OF_NUMBERS else parse(cell)
+
+
+def holds_json(column: ir.Column) -> bool:
+    """Return whether the cells of a column are JSON, also where the value is a text."""
+    type_ = _unless_null(column) or column.type
+    return shape(type_)[0] != "plain" or getattr(type_, "name", "") not in _NOT_JSON
+
+
+def may_be_empty(column: ir.Column) -> bool:
+    """Return whether an empty cell of a column is None."""
+    return _unless_null(column) is not None
+
+
+def is_ambiguous(cell: str) -> bool:
+    """Return whether a cell is another number with each decimal mark."""
+    return len({*_readings(cell).values()}) > 1
 
 
 def holds_numbers(column: ir.Column) -> bool:
     """Return whether the cells of a column are numbers."""
     type_ = _unless_null(column) or column.type
-    if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
-        type_ = type_.args[0]
     return (
         isinstance(type_, ir.Plain)
         and type_.name in ("int", "float", "Decimal")
@@ -157,9 +181,6 @@ def holds_numbers(column: ir.Column) -> bool:
 
 
 def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
-    if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
-        parse = _parser(type_.args[0], numbers)
-        return lambda cell: parse(cell) if cell else None
     if isinstance(type_, ir.TupleOf):
         return partial(_json, type_=type_)
     if isinstance(type_, ir.Plain) and type_.choices:
@@ -169,7 +190,7 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
     parsers: dict[str, Callable[[str], object]] = {
         "str": str,
         "Address": str,
-        "bytes": str.encode,
+        "bytes": _bytes,
         "int": numbers.integer,
         "float": numbers.real,
         "bool": _bool,
@@ -179,6 +200,11 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
         "Decimal": numbers.exact,
     }
     return parsers.get(type_.name, partial(_json, type_=type_))
+
+
+def _bytes(cell: str) -> bytes:
+    found = _HEX.fullmatch(cell)
+    return bytes.fromhex(found[found.lastindex or 0]) if found else cell.encode()
 
 
 def _bool(cell: str) -> bool:
@@ -297,6 +323,10 @@ def from_json(value: object, depth: int = 0) -> object:
                 raise ValueError(
                     f"{shortened(value['bytes'])} is not bytes in hexadecimal"
                 ) from None
+        if set(value) == {SET} and isinstance(value[SET], list):
+            return set_of(from_json(item, depth + 1) for item in value[SET])
+        if set(value) == {FLOAT} and value[FLOAT] in [*INFINITIES]:
+            return INFINITIES[value[FLOAT]]
         if (scalar := from_tagged(value)) is not None:
             return scalar
         return tuple([(key, from_json(item, depth + 1)) for key, item in value.items()])

@@ -234,7 +234,7 @@ class _StandardInput:
                 def idle() -> bool:
                     return not readable([stream], [], [], PAUSE)[0]
 
-                text = lines(stream, STANDARD_INPUT, self._bad_line, idle)
+                text = lines(stream, STANDARD_INPUT, self._bad_line, idle, is_table=True)
                 for row in self._reader.rows(text, "", self._bad_line):
                     self._room.acquire()
                     self._rows.append(row)

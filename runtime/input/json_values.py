@@ -10,13 +10,15 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import bare, order_key
-from bloomish.ir.scalars import BY_NAME, scalar_of
+from bloomish.ir.scalars import BY_NAME, scalar_of, to_tagged
 from bloomish.lattices.structure import ARITY, expand, is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
 _ANY = ir.Plain("Any")
 INFINITIES = {"Infinity": math.inf, "-Infinity": -math.inf}
 """JSON has no number for these floats."""
+SET, FLOAT = "$set", "$float"
+"""The tags of a set and of an infinite float, where no type says what the value is."""
 _SCHEMAS: dict[str, dict[str, Any]] = {
     "int": {"type": "integer", "minimum": INT_MIN, "maximum": INT_MAX},
     "float": {"anyOf": [{"type": "number"}, {"enum": [*INFINITIES]}]},
@@ -55,22 +57,29 @@ def shape(type_: ir.Type | None) -> tuple[str, tuple[ir.Type, ...]]:
     return "plain", ()
 
 
-def json_value(value: Any, type_: ir.Type | None = None, strict: bool = True) -> Any:
+def json_value(
+    value: Any, type_: ir.Type | None = None, strict: bool = True, tagged: bool = False
+) -> Any:
     """Return a value as JSON.  With its type, records and maps with text keys are objects.
 
-    Unless it is `strict`, an infinite float stays one.
+    Unless it is `strict`, an infinite float stays one.  If it is `tagged`, a value says what it is
+    where the type does not: `{"$date": "2030-01-31"}`.
     """
     value = bare(value)
     kind, parts = shape(type_)
     if kind == "optional":
-        return json_value(value, parts[0], strict)
+        return json_value(value, parts[0], strict, tagged)
+    if tagged and kind == "plain" and (type_ == _ANY or isinstance(type_, ir.Lattice)):
+        return _tagged(value)
     if isinstance(value, frozenset):
         value = tuple(sorted(value, key=order_key))
     if isinstance(value, tuple):
         if kind == "object":
-            return {bare(key): json_value(item, parts[1], strict) for key, item in value}
+            return {bare(key): json_value(item, parts[1], strict, tagged) for key, item in value}
         types = parts if kind == "tuple" else (parts or (_ANY,)) * len(value)
-        items = [json_value(item, part, strict) for item, part in zip(value, types, strict=True)]
+        items = [
+            json_value(item, part, strict, tagged) for item, part in zip(value, types, strict=True)
+        ]
         named = isinstance(type_, ir.TupleOf) and type_.fields
         return dict(zip(named, items, strict=True)) if named else items
     if isinstance(value, bytes):
@@ -80,6 +89,16 @@ def json_value(value: Any, type_: ir.Type | None = None, strict: bool = True) ->
     if value is None or isinstance(value, (str, int, float)):
         return value
     return scalar.text(value) if (scalar := scalar_of(value)) else value
+
+
+def _tagged(value: Any) -> Any:
+    if isinstance(value, frozenset):
+        return {SET: [_tagged(item) for item in sorted(value, key=order_key)]}
+    if isinstance(value, tuple):
+        return [*map(_tagged, value)]
+    if isinstance(value, float) and math.isinf(value):
+        return {FLOAT: json_value(value)}
+    return to_tagged(value) or json_value(value)
 
 
 def json_schema(type_: ir.Type) -> dict[str, Any]:

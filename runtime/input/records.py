@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from bloomish.ir import limits
-from bloomish.runtime.input.cells import JSON, parse_json
+from bloomish.runtime.input.cells import JSON, NULLS, Quoted, parse_json
 
 Line = tuple[int, str]
 """A line with its number."""
@@ -22,7 +22,7 @@ _OPENING = re.compile(' *"')
 _INSIDE = re.compile(r'(?:[^"]++|"")*+')
 _BY_SPREADSHEET = re.compile(r'"(?:[^"]*+"")++[^"]*+"')
 _SPACE = re.compile(r"\s*")
-_PADDING = " \t\n\u00a0"
+_PADDING = " \t\r\n\u00a0"
 _TOO_WIDE = f"the row has more than the limit of {limits.CELLS:,} cells"
 _TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
 
@@ -41,6 +41,8 @@ class Dialect:
 
     separator: str
     quoting: bool = True
+    quotes_mark_text: bool = False
+    """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
     def records(self, lines: Iterable[Line]) -> Iterator[Record]:
         """Yield the cells of each row that is not empty."""
@@ -54,7 +56,7 @@ class Dialect:
                 except ValueError as fault:
                     yield Record(number, fault=str(fault))
                     continue
-                if any(cells) or len(cells) == 1:
+                if any(cells) or len(cells) == 1 or Quoted in map(type, cells):
                     yield Record(number, cells)
             elif line.count(self.separator) >= limits.CELLS:
                 yield Record(number, fault=_TOO_WIDE)
@@ -85,7 +87,9 @@ class Dialect:
             plain = line[at:end].strip(_PADDING)
             if parts and plain:
                 raise ValueError(f"not CSV: text follows a closing quote\n{_QUOTES}")
-            cells.append("".join(parts).replace('""', '"') if parts else plain)
+            cell = "".join(parts).replace('""', '"') if parts else plain
+            is_marked = parts and self.quotes_mark_text and cell in NULLS
+            cells.append(Quoted(cell) if is_marked else cell)
             at = end + 1
         return cells
 

@@ -2,7 +2,7 @@
 
 The columns' types decide how the cell of a table is read.  Tuples and lattice values are JSON, in
 tables as well.  In JSON, a row is an array in the order of the columns, or an object with the
-columns' names.  Bytes are `{"bytes": hex}` in JSON, and plain text in a cell.
+columns' names.  Bytes are `{"bytes": hex}`; in a cell also `\\x` and hex, or plain text.
 docs/reference/files.md has all rules.
 """
 
@@ -12,6 +12,7 @@ import logging
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cache, partial
 from itertools import chain, dropwhile
 from typing import Any, Literal
@@ -57,7 +58,7 @@ class RowReader:
         self.columns = columns
         self.names = Names([column.name for column in columns])
         self._conform = [_conforming(column, values) for column in columns]
-        self._from_json = [partial(typed_json, type_=column.type) for column in columns]
+        self._from_json = [partial(typed_json, type_=one.nullable or one.type) for one in columns]
         self._noted: set[str] = set()
 
     def rows(
@@ -203,7 +204,11 @@ class _Table:
         self, layout: Layout, head: Sequence[Line], lines: Iterable[Line]
     ) -> Iterator[Row | BadRow]:
         reader = self._reader
-        records = self._dialect.records(dropwhile(lambda one: one[0] < layout.start, lines))
+        # A program that puts the header in quotes also puts them around a missing value.
+        quotes_all = layout.header and dict(head)[layout.start].startswith('"')
+        marks = self._dialect.separator == "," and not quotes_all
+        dialect = replace(self._dialect, quotes_mark_text=marks)
+        records = dialect.records(dropwhile(lambda one: one[0] < layout.start, lines))
         if layout.header:
             self._header(next(records))
         if layout.titles:
@@ -216,6 +221,8 @@ class _Table:
             try:
                 if record.fault:
                     raise ValueError(record.fault)
+                if len(record.value) > 1 and not any(record.value) and not self._has_text(record):
+                    continue
                 if not self._is_header(record.value):
                     yield self._checked(record, layout.header)
                 elif layout.header and not self.fits(record.value):
@@ -239,6 +246,10 @@ class _Table:
         self._least = max(place for place, cell in enumerate(cells, 1) if cell)
         if extra := extra[: len(extra) - (len(cells) - self._least)]:
             self._reader.note(record.line, f"these columns are ignored: {listed(extra)}")
+
+    def _has_text(self, record: Record) -> bool:
+        """Return whether a line of empty cells is a row with an empty text."""
+        return self.fits(record.value) and "" in self.row(record.value)
 
     def _is_header(self, cells: Sequence[str]) -> bool:
         names = self._reader.names

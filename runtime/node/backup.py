@@ -29,6 +29,7 @@ from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.groups import cuts
+from bloomish.readers.text import file_lines
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
@@ -318,8 +319,7 @@ def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
                 if backup.suffix == ".sqlite" and backup.with_suffix(ending).exists():
                     shutil.copyfile(backup.with_suffix(ending), copy.with_suffix(ending))
         else:
-            with backup.open(encoding="utf-8", errors="replace") as lines:
-                import_rows(copy, version.program, TABLES, lines)
+            import_rows(copy, version.program, TABLES, file_lines(backup))
         source = saved_note(copy, "node")
         try:
             store = open_store(copy, source, version.program, version.values, TABLES)

@@ -9,8 +9,10 @@ import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
+from functools import partial
+from itertools import repeat
 from typing import Any
 
 from bloomish import ir
@@ -38,23 +40,30 @@ _SECOND_FILTER = re.compile(r"(?:\s(?:and|or)\s|[&,])\s*(\w+)\s*[=!<>]", re.IGNO
 
 @dataclass(frozen=True)
 class Answer:
-    """Rows whose cells are data for JSON, or a Decimal.  With `more`, a limit has cut them."""
+    """Rows whose cells are data for JSON, or a Decimal.  With `more`, a limit has cut them.
+
+    An answer of SQL has no `declared` columns.
+    """
 
     columns: Sequence[str]
     rows: Sequence[Sequence[Any]]
     more: bool = False
+    declared: Sequence[ir.Column] = field(default=(), compare=False)
 
     @staticmethod
-    def of(columns: Sequence[ir.Column], rows: Sequence[Sequence[Any]]) -> Answer:
-        """Return rows of the language as an answer."""
-        types = [column.type for column in columns]
+    def of(
+        columns: Sequence[ir.Column], rows: Sequence[Sequence[Any]], tagged: bool = False
+    ) -> Answer:
+        """Return rows of the language as an answer.  See `json_value` for `tagged`."""
+        types = [column.nullable or column.type for column in columns]
         if not all(getattr(one, "name", "") in ("int", "str", "bool") for one in types):
-            rows = [tuple(map(_cell, row, types)) for row in rows]
-        return Answer([column.name for column in columns], rows)
+            rows = [tuple(map(_cell, row, types, repeat(tagged))) for row in rows]
+        return Answer([column.name for column in columns], rows, declared=columns)
 
 
-def _cell(value: Any, type_: ir.Type | None = None) -> Any:
-    return value if isinstance(value, Decimal) else json_value(value, type_)
+def _cell(value: Any, type_: ir.Type | None = None, tagged: bool = False) -> Any:
+    cell = json_value(value, type_, tagged=tagged)
+    return value if isinstance(value, Decimal) and isinstance(cell, str) else cell
 
 
 class Question:
@@ -67,7 +76,9 @@ class Question:
         filters: Sequence[str] = (),
         limit: int | None = None,
         seconds: float = SECONDS,
+        tagged: bool = False,
     ) -> None:
+        self._answer_of = partial(Answer.of, tagged=tagged)
         self._source, self._limit, self._seconds = source, limit, seconds
         self._asked = None if limit is None else limit + 1
         self._selection: Selection | None = None
@@ -96,7 +107,7 @@ class Question:
     def _of_collection(self, selection: Selection) -> Callable[[], Awaitable[Answer]]:
         async def ask() -> Answer:
             (rows,) = await self._source.rows([selection], self._seconds)
-            return Answer.of(self._source.collection(selection.collection).columns, rows)
+            return self._answer_of(self._source.collection(selection.collection).columns, rows)
 
         return ask
 
@@ -111,7 +122,7 @@ class Question:
 
         async def ask() -> Answer:
             (rows,) = await source.rows([Selection(ANSWER, (), self._asked)], self._seconds)
-            return Answer.of(*unwrapped(source.collection(ANSWER), rows))
+            return self._answer_of(*unwrapped(source.collection(ANSWER), rows))
 
         return ask
 
@@ -140,7 +151,7 @@ class Question:
         """Return the rows as they are now."""
         found = await self._ask()
         more = self._limit is not None and len(found.rows) > self._limit
-        return Answer(found.columns, found.rows[: self._limit], more)
+        return replace(found, rows=found.rows[: self._limit], more=more)
 
     async def changes(self) -> AsyncIterator[tuple[Answer, Answer]]:
         """Yield the rows that the answer has lost and gained; at first, all rows as gained.
@@ -184,7 +195,7 @@ class Question:
             if all(test.holds(row) for test in selection.tests):
                 if left == 0:
                     return
-                yield Answer.of(collection.columns, [row])
+                yield self._answer_of(collection.columns, [row])
                 if left is not None and (left := left - 1) == 0:
                     return
 

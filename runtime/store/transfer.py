@@ -24,7 +24,13 @@ from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import row_key
-from bloomish.runtime.store.upgrade import OFFERED, is_format_2, replace_store, saved_program
+from bloomish.runtime.store.upgrade import (
+    OFFERED,
+    first_rows,
+    is_format_2,
+    replace_store,
+    saved_program,
+)
 from bloomish.targets.externals import find_externals
 
 
@@ -74,6 +80,8 @@ def import_rows(
             f"there are no rows to import, so {path} is left as it is\n"
             "  help: to delete all its rows, add `--allow-empty`"
         )
+    if any(rows.values()):
+        rows |= _added_tables(program, values, rows)
     for name, change in changes.items():
         rows[name] = [change(row) for row in rows.get(name, ())]
     number, notes = 0, {}
@@ -85,6 +93,22 @@ def import_rows(
         old.close()
     replace_store(path, path.stem, program, values, own, rows, number, notes)
     return sum(map(len, rows.values()))
+
+
+def _added_tables(
+    program: ir.Program, values: Values, rows: Mapping[str, Sequence[Row]]
+) -> dict[str, list[Row]]:
+    """Return the facts of the tables that the exporting program did not have.
+
+    A table with facts is never empty unless a rule deletes from it.  So if the text has no row of
+    it, a later release or a later version of the program has added the table.
+    """
+    emptied = {rule.head for rule in program.rules if rule.op == "<-"}
+    return {
+        table.name: first_rows(program, table, values)
+        for table in _tables(program, ())
+        if not rows[table.name] and table.name not in emptied
+    }
 
 
 def _values(program: ir.Program) -> Values:

@@ -216,12 +216,12 @@ def upgraded(
         result[name] = (
             _converted(before[source], after[name], tables.get(source, ()), values)
             if source in before
-            else _facts(new, after[name], values)
+            else first_rows(new, after[name], values)
         )
     return result
 
 
-def _facts(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
+def first_rows(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
     """Return the rows that a table has at a first start.  Facts with the same key merge."""
     key = row_key(table)
     merges = [

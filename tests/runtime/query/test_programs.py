@@ -150,7 +150,7 @@ async def test_the_node_filters(folder, text, sent):
 def test_csv_keeps_text_from_becoming_a_formula(command, at):
     text = 'SELECT note AS "=note", price, -n FROM parcels WHERE n < 8'
     status, said = command("query", *at, text, "--format", "csv")
-    heading, *rows = csv.reader(io.StringIO(said, newline=""))
+    heading, *rows = csv.reader(io.StringIO(said.partition("NOTE:")[0], newline=""))
     assert status == 0 and heading == ["'=note", "price", "'-n"]
     notes = ["'=1+1", "", "'@SUM(A1)", "' +cmd", f"'{NOTES[4]}", "'-x", "plain", "None"]
     assert rows == [[notes[n], PRICES[n], str(-n)] for n in range(8)]
