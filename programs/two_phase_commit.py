@@ -1,20 +1,21 @@
-"""Two-phase commit with presumed abort: all participants commit a transaction, or none does.
+"""Two-phase commit: all participants commit a transaction, or none does.
 
 - A participant writes its vote to disk before it sends it. After a yes, it is in doubt: it may no
-  longer refuse. It repeats its vote until the outcome arrives.
-- The coordinator writes a commit to disk before it tells anybody. It writes nothing else. If it
-  does not know a transaction, it says that the transaction was aborted. So an abort needs no disk,
-  and after a restart the coordinator must remember only its commits.
-- When all participants have acknowledged a commit, the coordinator forgets it.
-- A participant remembers outcomes, so a late request never opens a transaction again.
+  longer refuse. It repeats its vote until the outcome arrives from the coordinator that asked.
+- The coordinator writes its decision to disk before it tells anybody. It writes nothing earlier, so
+  a crash loses open transactions. It aborts such a transaction when a participant asks about it.
+- The coordinator repeats a commit until all participants have acknowledged it. An abort needs no
+  acknowledgement.
+- Both sides remember outcomes. So a late message never opens a transaction again, and a client may
+  repeat `begin` at the same coordinator: it gets the same answer.
 
-The name of a transaction is used only once. The protocol can block: if the coordinator is silent, a
+A name stands for one transaction. The protocol can block: if the coordinator is silent, a
 participant in doubt can only wait, and reports this in `blocked`. The failure detector serves this
 report, and tells the coordinator when to give up. It can never make outcomes differ.
 
 Sources: Gray, "Notes on Data Base Operating Systems" (1978), for the protocol; Mohan, Lindsay,
 Obermarck, "Transaction Management in the R* Distributed Database Management System" (TODS 1986),
-for presumed abort.
+for aborts without acknowledgements.
 """
 
 from bloomish import (
@@ -53,17 +54,18 @@ class Coordinator(Commit):
     give_up = input(tx=str)                 # the client does not want to wait any longer
     result = output(tx=str, commit=bool)
 
-    open = table(tx=str)                    # undecided; a crash loses it, and thereby aborts it
+    open = table(tx=str)                    # undecided; a crash loses it
     yes = table(tx=Key(str), voters=SetUnion(Address))
     unanimous = scratch(tx=str)
     rejected = scratch(tx=str)
-    committed = table(tx=str, durable=True)
+    past_decision = table(tx=Key(str), commit=bool, durable=True)
+    committed = table(tx=str, durable=True)  # commits that some participant may not know yet
     acked = table(tx=str, participant=Address)
     awaited = scratch(tx=str, participant=Address)
 
     Commit.detector.watched(participant) <= Commit.participants(participant)
 
-    open(tx) <= begin(tx) & notin(committed(tx))
+    open(tx) <= begin(tx) & notin(past_decision(tx, _))
     Commit.prepare(participant, tx, here) <~ (
         open(tx) & Commit.participants(participant)
     )
@@ -78,7 +80,15 @@ class Coordinator(Commit):
     open(tx) <- rejected(tx)
     yes(tx, voters) <- yes(tx, voters) & notin(open(tx))
 
-    # Report a commit until all have acknowledged it, and then forget it.
+    # A decision stands forever. Otherwise a second `begin` could count the votes of the first.
+    past_decision(tx, True) <+ unanimous(tx)
+    past_decision(tx, True) <= committed(tx)  # a store of release 0.5 has only `committed`
+    past_decision(tx, False) <+ rejected(tx)
+    past_decision(tx, False) <+ (
+        Commit.vote(_, tx, _, True) & notin(open(tx)) & notin(past_decision(tx, _))
+    )
+
+    # Report a commit until all have acknowledged it.
     committed(tx) <+ unanimous(tx)
     acked(tx, participant) <= Commit.ack(_, tx, participant) & committed(tx)
     awaited(tx, participant) <= (
@@ -88,17 +98,17 @@ class Coordinator(Commit):
     committed(tx) <- committed(tx) & notin(awaited(tx, _))
     acked(tx, participant) <- acked(tx, participant) & notin(committed(tx))
 
-    # Report an abort at once, and to every node that asks about an unknown transaction.
+    # Report an abort at once, and to every node that asks about an aborted or lost transaction.
     Commit.decision(participant, tx, False, here) <~ (
         rejected(tx) & Commit.participants(participant)
     )
     Commit.decision(participant, tx, False, here) <~ (
-        Commit.vote(_, tx, participant, True) & notin(open(tx)) & notin(committed(tx))
+        Commit.vote(_, tx, participant, True) & notin(open(tx)) & notin(past_decision(tx, True))
     )
 
-    # The last vote decides. A client that asks again after a crash gets the answer again.
+    # The last vote decides. A client that asks again gets the answer again.
     result(tx, True) <= Commit.vote(_, tx, _, True) & unanimous(tx)
-    result(tx, True) <= begin(tx) & committed(tx)
+    result(tx, commit) <= begin(tx) & past_decision(tx, commit)
     result(tx, False) <= rejected(tx)
 
 
@@ -132,7 +142,7 @@ class Participant(Commit):
     )
     Commit.vote(coordinator, tx, here, True) <~ in_doubt(tx, coordinator)
 
-    outcome(tx, commit) <+ Commit.decision(_, tx, commit, _) & in_doubt(tx, _)
+    outcome(tx, commit) <+ Commit.decision(_, tx, commit, coordinator) & in_doubt(tx, coordinator)
     Commit.ack(coordinator, tx, here) <~ (
         Commit.decision(_, tx, True, coordinator) & voted(tx, _, True)
     )

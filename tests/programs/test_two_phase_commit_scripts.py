@@ -121,7 +121,7 @@ def test_a_veto_outlives_a_crash_and_is_told_whenever_the_question_comes() -> No
 
 
 def test_a_commit_is_final() -> None:
-    """The coordinator forgets it. Then it answers a late vote with an abort."""
+    """A coordinator of release 0.5 forgets it. Then it answers a late vote with an abort."""
     participant = in_doubt()
     acknowledged = {"ack": [(BOSS, "t", A)]}
     assert participant.hears("decision", ("t", True, BOSS)) == {

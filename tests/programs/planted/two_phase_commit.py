@@ -5,7 +5,9 @@ from tests.programs.planted import Bug
 COMMITTED = "committed = table(tx=str, durable=True)"
 VOTED = "voted = table(tx=Key(str), coordinator=Address, yes=bool, durable=True)"
 OUTCOME = "outcome = table(tx=Key(str), commit=bool, durable=True)"
-IN_DOUBT = "    outcome(tx, commit) <+ Commit.decision(_, tx, commit, _) & in_doubt(tx, _)\n"
+DECIDED = "past_decision = table(tx=Key(str), commit=bool, durable=True)"
+DONE = "    committed(tx) <- committed(tx) & notin(awaited(tx, _))\n"
+IN_DOUBT = "Commit.decision(_, tx, commit, coordinator) & in_doubt(tx, coordinator)\n"
 
 BUGS = [
     Bug(
@@ -24,9 +26,9 @@ BUGS = [
     Bug(
         "the commit not logged",
         "two_phase_commit",
-        [(COMMITTED, "committed = table(tx=str)")],
+        [(COMMITTED, "committed = table(tx=str)"), (DECIDED, DECIDED.replace("True", "False"))],
         "torn",
-        seed=44,
+        seed=51,
     ),
     Bug(
         "the vote not logged",
@@ -36,9 +38,12 @@ BUGS = [
         seed=138,
     ),
     Bug(
-        "the outcome not logged",
+        "the outcome kept by nobody",
         "two_phase_commit",
-        [(OUTCOME, OUTCOME.replace("True", "False"))],
+        [
+            (OUTCOME, OUTCOME.replace("True", "False")),
+            (DONE, DONE + DONE.replace("committed(tx) <-", "past_decision(tx, True) <-")),
+        ],
         "torn",
     ),
     Bug(
@@ -53,8 +58,9 @@ BUGS = [
         "two_phase_commit",
         [
             (
-                "    committed(tx) <- committed(tx) & notin(awaited(tx, _))\n",
-                "    committed(tx) <- committed(tx) & acked(tx, _)\n",
+                DONE,
+                "    committed(tx) <- committed(tx) & acked(tx, _)\n"
+                "    past_decision(tx, True) <- committed(tx) & acked(tx, _)\n",
             )
         ],
         "torn",
