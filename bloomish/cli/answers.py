@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
+from itertools import islice
 from typing import Any
 
 import click
@@ -43,12 +44,16 @@ _NULL = object()
 def show(answer: Answer, form: str, exact: bool = False) -> None:
     """Print an answer.  With `exact`, CSV has every value unchanged."""
     if form == "json":
-        objects = [json_text(dict(zip(answer.columns, row, strict=True))) for row in answer.rows]
-        write_data(visible("[\n  " + ",\n  ".join(objects) + "\n]\n" if objects else "[]\n"))
+        for place, row in enumerate(answer.rows):
+            text = visible(json_text(dict(zip(answer.columns, row, strict=True))))
+            write_data(f"{',' if place else '['}\n  {text}")
+        write_data("\n]\n" if answer.rows else "[]\n")
     elif form == "csv":
         _write_csv(answer, exact)
     else:
-        print("\n".join(Table(answer).lines(answer.rows, heading=True)))
+        lines = Table(answer).lines(answer.rows, heading=True)
+        while some := [*islice(lines, 1000)]:
+            print("\n".join(some))
         print(counted(len(answer.rows), "row") + (", and more beyond the limit" * answer.more))
 
 
@@ -138,7 +143,8 @@ def _write_csv(answer: Answer, exact: bool, heading: bool = True) -> None:
         if any(_is_formula(cell) for row in rows for cell in row):
             click.echo(_APOSTROPHES, err=True)
             rows = [[f"'{cell}" if _is_formula(cell) else cell for cell in row] for row in rows]
-    write_data("".join((",".join(map(_csv_cell, row)) or '""') + "\n" for row in rows))
+    for row in rows:
+        write_data((",".join(map(_csv_cell, row)) or '""') + "\n")
 
 
 def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:

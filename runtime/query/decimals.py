@@ -1,108 +1,119 @@
-"""Exact arithmetic for SQLite, which has no decimal numbers: they are text, computed in Python."""
+"""Decimals in SQLite, which has none: their form there, and the functions that compute with them.
+
+A Decimal is a BLOB of fixed length whose bytes are in the order of the numbers.  So SQLite itself
+compares, sorts and groups Decimals exactly.  `exact.py` rewrites a statement to call the functions.
+"""
 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping
-from decimal import Decimal
+from collections.abc import Callable
+from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
+from functools import lru_cache, partial
 from typing import Any
 
-from sqlglot import exp
-from sqlglot.errors import SqlglotError
-from sqlglot.optimizer.annotate_types import annotate_types
-from sqlglot.optimizer.qualify import qualify
-
-from bloomish.ir.errors import BloomishError
-from bloomish.ir.scalars import BY_NAME, EXACT, computed
+from bloomish.ir.scalars import BY_NAME, EXACT, PLACES, computed
 
 _DECIMAL = BY_NAME["Decimal"]
-_TYPES = {"Decimal": "DECIMAL", "int": "BIGINT", "float": "DOUBLE", "bool": "BIGINT"}
-_OPERATORS: dict[type, str] = {exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%"}
-_COMPUTED = (exp.Func, exp.Neg, exp.Window, exp.Filter, *_OPERATORS)
+_MARK = b"\xffDecimal"
+_OFFSET: int = 10 ** (2 * PLACES)
+"""Makes every Decimal positive, after it was scaled to an int."""
+_WIDTH = (2 * _OFFSET).bit_length() // 8 + 1
 
 
-def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> tuple[str, set[int]]:
-    """Return a statement that computes exactly, and the places of its decimal columns.
-
-    `types` has the name of the type of each column, by table.
-    """
-    schema: dict[str, object] = {
-        table: {name: _TYPES.get(kind, "TEXT") for name, kind in columns.items()}
-        for table, columns in types.items()
-    }
-    tree = tree.copy()
-    for number in list(tree.find_all(exp.Literal)):
-        if number.is_number and not number.is_int and not isinstance(number.parent, exp.Predicate):
-            number.replace(exp.cast(exp.Literal.string(number.name), "DECIMAL"))
-    try:
-        tree = qualify(tree, dialect="sqlite", schema=schema, validate_qualify_columns=False)
-        annotate_types(tree, schema=schema, dialect="sqlite")
-    except SqlglotError as fault:
-        raise BloomishError(
-            f"the query cannot be computed exactly: {fault}\n  help: name the table of each column"
-        ) from None
-    places = {place for place, one in enumerate(tree.selects) if one.is_type("DECIMAL")}
-    decimal = [one for one in tree.bfs() if isinstance(one, _COMPUTED) and one.is_type("DECIMAL")]
-    for node in reversed(decimal):
-        if isinstance(node.parent, exp.Case) and node.arg_key == "ifs":
-            continue  # WHEN ... THEN ... is no value by itself
-        new = _in_python(node)
-        if not (isinstance(node.parent, (exp.Window, exp.Filter)) and node.arg_key == "this"):
-            text = exp.Cast(this=new, to=exp.DataType.build("TEXT"))
-            new = exp.Paren(this=exp.Collate(this=text, expression=exp.var(_DECIMAL.name)))
-        node.replace(new)
-    return tree.sql("sqlite"), places
-
-
-def _in_python(node: exp.Expr) -> exp.Expr:
-    """Return an expression that calls Python where SQLite would compute with floats."""
-
-    def call(op: str, left: exp.Expr, right: exp.Expr) -> exp.Expr:
-        parts = [exp.Literal.string(op), left.copy(), right.copy()]
-        return exp.Anonymous(this="decimal_op", expressions=parts)
-
-    if type(node) in _OPERATORS:
-        return call(_OPERATORS[type(node)], node.this, node.expression)
-    if isinstance(node, (exp.Neg, exp.Cast)):
-        return call("*", node.this, exp.Literal.number(-1 if isinstance(node, exp.Neg) else 1))
-    if isinstance(node, exp.Sum):
-        return exp.Anonymous(this="decimal_sum", expressions=[node.this.copy()])
-    return node.copy()
-
-
-def read(value: Any) -> Any:
-    """Return a value of SQLite as a Decimal, unless it is no number."""
-    try:
-        return _DECIMAL.read(str(value))
-    except ValueError:
-        return value
-
-
-def _computed(op: str, left: Any, right: Any) -> str | None:
-    if left is None or right is None or (op in "/%" and not read(right)):
+def encoded(value: Any) -> bytes | None:
+    """Return a number or its text as SQLite holds a Decimal.  Raise ValueError."""
+    if value is None:
         return None
-    return _DECIMAL.text(computed(op, (read(left), read(right))))
+    number = _DECIMAL.normal(value) if isinstance(value, Decimal) else _DECIMAL.read(str(value))
+    return _MARK + (int(EXACT.scaleb(number, PLACES)) + _OFFSET).to_bytes(_WIDTH)
+
+
+def decoded(cell: Any) -> Any:
+    """Return a value of SQLite; a Decimal if it stands for one."""
+    if type(cell) is bytes and cell.startswith(_MARK) and len(cell) == len(_MARK) + _WIDTH:
+        return _number(cell)
+    return cell
+
+
+@lru_cache(1 << 16)
+def _number(cell: bytes) -> Any:
+    return _DECIMAL.normal(EXACT.scaleb(int.from_bytes(cell[len(_MARK) :]) - _OFFSET, -PLACES))
+
+
+def _arithmetic(op: str, left: Decimal, right: Decimal) -> bytes | None:
+    return None if op in "/%" and not right else encoded(computed(op, (left, right)))
+
+
+def _rounded(rounding: str, number: Decimal, places: int = 0) -> bytes | None:
+    unit = Decimal(1).scaleb(-max(-PLACES, min(int(places), PLACES)))
+    return encoded(number.quantize(unit, rounding, EXACT))
+
+
+_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "of": encoded,
+    "text": _DECIMAL.text,
+    "float": float,
+    "int": int,
+    "is_true": bool,
+    "arithmetic": _arithmetic,
+    "neg": lambda number: encoded(number.copy_negate()),
+    "abs": lambda number: encoded(number.copy_abs()),
+    "sign": lambda number: (number > 0) - (number < 0),
+    "round": partial(_rounded, ROUND_HALF_UP),
+    "floor": partial(_rounded, ROUND_FLOOR),
+    "ceil": partial(_rounded, ROUND_CEILING),
+    "trunc": partial(_rounded, ROUND_DOWN),
+}
 
 
 class _Sum:
     def __init__(self) -> None:
-        self._total, self._count = Decimal(0), 0
+        self.total, self.count = Decimal(0), 0
 
-    def step(self, value: Any, sign: int = 1) -> None:
-        if value is not None:
-            self._total = EXACT.fma(sign, read(value), self._total)
-            self._count += sign
+    def step(self, cell: Any, sign: int = 1) -> None:
+        if cell is not None:
+            self.total = EXACT.fma(sign, decoded(cell), self.total)
+            self.count += sign
 
-    def inverse(self, value: Any) -> None:
-        self.step(value, -1)
+    def inverse(self, cell: Any) -> None:
+        self.step(cell, -1)
 
-    def value(self) -> str | None:
-        return _DECIMAL.text(_DECIMAL.normal(self._total)) if self._count else None
+    def value(self) -> bytes | None:
+        return encoded(self.total) if self.count else None
 
-    finalize = value
+    def finalize(self) -> bytes | None:
+        return self.value()
 
 
-def define(db: sqlite3.Connection) -> None:
-    """Add the functions that `exact` calls."""
-    db.create_function("decimal_op", 3, _computed, deterministic=True)
-    db.create_window_function("decimal_sum", 1, _Sum)
+class _Average(_Sum):
+    def value(self) -> bytes | None:
+        return _arithmetic("/", self.total, Decimal(self.count))
+
+
+def _total_of(aggregate: type[_Sum], numbers: str) -> bytes | None:
+    """Return the sum or the average of what `group_concat` has collected."""
+    total = aggregate()
+    for number in filter(None, numbers.split(",")):
+        total.step(Decimal(number))
+    return total.value()
+
+
+def define(db: sqlite3.Connection) -> list[str]:
+    """Add the functions.  Return a list that gets their errors, because SQLite drops the text."""
+    faults: list[str] = []
+
+    def call(function: Callable[..., Any], *cells: Any) -> Any:
+        try:
+            return None if None in cells else function(*map(decoded, cells))
+        except ValueError as fault:
+            faults.append(str(fault).partition("\n")[0])
+            raise
+
+    functions = dict(_FUNCTIONS)
+    for name, aggregate in (("sum", _Sum), ("avg", _Average)):
+        db.create_window_function(f"decimal_{name}", 1, aggregate)
+        functions[f"{name}_of"] = partial(_total_of, aggregate)
+    for name, function in functions.items():
+        db.create_function(f"decimal_{name}", -1, partial(call, function), deterministic=True)
+    return faults

@@ -25,6 +25,7 @@ from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.cells import Numbers, cell_parser
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.query.source import Source
+from bloomish.runtime.query.views import within_limit
 from bloomish.runtime.selection import Comparison, Selection
 
 SECONDS = 30.0
@@ -107,7 +108,9 @@ class Question:
     def _of_collection(self, selection: Selection) -> Callable[[], Awaitable[Answer]]:
         async def ask() -> Answer:
             (rows,) = await self._source.rows([selection], self._seconds)
-            return self._answer_of(self._source.collection(selection.collection).columns, rows)
+            return self._answer_of(
+                self._source.collection(selection.collection).columns, within_limit(rows)
+            )
 
         return ask
 
@@ -122,7 +125,7 @@ class Question:
 
         async def ask() -> Answer:
             (rows,) = await source.rows([Selection(ANSWER, (), self._asked)], self._seconds)
-            return self._answer_of(*unwrapped(source.collection(ANSWER), rows))
+            return self._answer_of(*unwrapped(source.collection(ANSWER), within_limit(rows)))
 
         return ask
 
@@ -136,13 +139,10 @@ class Question:
 
         async def ask() -> Answer:
             names, rows = select.answer(
-                await source.rows(select.needed, self._seconds), self._seconds
+                await source.rows(select.needed, self._seconds), self._seconds, self._asked
             )
             taken: set[str] = set()
-            cells = [
-                [v if isinstance(v, (list, dict)) else _cell(v) for v in row]
-                for row in rows[: self._asked]
-            ]
+            cells = [[v if isinstance(v, (list, dict)) else _cell(v) for v in row] for row in rows]
             return Answer([unique(name, taken) for name in names], cells)
 
         return ask
@@ -234,7 +234,7 @@ def _filter(source: Source, collection: str, text: str) -> Comparison:
         with suppress(BloomishError):
             return source.test(collection, name, op, quoted)
     try:
-        value = cell_parser(column, Numbers(","))(cell if quoted is None else quoted)
+        value = cell_parser(column, Numbers())(cell if quoted is None else quoted)
     except ValueError as fault:
         raise BloomishError(f"--where {text}: {fault}") from None
     return source.test(collection, name, op, value)

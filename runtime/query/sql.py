@@ -1,7 +1,7 @@
 """Answers a SQL SELECT with SQLite, in this process, over the rows that the statement needs.
 
 The node applies the comparisons with constants in each WHERE.  Values that SQLite lacks are text,
-and a collation gives them their order.
+and a collation gives them their order.  Decimals are the exception: see `decimals.py`.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from decimal import Decimal
 from functools import lru_cache, partial
+from itertools import islice
 from typing import Any
 
 import sqlglot
@@ -27,7 +28,8 @@ from bloomish.runtime.evaluator import MIB, Row
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.input.json_values import json_value, shape
 from bloomish.runtime.query import decimals
-from bloomish.runtime.query.views import FEW, MIRRORED, comparison, too_long
+from bloomish.runtime.query.exact import exact
+from bloomish.runtime.query.views import FEW, MIRRORED, comparison, too_big, too_long, within_limit
 from bloomish.runtime.selection import Comparison, Selection
 from bloomish.runtime.store.tables import quoted
 
@@ -39,7 +41,7 @@ _COMPARISONS: dict[type, str] = {
 _DECLARED = {
     "int": "INTEGER", "float": "REAL", "str": "TEXT", "Address": "TEXT", "bytes": "BLOB", "Any": "",
     "bool": "bloomish_bool INTEGER",
-    **{name: f"TEXT COLLATE {name}" for name in BY_NAME},
+    **{name: f"TEXT COLLATE {name}" for name in BY_NAME}, "Decimal": "BLOB",
 }  # fmt: skip
 _HELP = 'help: write the SQL of SQLite, with double quotes around names such as "order"'
 _JSON = "bloomish_json TEXT"
@@ -124,13 +126,28 @@ class Select:
         return None
 
     def answer(
-        self, rows: Sequence[Sequence[Row]], seconds: float
+        self, rows: Sequence[Sequence[Row]], seconds: float, limit: int | None = None
     ) -> tuple[list[str], list[Sequence[Any]]]:
-        """Return the names of the columns, and the rows.  `rows` are those of `needed`."""
+        """Return the names of the columns, and the first rows.  `rows` are those of `needed`."""
+        types = {
+            name: {column.name: _plain(column.type) for column in one.columns}
+            for name, one in self.tables.items()
+        }
+        casts = any(cast.to.is_type("DECIMAL") for cast in self._tree.find_all(exp.Cast))
+        if not (casts or any("Decimal" in columns.values() for columns in types.values())):
+            return self._run(self._text, rows, seconds, limit)
+        # The statement as it was written gives the names, and the errors in the user's words.
+        names, _ = self._run(self._text, [()] * len(rows), seconds, 0)
+        _, found = self._run(exact(self._tree, types), rows, seconds, limit)
+        return names, [[*map(decimals.decoded, row)] for row in found]
+
+    def _run(
+        self, text: str, rows: Sequence[Sequence[Row]], seconds: float, limit: int | None
+    ) -> tuple[list[str], list[Sequence[Any]]]:
         with closing(sqlite3.connect(":memory:", detect_types=sqlite3.PARSE_DECLTYPES)) as db:
             for scalar in TABLE:
                 db.create_collation(scalar.name, partial(_collated, scalar))
-            decimals.define(db)
+            faults = decimals.define(db)
             end = float("inf")
             try:
                 for name, table in self.tables.items():
@@ -145,35 +162,18 @@ class Select:
                         sqlite3.SQLITE_OK if action in _READING else sqlite3.SQLITE_DENY
                     )
                 )
-                return self._run(db)
+                cursor = db.execute(text)
+                names = [column[0] for column in cursor.description]
+                found = within_limit(islice(islice(cursor, MOST_ROWS + 1), limit))
             except (sqlite3.Error, ValueError) as fault:
                 if time.monotonic() > end:
                     raise too_long(seconds) from None
                 tables = "".join(f"\n  it reads {_heading(one)}" for one in self.tables.values())
-                raise BloomishError(f"the query fails: {fault}{tables}\n  {_HELP}") from None
-
-    def _run(self, db: sqlite3.Connection) -> tuple[list[str], list[Sequence[Any]]]:
-        types = {
-            name: {column.name: _plain(column.type) for column in one.columns}
-            for name, one in self.tables.items()
-        }
-        cursor = db.execute(self._text)
-        names, exact = [column[0] for column in cursor.description], set[int]()
-        if any("Decimal" in columns.values() for columns in types.values()):
-            text, exact = decimals.exact(self._tree, types)
-            cursor = db.execute(text)
-        rows: list[Sequence[Any]] = cursor.fetchmany(MOST_ROWS + 1)
-        if len(rows) > MOST_ROWS:
-            raise BloomishError(
-                f"the query is too big: its answer has more than {MOST_ROWS:,} rows\n"
-                "  help: look for a join without a condition, or add LIMIT"
-            )
-        if exact:
-            rows = [
-                [decimals.read(cell) if place in exact else cell for place, cell in enumerate(row)]
-                for row in rows
-            ]
-        return names, rows
+                why = faults[0] if faults else fault
+                raise BloomishError(f"the query fails: {why}{tables}\n  {_HELP}") from None
+        if len(found) > MOST_ROWS:
+            raise too_big(f"{MOST_ROWS:,} rows")
+        return names, found
 
 
 def _parsed(text: str) -> exp.Query:
@@ -229,6 +229,8 @@ def _fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence
 def _storing(type_: ir.Type) -> Callable[[Any], Any] | None:
     """Return what turns a value into one of SQLite, if it is none yet."""
     kind = _plain(type_)
+    if kind == "Decimal":
+        return decimals.encoded
     if kind and kind != "Any" and kind not in BY_NAME:
         return None
 

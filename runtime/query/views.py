@@ -10,8 +10,8 @@ import multiprocessing
 import signal
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TypeVar, cast
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, TypeVar, cast
 
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES
@@ -20,13 +20,15 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import atoms_of, conjuncts, group_of, walk
 from bloomish.lattices.values import Misfit, Values
-from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.evaluator import MIB, Row, TickFailed
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.selection import Comparison, Selection
 
 Result = TypeVar("Result")
 MIRRORED = {"==": "==", "!=": "!=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 """Each comparison with its sides exchanged."""
+MOST_BYTES = 256 * MIB
+"""The most bytes in an answer that was computed.  A cell counts 8, and the length of its text."""
 FEW = 8
 """A collection with more different selections is read whole."""
 
@@ -185,6 +187,36 @@ def too_long(seconds: float) -> BloomishError:
         f"the query is too big: it was not computed within {seconds:g} s\n"
         "  help: look for a join without a shared column, or allow more `--seconds`"
     )
+
+
+def too_big(limit: str) -> BloomishError:
+    """Return the error for an answer above a limit."""
+    return BloomishError(
+        f"the query is too big: its answer has more than {limit}\n"
+        "  help: look for a join without a condition, or add a limit"
+    )
+
+
+def within_limit(rows: Iterable[Sequence[Any]]) -> list[Sequence[Any]]:
+    """Return the rows of an answer.  Raise BloomishError as soon as they have too many bytes."""
+    found, size = [], 0
+    for row in rows:
+        found.append(row)
+        size += _size(row)
+        if size > MOST_BYTES:
+            raise too_big(f"{MOST_BYTES // MIB} MiB")
+    return found
+
+
+def _size(cells: Iterable[Any]) -> int:
+    size = 0
+    for cell in cells:
+        if isinstance(cell, (str, bytes)):
+            size += len(cell)
+        elif isinstance(cell, (tuple, list, frozenset, dict)):
+            size += _size(cell.items() if isinstance(cell, dict) else cell)
+        size += 8
+    return size
 
 
 def comparison(
