@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,7 +12,7 @@ import click
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
-from bloomish.runtime.export.kubernetes import kubernetes_files
+from bloomish.runtime.export.kubernetes import APPLY, kubernetes_files
 from bloomish.runtime.export.placement import crowded, placed
 from bloomish.runtime.export.systemd import systemd_units
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -59,7 +60,8 @@ def export(
     cluster file lists no nodes yet, --machines places them: the replicas of a log on different
     machines, and the leaders of several logs as far apart as possible.
 
-    For Kubernetes, DIR gets all that `kubectl apply -k DIR` needs, and a Dockerfile with a wheel
+    For Kubernetes, DIR gets all that `kubectl apply --server-side -k DIR` needs, and a Dockerfile
+    with a wheel
     of this bloomish. The nodes keep their names, and get other addresses.
 
     Files of an earlier export are replaced.
@@ -83,6 +85,8 @@ def export(
         path.touch(0o600 if path.suffix == ".key" else 0o644)
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         click.echo(path)
+    if engine == "kubernetes":
+        click.echo(f"next: build the image, and run `{APPLY} {shlex.quote(str(folder))}`", err=True)
 
 
 def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, str]:

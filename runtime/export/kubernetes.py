@@ -1,4 +1,4 @@
-"""Writes what `kubectl apply -k` needs to run a cluster, and the Dockerfile of its image.
+"""Writes what `kubectl apply` needs to run a cluster, and the Dockerfile of its image.
 
 Each role is a StatefulSet, because its pods keep their names and their volumes.
 """
@@ -28,6 +28,11 @@ FILE = re.compile(r"(?!\.\.)[-._a-zA-Z0-9]{1,253}")
 IMAGE = re.compile(
     r"([\w.-]+(:\d+)?/)?[a-z0-9][a-z0-9._/-]*(:\w[\w.-]{,127})?(@sha256:[0-9a-f]{64})?", re.ASCII
 )
+APPLY = "kubectl apply --server-side --force-conflicts --kustomize"
+"""Without `--server-side`, kubectl copies each object into an annotation, which holds 256 KiB.
+
+`--force-conflicts` takes back the fields that `kubectl rollout undo` has set.
+"""
 LARGEST = 1 << 20
 """How many bytes a ConfigMap may hold."""
 
@@ -48,22 +53,26 @@ def kubernetes_files(file: ClusterFile, image: str) -> dict[str, str | bytes]:
         nodes={node: (f"{node}.{service}", PORT) for node, service in services.items()},
         tls="/etc/bloomish/certificates" if file.tls else None,
     )
-    written = {"cluster.toml": inside.text()} | modules
-    _check_config_map(written)
+    _check_config_map(modules)
     certificates = certificate_files(file.tls, *services, "client") if file.tls else {}
-    all_but_nodes = json.dumps([replace(inside, nodes={}).text(), modules]).encode()
-    digest = blake2b(all_but_nodes, digest_size=8).hexdigest()
-    manifests = {f"{_service(r)}.yaml": _manifest(r, file, image, digest) for r in running}
+    maps = {f"cluster-{_digest(replace(inside, nodes={}).text())}": ["cluster.toml"]}
+    maps |= {f"program-{_digest(modules)}": list(modules)} if modules else {}
+    manifests = {f"{_service(r)}.yaml": _manifest(r, file, image, list(maps)) for r in running}
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = own_wheel()
     return {
-        "kustomization.yaml": _kustomization(list(manifests), list(written), list(certificates)),
+        "kustomization.yaml": _kustomization(list(manifests), maps, list(certificates)),
         "Dockerfile": fill("Dockerfile", {"image": image, "wheel": wheel, "python": python}),
         **manifests,
-        **written,
+        "cluster.toml": inside.text(),
+        **modules,
         **certificates,
         wheel: packed,
     }
+
+
+def _digest(data: object) -> str:
+    return blake2b(json.dumps(data).encode(), digest_size=8).hexdigest()
 
 
 def _service(role: Role) -> str:
@@ -93,7 +102,7 @@ def _check_config_map(files: Mapping[str, str]) -> None:
         )
 
 
-def _manifest(role: Role, file: ClusterFile, image: str, program: str) -> str:
+def _manifest(role: Role, file: ClusterFile, image: str, maps: list[str]) -> str:
     count = len(role.nodes)
     partition = role.program.service and role.program.service.partition
     conditions = {"tls" if file.tls else "insecure", "group" if partition else "single"}
@@ -108,10 +117,10 @@ def _manifest(role: Role, file: ClusterFile, image: str, program: str) -> str:
         "count": count,
         "spare": spare,
         "image": image,
-        "program": program,
     }
     items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _key_folders(role))
-    return fill("role.yaml", values, conditions, items=items)
+    sources = "".join(f"\n{' ' * 14}- configMap: {{name: {name}}}" for name in maps)
+    return fill("role.yaml", values, conditions, items=items, sources=sources)
 
 
 def _key_folders(role: Role) -> Iterator[dict[str, str]]:
@@ -123,18 +132,22 @@ def _key_folders(role: Role) -> Iterator[dict[str, str]]:
                 yield {"key": f"{node}.{suffix}", "path": f"{node}/{name}.{suffix}"}
 
 
-def _kustomization(manifests: list[str], cluster: list[str], certificates: list[str]) -> str:
+def _kustomization(
+    manifests: list[str], maps: Mapping[str, list[str]], certificates: list[str]
+) -> str:
     """Return the file that lists the others.
 
-    The name of the Secret depends on its content, so new certificates restart the nodes.  The
-    ConfigMap keeps its name, so running pods get the new cluster file.  They must: a new replica is
-    not ready before they have added it, and until then Kubernetes restarts no other pod.
+    The name of the Secret depends on its content, so new certificates restart the nodes.  So do
+    the names of the ConfigMaps, and the old ones stay for `kubectl rollout undo`.  But the list of
+    nodes changes no name, so running pods get it.  They must: a new replica is not ready before
+    they have added it, and until then Kubernetes restarts no other pod.
     """
-    lines = ["# Made by `bloomish export kubernetes`: kubectl apply -k .", "resources:"]
+    lines = [f"# Made by `bloomish export kubernetes`: {APPLY} .", "resources:"]
     lines += [f"  - {json.dumps(name)}" for name in manifests]
-    lines += ["configMapGenerator:", "  - name: cluster", "    options:"]
-    lines += ["      disableNameSuffixHash: true", "    files:"]
-    lines += [f"      - {json.dumps(name)}" for name in cluster]
+    lines += ["configMapGenerator:"]
+    for name, files in maps.items():
+        lines += [f"  - name: {name}", "    options:", "      disableNameSuffixHash: true"]
+        lines += ["    files:", *(f"      - {json.dumps(file)}" for file in files)]
     if certificates:
         lines += ["secretGenerator:", "  - name: certificates", "    files:"]
         lines += [f"      - {json.dumps(name)}" for name in certificates]

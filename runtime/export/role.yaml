@@ -48,8 +48,6 @@ spec:
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7080"
-        # A new program restarts the pods. A new list of nodes reaches them while they run.
-        bloomish/program: "$program"
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -142,9 +140,10 @@ spec:
             - name: data  # if durable
               mountPath: /var/lib/bloomish  # if durable
       volumes:
+        # A new program restarts the pods. A new list of nodes reaches them while they run.
         - name: cluster
-          configMap:
-            name: cluster
+          projected:
+            sources:$sources
         - name: certificates  # if tls
           secret:  # if tls
             secretName: certificates  # if tls

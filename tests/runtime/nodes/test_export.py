@@ -102,8 +102,9 @@ def test_the_manifests_fit_the_schema_of_kubernetes(cluster: Path, tmp_path: Pat
     server, client = (manifests["StatefulSet", role]["spec"] for role in ("server", "client"))
     assert "volumeClaimTemplates" in server and "volumeClaimTemplates" not in client
     assert (server["replicas"], client["replicas"]) == (1, 2)
-    (config,) = (one for (kind, _), one in manifests.items() if kind == "ConfigMap")
-    assert config["data"].keys() == {"cluster.toml", "shop.py", "prices.py"}
+    sources = server["template"]["spec"]["volumes"][0]["projected"]["sources"]
+    held = [[*manifests["ConfigMap", one["configMap"]["name"]]["data"]] for one in sources]
+    assert held == [["cluster.toml"], ["prices.py", "shop.py"]]
     assert not list(folder.rglob("ca.key"))
 
 
@@ -152,7 +153,9 @@ def test_a_new_node_reaches_running_pods_and_a_new_program_restarts_them(cluster
     assert kustomization["configMapGenerator"][0]["options"] == {"disableNameSuffixHash": True}
     with cluster.with_name("shop.py").open("a") as program:
         program.write("PRICE = 2\n")
-    assert exported(cluster) != before
+    old, new = (pod["spec"]["volumes"][0]["projected"] for pod in (before, exported(cluster)))
+    assert old["sources"][0] == new["sources"][0], "both versions share the list of nodes"
+    assert old["sources"][1] != new["sources"][1], "the old program stays, for `rollout undo`"
 
 
 def one_node(folder: Path, role: str, file: str = "one.py") -> Path:
