@@ -25,12 +25,41 @@ from bloomish.runtime.network.directory import HostPort, role_name
 
 try:
     import ray
-    from ray.exceptions import RayActorError, RayError
+    from ray.exceptions import ActorUnavailableError, RayActorError, RayError
 except ImportError as fault:
     raise BloomishError("Ray is not installed\n  help: pip install 'ray>=2.49'") from fault
 
 PATIENCE = 60.0
 """Seconds that Ray may take to find a machine."""
+RETRY = 0.5
+"""Seconds between two calls of an actor that is unavailable."""
+
+
+class _Actor:
+    """The handle of an actor.  Ray says when one is dead; until then, calls are repeated.
+
+    An actor is unavailable while the network to it fails.  Its node may still run, so a second one
+    must not start.  A call may or may not have arrived, so each can be repeated safely.
+    """
+
+    def __init__(self, handle: Any) -> None:
+        self.handle = handle
+        self._told: dict[str, tuple[object, ...]] = {}
+
+    def tell(self, method: str, *arguments: object) -> None:
+        """Call a method without waiting.  `ask` repeats the last such call of each method."""
+        self._told[method] = arguments
+        getattr(self.handle, method).remote(*arguments)
+
+    async def ask(self, method: str, *arguments: object) -> Any:
+        """Return the result of a method, or raise RayActorError if the actor is dead."""
+        while True:
+            try:
+                return await getattr(self.handle, method).remote(*arguments)
+            except ActorUnavailableError:
+                await asyncio.sleep(RETRY)
+            for told, given in [*self._told.items()]:
+                self.tell(told, *given)
 
 
 @dataclass
@@ -81,7 +110,8 @@ class RayPlace:
 
     def __init__(self, node: str, durable: bool, role: _Role) -> None:
         self._node, self._durable, self._role = node, durable, role
-        self._actor: Any = None
+        self._actor = _Actor(None)
+        self._starts = 0
         self._waiting = False
         """Ray has not found a machine yet."""
         self._files: tuple[ClusterFile, Mapping[str, str]] | None = None
@@ -97,12 +127,12 @@ class RayPlace:
             await self._create(scheduling_strategy="SPREAD", label_selector=apart)
 
     async def _create(self, **where: object) -> None:
-        self._actor = ray.remote(**where)(_Machine).remote(self._node)
+        self._actor = _Actor(ray.remote(**where)(_Machine).remote(self._node))
         self._waiting = True
         try:
-            machine, self.address = await asyncio.wait_for(self._actor.where.remote(), PATIENCE)
+            machine, self.address = await asyncio.wait_for(self._actor.ask("where"), PATIENCE)
         except (TimeoutError, RayError) as fault:
-            ray.kill(self._actor)
+            ray.kill(self._actor.handle)
             raise StartFailed(f"Ray finds no machine for {self._node}") from fault
         finally:
             self._waiting = False
@@ -119,47 +149,48 @@ class RayPlace:
             tls="certificates" if file.tls else None,
         )
         self._files = (there, files)
-        self._actor.write.remote(*self._files)
+        self._actor.tell("write", *self._files)
 
     async def start(self, arguments: Sequence[str]) -> RayProcess:
         """Start the node's process, on another machine if the last one is gone."""
+        self._starts += 1
         try:
-            pid = await self._actor.start.remote(arguments)
+            pid = await self._actor.ask("start", self._starts, arguments)
         except RayActorError:
             await self.choose()
             assert self._files is not None
-            self._actor.write.remote(*self._files)
-            pid = await self._actor.start.remote(arguments)
+            self._actor.tell("write", *self._files)
+            pid = await self._actor.ask("start", self._starts, arguments)
         return RayProcess(self._actor, pid)
 
     def close(self) -> None:
         """Let the actor go."""
         if self._waiting:
-            ray.kill(self._actor)
+            ray.kill(self._actor.handle)
         else:
-            self._actor.close.remote()
+            self._actor.tell("close")
 
 
 class RayProcess:
     """The process of a node on another machine."""
 
-    def __init__(self, actor: Any, pid: int) -> None:
+    def __init__(self, actor: _Actor, pid: int) -> None:
         self._actor = actor
         self.pid = pid
         self.output = ""
 
     def signal(self, number: signal.Signals) -> None:
         """Send a signal, unless the process has ended."""
-        self._actor.signal.remote(number)
+        self._actor.tell("signal", self.pid, number)
 
     def ready(self) -> None:
         """From now on, pass on what the process prints."""
-        self._actor.ready.remote()
+        self._actor.tell("ready", self.pid)
 
     async def exit_status(self) -> int:
         """Wait until the process has ended; a signal counts as a negative status."""
         try:
-            status, self.output = await self._actor.exit.remote()
+            status, self.output = await self._actor.ask("exit")
         except RayActorError:  # the machine is gone, and the process with it
             return -signal.SIGKILL
         return int(status)
@@ -171,6 +202,7 @@ class _Machine:
     def __init__(self, node: str) -> None:
         self._place = LocalPlace(LocalProcesses(host=ray.util.get_node_ip_address()), node)
         self._process: LocalProcess | None = None
+        self._started, self._starting = 0, asyncio.Lock()
 
     async def where(self) -> tuple[str, HostPort]:
         return ray.get_runtime_context().get_node_id(), self._place.address
@@ -182,17 +214,19 @@ class _Machine:
             path.write_text(text, "utf-8")
         self._place.write(file)
 
-    async def start(self, arguments: Sequence[str]) -> int:
-        self._process = await self._place.start(arguments)
-        return self._process.pid
+    async def start(self, number: int, arguments: Sequence[str]) -> int:
+        async with self._starting:
+            if self._process is None or number != self._started:
+                self._process, self._started = await self._place.start(arguments), number
+            return self._process.pid
 
-    async def signal(self, number: signal.Signals) -> None:
-        assert self._process is not None
-        self._process.signal(number)
+    async def signal(self, pid: int, number: signal.Signals) -> None:
+        if self._process is not None and self._process.pid == pid:
+            self._process.signal(number)
 
-    async def ready(self) -> None:
-        assert self._process is not None
-        self._process.ready()
+    async def ready(self, pid: int) -> None:
+        if self._process is not None and self._process.pid == pid:
+            self._process.ready()
 
     async def exit(self) -> tuple[int, str]:
         assert self._process is not None
