@@ -153,7 +153,7 @@ def matched(
 
 def _value(name: str, column: ir.Column, text: str | None) -> object:
     try:
-        value = None if text is None else cell_parser(column, Numbers(","))(text)
+        value = None if text is None else cell_parser(column, Numbers())(text)
         return Values().lift(value, column.type)
     except ValueError as fault:
         raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None

@@ -121,6 +121,11 @@ def check(
     if dialect or more:
         raise BloomishError("--dialect and several targets are for SQL")
     loaded = load(target.text)
+    if not any(one.program.collections for one in loaded.programs):
+        raise BloomishError(
+            f"{target.text}: the program is empty, so nothing was checked\n"
+            "  help: declare its tables and rules in the body of its class"
+        )
     parts = parts_of(loaded)
     if parts is not None and page is not None:
         raise BloomishError("--page draws schedules, and a service has none; use --format html")

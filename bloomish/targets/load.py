@@ -46,6 +46,8 @@ def _dedalus(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
     from bloomish.readers.dedalus import read_dedalus
 
     reading = read_dedalus([path])
+    if not reading.program.rules and not reading.program.facts:
+        raise BloomishError(f"{path}: this text has no fact and no rule")
     return (Compiled(reading.program, Externals()),), tuple(map(str, reading.warnings))
 
 

@@ -26,6 +26,7 @@ NULLS = ("", "\\N")
 _HEX = re.compile(r'\\x((?:[0-9a-f]{2})*)|\{"bytes": ?"((?:[0-9a-f]{2})*)"\}')
 _NULLS_OF_NUMBERS = ("null", "na", "n/a", "#n/a")
 _NOT_JSON = {"str", "Address", "bytes", "int", "float", "bool", "Bool", *BY_NAME}
+_DATE = re.compile(r"(\d{4}|\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d?)((?:[ T].*)?)", re.ASCII)
 _NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
 
 
@@ -51,9 +52,10 @@ class Numbers:
     """Reads the numbers of one table, which all have the same decimal mark.
 
     `1,234` can be two numbers.  It is read only if another number of the table shows which.
+    Without a separator, the numbers are arguments of a command, where a point is a decimal point.
     """
 
-    def __init__(self, separator: str) -> None:
+    def __init__(self, separator: str = "") -> None:
         self._separator = separator
         self._mark = ""
         self._example = ""
@@ -103,8 +105,8 @@ class Numbers:
         if not self._mark:
             raise Ambiguous(
                 f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}\n"
-                "  help: save the numbers without separators of thousands, as CSV with commas "
-                "between the cells and a decimal point"
+                "  help: save the numbers without separators of thousands; if this is a decimal "
+                f"mark, add a zero: {cell}0"
             )
         if self._mark not in readings:
             raise ValueError(
@@ -116,7 +118,9 @@ class Numbers:
     def _has_point(self, cell: str, kind: str) -> bool:
         """Return whether an ambiguous cell is what programs write with a decimal point."""
         if kind == "an int":
-            return "," in cell and self._separator == ","
+            return "," in cell and self._separator in (",", "")
+        if kind == "a Decimal":
+            return "." in cell and not self._separator
         return "." in cell and self._separator != ";"
 
 
@@ -198,8 +202,32 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
         "Any": _any,
         **{name: scalar.read for name, scalar in BY_NAME.items()},
         "Decimal": numbers.exact,
+        "date": partial(_dated, BY_NAME["date"].read),
+        "datetime": partial(_dated, BY_NAME["datetime"].read),
     }
     return parsers.get(type_.name, partial(_json, type_=type_))
+
+
+def _dated(read: Callable[[str], object], cell: str) -> object:
+    """Read a date or a time, also if its day is not written as in ISO 8601."""
+    found = _DATE.fullmatch(cell.strip())
+    if found is None:
+        return read(cell)
+    first, mark, second, last, rest = found.groups()
+    if len(first) == 4:
+        year, month, day = first, second, last
+    elif len(last) < 4:
+        return read(cell)
+    elif mark == "." or int(first) == int(second):  # points are never written month first
+        year, month, day = last, second, first
+    elif max(int(first), int(second)) > 12:
+        year, (month, day) = last, sorted((first, second), key=int)
+    else:
+        raise Ambiguous(
+            f"{cell!r} is ambiguous: the day or the month can come first\n"
+            "  help: write dates like 2030-01-31"
+        )
+    return read(f"{year}-{month:0>2}-{day:0>2}{rest}")
 
 
 def _bytes(cell: str) -> bytes:
@@ -294,6 +322,8 @@ def typed_json(value: object, type_: ir.Type | None) -> object:
 def _plain_json(value: object, name: str) -> object:
     if name == "float" and isinstance(value, str):
         return INFINITIES.get(value, value)
+    if name == "int" and isinstance(value, float):
+        return _whole(value)
     if scalar := BY_NAME.get(name):
         if isinstance(value, str):
             return scalar.read(value)
@@ -304,6 +334,13 @@ def _plain_json(value: object, name: str) -> object:
             except OverflowError:
                 raise ValueError(f"{value} seconds are too long for a timedelta") from None
     return from_json(value)
+
+
+def _whole(value: float) -> object:
+    """Return `1.0` as an int.  From 2**53 on, the float that was written may have lost digits."""
+    number = Decimal(getattr(value, "digits", None) or value)
+    is_int = abs(value) < 2**53 and number == number.to_integral_value()
+    return int(number) if is_int else float(value)
 
 
 def from_json(value: object, depth: int = 0) -> object:

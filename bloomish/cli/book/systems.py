@@ -86,7 +86,14 @@ class System:
 
     def stories(self, cluster: SimulatedCluster) -> Sequence[Story]:
         """Read the stories, beginning with `story.txt`."""
-        return [parse_story(read_text(path), str(path), cluster) for path in self.story_files]
+        stories = [parse_story(read_text(path), str(path), cluster) for path in self.story_files]
+        for path, story in zip(self.story_files, stories, strict=True):
+            if story.is_empty:
+                raise BloomishError(
+                    f"{path}: nothing happens in this story\n"
+                    '  help: write a line such as `0.1 client-0 put(1, "milk")`'
+                )
+        return stories
 
 
 def cluster_of(target: str) -> SimulatedCluster:

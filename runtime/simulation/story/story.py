@@ -96,6 +96,11 @@ class Story:
     seeds: int = 1
 
     @property
+    def is_empty(self) -> bool:
+        """Does the story have no step and no fault?"""
+        return not self.steps and not self.faults and self.rates == FaultRates()
+
+    @property
     def told(self) -> frozenset[str]:
         """The collections about which the story itself says what they must hold.
 
