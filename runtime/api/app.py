@@ -10,14 +10,15 @@ The routes come from the node, so they follow an upgrade of the service.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any
 
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
 from starlette.routing import Router
-from starlette.types import Receive, Scope, Send
+from starlette.types import Message, Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
@@ -79,10 +80,12 @@ class Api:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":  # a router runs the lifespan, and refuses a WebSocket
             return await Router(lifespan=self.lifespan)(scope, receive, send)
+        if is_head := scope["method"] == "HEAD":
+            scope, send = {**scope, "method": "GET"}, partial(_without_body, send)
         try:
             reply = await self._reply(scope, receive)
             if not isinstance(reply, Response):
-                return await self._streams.serve(reply, receive, send)
+                return await self._streams.serve(_first(reply) if is_head else reply, receive, send)
         except (Problem, BloomishError) as fault:
             problem = Problem.of(fault)
             reply = json_response(problem.body, problem.status, problem.headers)
@@ -130,10 +133,24 @@ class Api:
             yield event(call.answer(ok), id=ok.token)
 
 
+async def _without_body(send: Send, message: Message) -> None:
+    await send({**message, "body": b""} if "body" in message else message)
+
+
+async def _first(events: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield only the first event, which decides the status.  Then close the stream."""
+    try:
+        yield await anext(events)
+    finally:
+        if isinstance(events, AsyncGenerator):
+            await events.aclose()
+
+
 def _allow(request: StrictRequest, *methods: str) -> None:
     if request.method not in methods:
         text = f"this route does not take {request.method}\n  help: use {' or '.join(methods)}"
-        raise Problem("wrong_method", text, {"Allow": ", ".join(methods)})
+        allowed = ", ".join(methods).replace("GET", "GET, HEAD")
+        raise Problem("wrong_method", text, {"Allow": allowed})
 
 
 async def _read(request: StrictRequest, call: Call) -> tuple[list[object], dict[str, Any]]:

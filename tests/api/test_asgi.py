@@ -161,6 +161,15 @@ def test_the_check_sees_the_arguments_that_the_call_gets(replica):
         assert mixed.status == status
 
 
+@pytest.mark.parametrize(
+    "url", [SHELF, "/shelf/watch?item=rye", "/openapi.json", "/shelf", "/bake"]
+)
+def test_head_is_get_without_the_body(replica, url):
+    got = replica.call(url, leave=b"data:")
+    head = replica.call(url, method="HEAD")
+    assert got.text and (head.status, head.headers, head.text) == (got.status, got.headers, "")
+
+
 def test_a_connection_that_has_ended_is_opened_anew(replica):
     opened = []
 
