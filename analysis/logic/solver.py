@@ -88,7 +88,7 @@ def run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, Any
         solver = z3.Then(*steps, smt, ctx=context).solver()
     solver.set(rlimit=rlimit)
     solver.from_string(script)
-    with watched(context.interrupt, None if search == "plain" else rlimit) as stuck:
+    with watched(context.interrupt, rlimit) as stuck:
         result = str(solver.check())
     if result == "unknown" and stuck.is_set():
         return Answer("stuck", 50 * rlimit), solver

@@ -17,7 +17,7 @@ def seconds_for(steps: int) -> float:
 
 
 @contextmanager
-def watched(interrupt: Callable[[], object], steps: int | None) -> Iterator[Event]:
+def watched(interrupt: Callable[[], object], steps: int) -> Iterator[Event]:
     """Interrupt a block that takes too much processor time, and then set the yielded event.
 
     Time in which the process waits does not count, so a busy machine changes no answer.
@@ -25,7 +25,7 @@ def watched(interrupt: Callable[[], object], steps: int | None) -> Iterator[Even
     done, stuck, start = Event(), Event(), process_time()
 
     def watch() -> None:
-        while steps is not None and not done.wait(LOOK):
+        while not done.wait(LOOK):
             if process_time() - start > seconds_for(steps):
                 stuck.set()
                 interrupt()
