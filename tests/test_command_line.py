@@ -65,6 +65,8 @@ def test_the_list_of_commands_imports_none_of_them(capsys: pytest.CaptureFixture
     assert done.stdout.splitlines()[-1] == "['bloomish.cli.main']"
     for name, summary in COMMANDS.items():
         assert f"  {name} " in done.stdout and summary.split()[0] in done.stdout
+    headings = [line for line in done.stdout.splitlines() if line.endswith(":") and line[0] != " "]
+    assert headings == ["Options:", "Write:", "Check:", "Run:", "Operate:", "Test:"]
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from bloomish import check
-from bloomish.cli.main import run
+from bloomish.cli.main import bloomish, run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from tests.pages import ROOT
 
@@ -37,6 +37,15 @@ def test_the_cluster_file_names_the_service(project):
     assert list(file.nodes) == ["replica-0", "replica-1", "replica-2"]
     report = check(file.spec.text)
     assert [report.verdict(name).word for name in ("buy", "review")] == ["ordered", "free"]
+
+
+def test_the_commands_of_the_readme_are_valid(project, monkeypatch):
+    monkeypatch.chdir(project)
+    lines = re.findall(r"(?m)^\$ bloomish (\w+) (.*)$", (project / "README.md").read_text())
+    assert {"check", "run", "call", "node"} <= {name for name, _ in lines}
+    for name, words in lines:
+        bloomish.get_command(None, name).make_context(name, words.split())
+        assert all((project / word).exists() for word in words.split() if word.endswith(".py"))
 
 
 def test_the_example_of_the_summary_is_a_service(project, tmp_path):

@@ -14,37 +14,49 @@ import click
 
 from bloomish.ir.errors import BloomishError
 
-COMMANDS = {
-    "ask": "Ask a question about a program in Datalog.",
-    "backup": "Write the state of a running cluster to a file.",
-    "book": 'Run the systems of the book "Distributed systems for fun and profit".',
-    "call": "Make one call of a service, and print its answer.",
-    "certificates": "Make certificates for the nodes of a cluster.",
-    "check": "Say which outputs are right without coordination, and why the others are not.",
-    "client": "Print a Python class with the inputs and outputs of a program as methods.",
-    "coordinate": "Insert coordination where a program needs it, and print the result.",
-    "data": "Write the durable tables of a stopped node as text, or read them back.",
-    "demo": "Show in a minute what needs coordination, and what goes on without it.",
-    "explore": "Try every order in which messages can arrive, within bounds.",
-    "export": "Write files with which systemd or Kubernetes runs a cluster.",
-    "history": "Check whether a recorded history of operations is linearizable.",
-    "ldfi": "Search for faults that break a program, or certify that there are none.",
-    "maelstrom": "Run a program as a node of Jepsen's Maelstrom.",
-    "members": "Show or change which nodes are the replicas of a log.",
-    "new": "Write a small project that runs: a service, its test and a cluster file.",
-    "node": "Run one node of a cluster, in the foreground.",
-    "query": "Print rows of a running cluster or of a stopped store.",
-    "repl": "Run one node step by step, and look at its rows.",
-    "restore": "Make the data folders of a new cluster from a backup.",
-    "run": "Run a cluster on this machine, each node as a process.",
-    "show": "Print a program as rules, as data, as a plan or as a picture.",
-    "sim": "Run a cluster many times in a simulator, with random faults.",
-    "status": "Show whether a running cluster is healthy.",
-    "torture": "Kill, stop and cut off real processes while clients use them.",
-    "trace": "Draw a recorded run as an HTML page.",
-    "why": "Show how a row was derived, down to the stored rows.",
-    "why-not": "Show why no rule derives a row.",
+TASKS = {
+    "Write": {
+        "new": "Write a small project that runs: a service, its test and a cluster file.",
+        "demo": "Show in a minute what needs coordination, and what goes on without it.",
+        "book": 'Run the systems of the book "Distributed systems for fun and profit".',
+        "repl": "Run one node step by step, and look at its rows.",
+        "show": "Print a program as rules, as data, as a plan or as a picture.",
+        "client": "Print a Python class with the inputs and outputs of a program as methods.",
+    },
+    "Check": {
+        "check": "Say which outputs are right without coordination, and why the others are not.",
+        "coordinate": "Insert coordination where a program needs it, and print the result.",
+        "ask": "Ask a question about a program in Datalog.",
+    },
+    "Run": {
+        "run": "Run a cluster on this machine, each node as a process.",
+        "node": "Run one node of a cluster, in the foreground.",
+        "call": "Make one call of a service, and print its answer.",
+        "query": "Print rows of a running cluster or of a stopped store.",
+        "certificates": "Make certificates for the nodes of a cluster.",
+        "export": "Write files with which systemd or Kubernetes runs a cluster.",
+    },
+    "Operate": {
+        "status": "Show whether a running cluster is healthy.",
+        "members": "Show or change which nodes are the replicas of a log.",
+        "backup": "Write the state of a running cluster to a file.",
+        "restore": "Make the data folders of a new cluster from a backup.",
+        "data": "Write the durable tables of a stopped node as text, or read them back.",
+        "why": "Show how a row was derived, down to the stored rows.",
+        "why-not": "Show why no rule derives a row.",
+    },
+    "Test": {
+        "sim": "Run a cluster many times in a simulator, with random faults.",
+        "explore": "Try every order in which messages can arrive, within bounds.",
+        "ldfi": "Search for faults that break a program, or certify that there are none.",
+        "torture": "Kill, stop and cut off real processes while clients use them.",
+        "history": "Check whether a recorded history of operations is linearizable.",
+        "maelstrom": "Run a program as a node of Jepsen's Maelstrom.",
+        "trace": "Draw a recorded run as an HTML page.",
+    },
 }
+"""The commands by task, in the order of `bloomish --help`."""
+COMMANDS = dict(sorted(one for commands in TASKS.values() for one in commands.items()))
 """Every command with its summary, which is also the first line of its own help.
 
 Each command is the function of the same name in the module of the same name, with `_` for `-`.
@@ -84,8 +96,10 @@ class Commands(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the summaries, for which no command needs to be imported."""
-        with formatter.section("Commands"):
-            formatter.write_dl(list(COMMANDS.items()))
+        width = max(map(len, COMMANDS))
+        for task, commands in TASKS.items():
+            with formatter.section(task):
+                formatter.write_dl([(name.ljust(width), text) for name, text in commands.items()])
 
 
 def _version(context: click.Context, parameter: click.Parameter, wanted: bool) -> None:
@@ -114,14 +128,20 @@ def _version(context: click.Context, parameter: click.Parameter, wanted: bool) -
     help="Print the version and the evaluator that runs programs, and exit.",
 )
 def bloomish() -> None:
-    """Write distributed programs as rules, and find out which rules need coordination.
+    """Write services and protocols as rules, and coordinate only where that is needed.
 
-    TARGET names a program: path/to/file.py[:Name] or package.module[:Name], where Name is a
-    Program class or a Cluster; or a .ded, .sql or .dl file.
+    A Service is written for one machine, and bloomish replicates it. A Program has nodes and
+    channels of its own. TARGET names one of these or a Cluster: path/to/file.py[:Name] or
+    package.module[:Name]; or a .ded, .sql or .dl file.
 
     \b
-    Examples:
-        bloomish demo
+    A service:
+        bloomish new shop
+        bloomish check shop/shop.py
+        bloomish run shop/shop.py --api 8000
+
+    \b
+    A protocol:
         bloomish check programs/cart.py:destructive
         bloomish run programs/kvs.py --feed client-0:want=puts.csv --until-quiet
 

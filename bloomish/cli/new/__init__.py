@@ -27,8 +27,8 @@ def new(folder: Path) -> None:
     Example:
         bloomish new shop
 
-    NAME is a folder that is new or empty. The project also has settings for ruff and mypy, and
-    a summary of the language for coding assistants.
+    NAME is a folder that is new or empty. The project also has a README, settings for ruff and
+    mypy, and a summary of the language for coding assistants.
     """
     name = _module(folder)
     if folder.exists() and any(folder.iterdir()):
