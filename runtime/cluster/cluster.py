@@ -42,7 +42,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile, located
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.membership import log_prefixes
-from bloomish.runtime.trace.tables import columns, replicas
+from bloomish.runtime.trace.tables import columns, inputs, replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
@@ -205,6 +205,7 @@ class RunningCluster:
                 self.roles.name,
                 tuple(replicas(members)),
                 columns(members),
+                inputs(members),
             )
         )
         trace.close()

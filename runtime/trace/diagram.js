@@ -407,5 +407,8 @@ if (wanted.has("at")) {
   const time = run.began + Number(wanted.get("at")) + 5e-7;
   choose(Math.max(0, run.moments.findLastIndex(moment => moment <= time)));
 } else if (run.findings.length) nextFinding();
-else choose(Math.min(last, ...run.ticks.filter(tick => tick[3]).map(tick => tick[1]),
-  ...run.changes.filter(change => change[2] >= 0).map(change => change[0])));
+else {
+  view.left = axis.place(run.opening[0]) - 60;  // what follows from it fills the page
+  bound();
+  choose(...run.opening);
+}

@@ -62,6 +62,8 @@ class Diagram:
     """[collection, nodes] that should be equal at rest"""
     findings: list[list[Any]] = field(default_factory=list)
     """[moment, node, text, is a violation]: what is wrong, in the order of time"""
+    opening: tuple[int, int] = (0, -1)
+    """[moment, node] at which the page opens if nothing is wrong."""
     steps: list[list[Any]] = field(default_factory=list)
     """[text, node and tick, the steps below it] of all derivations"""
     explained: dict[str, int] = field(default_factory=dict)
@@ -92,6 +94,7 @@ def layout(records: Iterable[Record]) -> Diagram:
     ticks: list[TickRecord] = []
     events: list[EventRecord] = []
     same: list[Replicas] = []
+    inputs: set[str] = set()
     diagram = Diagram()
     frames: dict[str, _Frame] = {}
     for record in records:
@@ -101,6 +104,7 @@ def layout(records: Iterable[Record]) -> Diagram:
             diagram.nodes += [node for node in record.nodes if node not in diagram.nodes]
             diagram.columns |= record.columns
             same += record.replicas
+            inputs.update(record.inputs)
             continue
         if record.node and record.node not in diagram.nodes:
             diagram.nodes.append(record.node)
@@ -123,7 +127,19 @@ def layout(records: Iterable[Record]) -> Diagram:
     _add_events(diagram, events, nodes, moments)
     _add_changes(diagram, [*events, *ticks], nodes, moments)
     _add_findings(diagram, events, same, nodes, moments)
+    if first := _first_that_matters(ticks, inputs):
+        diagram.opening = moments[first.time], nodes[first.node]
     return diagram
+
+
+def _first_that_matters(ticks: Sequence[TickRecord], inputs: set[str]) -> TickRecord | None:
+    """Return the first tick with a client's row.  Without one, the first that does anything.
+
+    Before that tick, nodes only start and exchange heartbeats.
+    """
+    asked = [tick for tick in ticks if not inputs.isdisjoint(tick.inserts)]
+    active = (tick for tick in ticks if tick.inserts or tick.events or tick.added or tick.removed)
+    return min(asked or active, key=lambda tick: tick.time, default=None)
 
 
 def _add_tick(

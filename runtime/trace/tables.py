@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
+from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluator import Evaluator, Row
 from bloomish.runtime.trace.trace import Columns, Replicas, Rows
 
@@ -64,6 +65,12 @@ def columns(members: Sequence[tuple[str, ir.Program]]) -> Columns:
         }
         for node, program in members
     }
+
+
+def inputs(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
+    """Return the inputs of all nodes, without those that the runtime fills."""
+    names = {c.name for _, program in members for c in program.collections if c.kind == "input"}
+    return tuple(sorted(name for name in names if name.rpartition(".")[2] not in INPUTS))
 
 
 def replicas(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:

@@ -99,6 +99,8 @@ class RunRecord:
     cluster: str = ""
     replicas: Sequence[Replicas] = ()
     columns: Columns = field(default_factory=dict)
+    inputs: Sequence[str] = ()
+    """The collections that clients insert into.  Other inserts come from timers and the runtime."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,6 +157,8 @@ def to_line(record: Record) -> str:
             ]
         if record.columns:
             out["columns"] = record.columns
+        if record.inputs:
+            out["inputs"] = list(record.inputs)
     elif isinstance(record, TickRecord):
         out = {"kind": "tick", "node": record.node, "tick": record.tick, "time": record.time}
         parts: dict[str, object] = {
@@ -204,6 +208,7 @@ def from_line(line: str | bytes) -> Record:
                     for one in data.get("replicas", ())
                 ),
                 data.get("columns", {}),
+                tuple(data.get("inputs", ())),
             )
         if kind == "tick":
             return TickRecord(

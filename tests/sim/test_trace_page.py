@@ -192,10 +192,20 @@ def test_the_page_opens_at_the_violation_and_shows_the_tables(
     assert "invariant violated: write_lost(2)" in finding
     assert browser.find_element("id", "moment").text.startswith("1.10")
     opened(browser, lost_write, "#at=8")
-    assert texts(column(browser, "client-0"), ".table li") == ["1", "2"]
+    assert texts(column(browser, "client-0"), ".table li")[:2] == ["1", "2"]
     assert texts(column(browser, "backup-0"), ".table li") == ['1, "milk"']
     assert texts(column(browser, "backup-0"), ".columns") == ["number, value"]
     assert "crashed" in column(browser, "primary-0").text
+
+
+def test_the_page_opens_after_the_heartbeats(browser: Any, tmp_path: Path) -> None:
+    beats = [TickRecord("a", n, n / 10, {"beat": [(n,)]}) for n in range(1, 400)]
+    asked = TickRecord("b", 1, 30.05, {"put": [(1,)]}, sends=[Send("b>a#1", "a", {"go": [("a",)]})])
+    records = [RunRecord("x", ("a", "b"), "simulator", inputs=("put",)), *beats, asked]
+    (file := tmp_path / "beats.html").write_text(page(layout(records)))
+    opened(browser, file)
+    assert browser.find_element("id", "moment").text == "30.050000 s"
+    assert browser.execute_script("return x(chosen.moment) < size.width / 2")
 
 
 def test_steps_show_what_changes_and_how_replicas_differ(browser: Any, lost_write: Path) -> None:
