@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Sequence
 from dataclasses import replace
+from importlib.resources import files
 from pathlib import Path
 from textwrap import indent
 from typing import Any
@@ -41,6 +42,8 @@ from bloomish.runtime.simulation.random.runs import (
     run_seed,
 )
 from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.story.play import with_story
+from bloomish.runtime.simulation.story.story import read_story
 from bloomish.runtime.simulation.world.agreement import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -92,6 +95,12 @@ DERIVATION_LINES = 40
     "--schedule", metavar="FAULTS", help="Inject exactly these faults, as a failed run prints them."
 )
 @click.option(
+    "--story",
+    metavar="FILE",
+    help="Let seed 0 play the rows and faults of this story: a case that random runs seldom reach. "
+    "FILE may also name a story of the book, such as `raft/story.txt`.",
+)
+@click.option(
     "--trace", type=click.Path(path_type=Path), help="Write a trace of the last run to this file."
 )
 @EVALUATOR
@@ -108,6 +117,7 @@ def sim(
     nodes: tuple[str, ...],
     converged: tuple[str, ...],
     schedule: str | None,
+    story: str | None,
     trace: Path | None,
     evaluator: str,
     form: str,
@@ -138,6 +148,8 @@ def sim(
             "  help: leave it out for invented calls, or make your own in a test with `@simulate`"
         )
     settings = SimulationSettings(cluster, parse_rates(faults), ticks, rows, inserts, evaluator)
+    if story is not None:
+        settings = with_story(settings, read_story(_story_file(story), cluster))
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)
     started = time.perf_counter()
     outcomes: list[SimulationResult] = []
@@ -161,6 +173,15 @@ def sim(
     if trace is not None:
         _write_trace(trace, settings, last.seed, shrunk)
     return status
+
+
+def _story_file(name: str) -> Path:
+    """Return a file of the user, or else the one of that name in the book."""
+    path = Path(name)
+    if path.exists() or len(path.parts) != 2:
+        return path
+    book = Path(str(files("bloomish.programs"))) / "book"
+    return next((one / path for one in book.glob("chapter?") if (one / path).is_file()), path)
 
 
 def _shrunk(

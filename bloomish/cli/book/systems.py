@@ -13,7 +13,7 @@ from types import ModuleType
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
-from bloomish.runtime.simulation.story.story import Story, parse_story
+from bloomish.runtime.simulation.story.story import Story, read_story
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.spec import TargetSpec
 
@@ -86,14 +86,7 @@ class System:
 
     def stories(self, cluster: SimulatedCluster) -> Sequence[Story]:
         """Read the stories, beginning with `story.txt`."""
-        stories = [parse_story(read_text(path), str(path), cluster) for path in self.story_files]
-        for path, story in zip(self.story_files, stories, strict=True):
-            if story.is_empty:
-                raise BloomishError(
-                    f"{path}: nothing happens in this story\n"
-                    '  help: write a line such as `0.1 client-0 put(1, "milk")`'
-                )
-        return stories
+        return [read_story(path, cluster) for path in self.story_files]
 
 
 def cluster_of(target: str) -> SimulatedCluster:

@@ -37,6 +37,8 @@ class FaultRates:
     pause: int = 0
     skew: int = 0
     jump: int = 0
+    clock_error: float = 0.0
+    """Not a chance: the clock of every node is ahead or behind by up to so many seconds."""
 
     @property
     def has_message_faults(self) -> bool:
@@ -72,7 +74,7 @@ def parse_rates(text: str) -> FaultRates:
         try:
             amount = int(value) if name in _COUNTS else float(value)
         except ValueError:
-            kind = "a whole number" if name in _COUNTS else "a chance between 0 and 1"
+            kind = "a whole number" if name in _COUNTS else "a number between 0 and 1"
             raise BloomishError(f"{word!r}: {name} takes {kind}") from None
         if amount < 0 or (name not in _COUNTS and amount > 1):
             raise BloomishError(f"{word!r}: out of range")
@@ -113,6 +115,8 @@ def draw_faults(
             start = chance.randrange(horizon)
             end = _end(chance, start, horizon)
             faults.append(LinkFault("oneway", (sender,), (receiver,), start, end))
+    if error := round(rates.clock_error * SECOND):
+        faults += [NodeFault("skew", node, amount=chance.randint(-error, error)) for node in nodes]
     return faults
 
 

@@ -45,6 +45,14 @@ class SimulationSettings:
     evaluator: str = "auto"
     faults: Sequence[ScheduledFault] = ()
     """Faults that happen in every run, besides the random ones."""
+    faulty_time: int = FAULTY_TIME
+    """When all faults end."""
+    first: SimulationSettings | None = None
+    """The settings of seed 0, if it plays a story."""
+
+    def of(self, seed: int) -> SimulationSettings:
+        """Return the settings of one run."""
+        return self.first if self.first is not None and seed == 0 else self
 
 
 @dataclass(frozen=True)
@@ -75,8 +83,8 @@ class SimulationResult:
 
 def inserts_of_seed(settings: SimulationSettings, seed: int) -> Sequence[Insert]:
     """Return what clients insert in the run of this seed."""
-    if settings.inserts is not None:
-        return settings.inserts
+    if (inserts := settings.of(seed).inserts) is not None:
+        return inserts
     return random_inserts(settings.cluster, seed, settings.rows, FAULTY_TIME // 2)
 
 
@@ -126,7 +134,7 @@ def _played(
     recorder: TraceRecorder | None = None,
 ) -> tuple[World, bool, Sequence[Verdict]]:
     """Return the world at the end of a run, whether it came to rest, and verdicts on services."""
-    cluster = settings.cluster
+    settings, cluster = settings.of(seed), settings.cluster
     if schedule is None:
         drawn = draw_faults(settings.rates, cluster.nodes, FAULTY_TIME, seed)
         planned: Sequence[ScheduledFault] = [*drawn, *settings.faults]
@@ -140,6 +148,6 @@ def _played(
         world.invent(settings.rows, FAULTY_TIME / SECOND * 0.8)
         world.run(FAULTY_TIME)
         return world, True, world.verdicts()
-    world.run(FAULTY_TIME, settings.ticks)
+    world.run(settings.faulty_time, settings.ticks)
     world.heal()
     return world, run_until_quiet(world, settings.ticks), ()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.checks.ephemeral import output_views
@@ -16,11 +16,12 @@ from bloomish.runtime.simulation.random.properties import (
     run_until_quiet,
     unmet_at_end,
 )
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME, TICKS
+from bloomish.runtime.simulation.random.runs import FAULTY_TIME, TICKS, SimulationSettings
 from bloomish.runtime.simulation.story.story import Step, Story
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, MessageFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
+from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.trace import Record
 
@@ -65,15 +66,33 @@ def play(story: Story, cluster: SimulatedCluster, evaluator: str = "auto") -> Pl
     return Played(seed, failures, recorder.records, world)
 
 
+def with_story(settings: SimulationSettings, story: Story) -> SimulationSettings:
+    """Let seed 0 have the rows and faults of a story.  What the story expects does not count."""
+    steps = [step for step in story.steps if not step.verb]
+    inserts = [Insert(s.time, node, s.collection, (s.row,)) for s in steps for node in s.nodes]
+    end = max([FAULTY_TIME, *(step.time for step in steps), *_ends_of_faults(story)])
+    first = replace(
+        settings,
+        rates=story.rates,
+        inserts=inserts,
+        faults=story.faults,
+        faulty_time=end + 1,
+        ticks=settings.ticks * (len(steps) + 1),
+    )
+    return replace(settings, first=first)
+
+
+def _ends_of_faults(story: Story) -> list[int]:
+    return [max(one.start, one.end) for one in story.faults if not isinstance(one, MessageFault)]
+
+
 def _play(story: Story, world: World) -> Iterator[Failure]:
     for step in story.steps:
         if not step.at_end:
             world.run(step.time, TICKS)
             yield from _take(step, world)
-    timed = [fault for fault in story.faults if not isinstance(fault, MessageFault)]
-    ends = [max(fault.start, fault.end) for fault in timed]
     random_end = 0 if story.rates == FaultRates() else FAULTY_TIME
-    world.run(max([world.now, random_end, *ends]), TICKS)
+    world.run(max([world.now, random_end, *_ends_of_faults(story)]), TICKS)
     world.heal()
     if any(world.cluster.collections("periodic")):
         world.run(world.now + SETTLED, TICKS)

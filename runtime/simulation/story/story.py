@@ -18,10 +18,13 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import Any, Literal, cast
 
+from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Misfit, Values
+from bloomish.readers.text import read_text
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import (
@@ -96,17 +99,23 @@ class Story:
     seeds: int = 1
 
     @property
-    def is_empty(self) -> bool:
-        """Does the story have no step and no fault?"""
-        return not self.steps and not self.faults and self.rates == FaultRates()
-
-    @property
     def told(self) -> frozenset[str]:
         """The collections about which the story itself says what they must hold.
 
         A story may want an invariant to be violated, or something never to come.
         """
         return frozenset(step.collection for step in self.steps if step.verb)
+
+
+def read_story(path: Path, cluster: SimulatedCluster) -> Story:
+    """Read the story in a file.  Raise BloomishError if it is wrong or empty."""
+    story = parse_story(read_text(path), str(path), cluster)
+    if not story.steps and not story.faults and story.rates == FaultRates():
+        raise BloomishError(
+            f"{path}: nothing happens in this story\n"
+            '  help: write a line such as `0.1 client-0 put(1, "milk")`'
+        )
+    return story
 
 
 def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
@@ -166,12 +175,14 @@ def _step(line: int, time: str, text: str, cluster: SimulatedCluster) -> Step:
     if "-" in time:
         raise BloomishError(f"{time} is a span of time\n  help: only faults last; write one time")
     at = END if time == "end" else round(float(time) * SECOND)
-    name, values = _parse_row(row)
+    name, values = parse_row(row)
+    if not verb and _lacks_request(cluster.member(nodes[0]), name, values):
+        values = [f"line {line}", *values]
     conformed = _conform(cluster.member(nodes[0]), name, values, not verb)
     return Step(line, at, nodes, cast(Verb, verb), row, name, conformed)
 
 
-def _parse_row(text: str) -> tuple[str, Sequence[Any]]:
+def parse_row(text: str) -> tuple[str, Sequence[Any]]:
     """Return the collection and the values of `put(1, "milk")`."""
     try:
         call = ast.parse(text, mode="eval").body
@@ -186,6 +197,13 @@ def _parse_row(text: str) -> tuple[str, Sequence[Any]]:
             '`put(1, "milk")`'
         ) from None
     return ast.unparse(call.func), values
+
+
+def _lacks_request(member: ClusterMember, name: str, values: Sequence[Any]) -> bool:
+    """Return whether a row leaves out the name of its request, as a client of `ask` does."""
+    columns = next((one.columns for one in member.program.collections if one.name == name), ())
+    first = columns[0] if len(columns) == len(values) + 1 else None
+    return first is not None and (first.name, first.type) == ("request", ir.Plain("str"))
 
 
 def _conform(member: ClusterMember, name: str, values: Sequence[Any], inserts: bool) -> Row:
