@@ -181,6 +181,20 @@ def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str)
     assert not errors(browser)
 
 
+@pytest.mark.slow
+def test_visitors_change_a_service_and_its_calls(browser: Any, site: str) -> None:
+    browser.get(f"{site}/index.html")
+    until(browser, "#service .waited", "refused: taken")
+    browser.get(f"{site}/playground.html#cinema")
+    until(browser, "#service li", "review is free")
+    write(browser, "calls", '0.5 replica-0 review("good")\n0.6 replica-1 buy("B7", "di")')
+    until(browser, "#service tbody:not(.outdated)", "B7", seconds=240)
+    until(browser, "#service li", "review is free")
+    write(browser, "service", text_of(browser, "service").replace("sold(seat, _)", "gone(seat, _)"))
+    until(browser, "#service .odd", "gone")
+    assert not errors(browser)
+
+
 def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     browser: Any, site: str
 ) -> None:

@@ -84,7 +84,8 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     for folder in ("docs", "programs/book"):
         for page in sorted((ROOT / folder).rglob("*.md")):
             files.append(File.generated(config, _path(page), abs_src_path=str(page)))
-    for folder in ("programs", "programs/maelstrom", "programs/dedalus", "programs/data"):
+    listed = ("maelstrom", "dedalus", "data", "log", "state", "services")
+    for folder in ("programs", *(f"programs/{name}" for name in listed)):
         content = "\n\n".join(_listing(ROOT / folder))
         files.append(File.generated(config, f"{folder}/README.md", content=content))
 
@@ -92,7 +93,7 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 def _listing(folder: Path) -> Iterator[str]:
     yield f"# `{_path(folder)}`"
     for path in sorted(folder.iterdir()):
-        if path.is_file() and path.name != "__init__.py":
+        if path.is_file() and path.name != "__init__.py" and path.suffix != ".gz":
             yield f"## {path.name} {{ #{path.name} }}\n\n{_code(path)}"
 
 
@@ -104,9 +105,12 @@ def _code(path: Path, indent: str = "") -> str:
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     """Let links to folders and programs lead to pages, and show the files of a system."""
     if page.file.src_uri == "index.md":
+        markdown = markdown.replace("<!-- service -->", _stage("service", scenes.service()))
         return markdown.replace("<!-- hello -->", _stage("hello", scenes.hello()))
     if page.file.src_uri == "playground.md":
-        return f"{markdown}\n{_stage('play', scenes.contents())}"
+        return (
+            f"{markdown}\n{_stage('play', scenes.contents())}{_stage('service', scenes.service())}"
+        )
     here = ROOT / page.file.src_uri
     if here == BOOK / "README.md":
         markdown += "\n".join(_contents())

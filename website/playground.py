@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 import zipfile
 from collections.abc import Iterable, Iterator
@@ -19,6 +20,7 @@ from mkdocs.exceptions import PluginError
 
 from bloomish.analysis.checking import analyse
 from bloomish.cli.book.systems import systems
+from website.scenes import SERVICE
 
 PYODIDE = "314.0.8"
 SORTABLE = "1.15.7"
@@ -73,6 +75,10 @@ def _answers(cache: Path) -> str:
             # Searches that fail take longest, and their answers make no verdict green.
             if system.has("system") and GREEN.search(system.page.read_text(encoding="utf-8")):
                 analyse(system.target())
+    # A process of its own asks the solver again: this one remembers the plan of the service.
+    command = [sys.executable, "-m", "bloomish", "check", str(SERVICE / "cinema.py")]
+    environment = {**os.environ, "XDG_CACHE_HOME": str(cache / "answers")}
+    subprocess.run(command, env=environment, check=True, stdout=subprocess.DEVNULL)
     return "".join(file.read_text() for file in (cache / "answers").glob("*/answers-*.txt"))
 
 

@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from functools import cache
 from importlib.resources import files
 from pathlib import Path
 from types import ModuleType
@@ -20,6 +21,7 @@ import bloomish
 from bloomish import BloomishError
 from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
 from bloomish.programs.book.lib.changed import changed_text
+from bloomish.runtime.simulation.story.calls import played_service
 from bloomish.runtime.simulation.story.scene import Scene, picture, play_text, scene
 from website.titles import title
 
@@ -28,6 +30,7 @@ PROGRAMS = Path(str(files(PACKAGE.rstrip("."))))
 IMPORT = re.compile(rf"^from ({re.escape(PACKAGE)}\S+) import", re.MULTILINE)
 MANY_NODES, MANY_MESSAGES = 5, 40
 """From so many nodes or messages on, a run opens as a diagram: the lists would be too long."""
+SERVICE = Path(__file__).with_name("service")
 HELLO = "hello_world"
 WAYS = {
     "text": ("a text", "Each room appends a word when it arrives."),
@@ -64,9 +67,20 @@ def hello() -> dict[str, object]:
     return {"target": system.target(), "ways": ways, "scene": first}
 
 
+@cache
+def service() -> dict[str, object]:
+    """Return a small service, some calls of it, what they get, and the class of each operation."""
+    program, calls = (
+        (SERVICE / name).read_text(encoding="utf-8") for name in ("cinema.py", "calls.txt")
+    )
+    run = played_service(str(SERVICE / "cinema.py"), calls)
+    return {"program": program.partition("# fmt: off\n")[2], "calls": calls, "run": run}
+
+
 def contents() -> list[dict[str, str]]:
     """Return the systems that can be played, as the visitor chooses from them."""
-    return [
+    title_of_service = "Cinema: a service for one machine that runs on three"
+    return [{"name": "cinema", "chapter": "A service", "title": title_of_service}] + [
         {
             "name": system.name,
             "chapter": f"{system.chapter}. {CHAPTERS[system.chapter]}",

@@ -264,6 +264,13 @@ function drawReplay() {
 
 async function begin() {
   const wanted = location.hash.slice(1);
+  const isService = wanted === "cinema"; // service.mjs draws it
+  document.getElementById("service").hidden = !isService;
+  for (const part of place.children) part.hidden = isService && part !== choice;
+  if (isService) {
+    choice.value = wanted;
+    return;
+  }
   name = systems.some((one) => one.name === wanted) ? wanted : FIRST;
   const data = await (await load(`${name}.json`)).json();
   if (wanted !== location.hash.slice(1)) return; // the visitor has chosen another one since

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from bloomish.analysis.result import Report
 
 PROGRAMS = Path(bloomish.programs.__path__[0])
+SERVICE = "cinema.py"
 Texts = tuple[tuple[str, str], ...]
 """The files of a program: their paths below PROGRAMS, and what they hold."""
 
@@ -37,9 +38,8 @@ Texts = tuple[tuple[str, str], ...]
 def answer(question: str) -> str:
     """Answer a question of the page; both are JSON."""
     asked = json.loads(question)
-    about: Callable[..., dict[str, Any]] = {"play": play, "draw": draw, "judge": judge}[
-        asked["kind"]
-    ]
+    kinds = {"play": play, "draw": draw, "judge": judge, "serve": serve}
+    about: Callable[..., dict[str, Any]] = kinds[asked["kind"]]
     try:
         found = about(asked)
     except ProgramError as wrong:
@@ -57,6 +57,15 @@ def play(asked: Mapping[str, Any]) -> dict[str, Any]:
 def draw(asked: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the run as `bloomish trace` does."""
     return {"picture": picture(_played(asked["target"], _texts(asked["texts"]), asked["story"]))}
+
+
+def serve(asked: Mapping[str, Any]) -> dict[str, Any]:
+    """Play calls of a service."""
+    from bloomish.runtime.simulation.story.calls import played_service  # it takes seconds to load
+
+    (PROGRAMS / SERVICE).write_text(asked["program"], encoding="utf-8")
+    linecache.clearcache()
+    return {"run": played_service(SERVICE, asked["calls"])}
 
 
 def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
@@ -153,8 +162,8 @@ def _place(span: Span) -> dict[str, Any]:
 
 def _short(text: str, asked: Mapping[str, Any]) -> str:
     """Return a text without the folder of the system before the names of its files."""
-    folder = asked["target"].removeprefix("bloomish.programs.").rpartition(".")[0]
-    return text.replace(f"{folder.replace('.', '/')}/", "")
+    folder = asked.get("target", "").removeprefix("bloomish.programs.").rpartition(".")[0]
+    return text.replace(f"{folder.replace('.', '/')}/", "") if folder else text
 
 
 sys.dont_write_bytecode = True  # files change faster than the clock that tells old bytecode

@@ -32,7 +32,7 @@ onmessage = async ({ data }) => {
   newest[kind] = number;
   try {
     const python = await started;
-    if (kind === "judge") await judging;
+    if (kind === "judge" || kind === "serve") await judging;
     await new Promise((resolve) => setTimeout(resolve)); // until newer questions have arrived
     if (newest[kind] !== number) return;
     const answer = python.globals.get("answer");
