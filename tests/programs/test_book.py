@@ -23,9 +23,9 @@ from tests.pages import blocks, matches
 
 SYSTEMS = systems()
 STORIES = sorted(Path(__file__).with_name("stories").glob("*/*.txt"))
-LINES = 68
+LINES = 80
 """The most lines of code of a system, without imports."""
-LONGER = {"raft": 130, "zab": 98, "three_phase_commit": 78}
+LONGER = {"raft": 135, "zab": 103}
 SYNCHRONOUS = {"three_phase_commit"}
 """The systems that take a node which pauses for dead."""
 OF_THE_STORE = {"catching_up", "membership_change"}

@@ -7,8 +7,9 @@ from zlib import crc32
 
 from bloomish import (
     Address, Cluster, Program, _, channel, function, ghost, here, index, input, invariant, output,
-    roster, scratch, size, table, variables,
+    roster, scratch, size, table, use, variables,
 )
+from bloomish.programs.book.lib.diary import Diary
 
 asker, key, part, place, value = variables("asker key part place value")
 
@@ -31,14 +32,17 @@ class Part(Messages):
     held(key, value) <= Messages.store(_, key, value)
     Messages.answer(asker, key, value) <~ Messages.ask(_, asker, key) & held(key, value)
 
-    # The claim: a node holds only its own keys.
+    # The claim: a node holds only its own keys, and is asked only for these.
     parts = roster("part")
     places = scratch(place=int, part=Address)
+    met = scratch(key=str)
     misplaced = invariant(key=str)
-    ghost(places, misplaced)
+    ghost(places, met, misplaced)
 
     places(index(part), part) <= parts(part)
-    misplaced(key) <= held(key, _) & places(place, here) & (place != owner(key, size(parts)))
+    met(key) <= held(key, _)
+    met(key) <= Messages.ask(_, _, key)
+    misplaced(key) <= met(key) & places(place, here) & (place != owner(key, size(parts)))
 
 
 class Client(Messages):
@@ -54,6 +58,16 @@ class Client(Messages):
     Messages.store(part, key, value) <~ put(key, value) & places(owner(key, size(parts)), part)
     Messages.ask(part, here, key) <~ get(key) & places(owner(key, size(parts)), part)
     got(key, value) <= Messages.answer(_, key, value)
+
+    # A client gets only what somebody has put.
+    diary = use(Diary, reader="client")
+    pre = table(key=str, value=str)
+    post = scratch(key=str, value=str)
+    ghost(pre, post)
+
+    diary.note(key, value, 0) <= put(key, value)
+    pre <= got
+    post(key, value) <= diary.entries(_, _, key, value, _)
 
 
 cluster = Cluster(part=Part * 4, client=Client * 2)

@@ -4,11 +4,11 @@ Source: Vogels, "Eventually Consistent" (CACM 2009).
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, input, invariant, max_, notin, output,
+    Address, Cluster, Program, _, channel, converged, ghost, input, invariant, max_, notin, output,
     roster, table, variables,
 )
 
-amount, node = variables("amount node")
+amount, best, node = variables("amount best node")
 
 
 class Replica(Program):
@@ -25,6 +25,14 @@ class Replica(Program):
     tell(node, amount) <~ bids(amount) & replicas(node)
     highest(max_(amount)) <= bids(amount)
     nobody_bid(amount) <= highest(amount) & notin(bids(amount))
+
+    # No bid of this replica's users is above the highest.
+    own = table(amount=int)
+    overlooked = invariant(amount=int)
+    ghost(own, overlooked)
+
+    own <= bid
+    overlooked(amount) <= own(amount) & highest(best) & (amount > best)
 
 
 cluster = Cluster(replica=Replica * 3)

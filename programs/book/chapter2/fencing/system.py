@@ -65,12 +65,15 @@ class File(Messages):
     )
 
     # The claim: the file never holds the text of an earlier holder than one who has written.
-    latest = table(token=Max(int))
+    latest = table(token=Max(int), durable=True)
+    written = table(token=int, text=str, durable=True)
     stale_text = invariant(token=int, latest=int)
-    ghost(latest, stale_text)
+    ghost(latest, written, stale_text)
 
     latest(token) <+ Messages.write(_, token, _)
     stale_text(token, last) <= content(1, token, _) & latest(last) & (token < last)
+    written(token, text) <= Messages.write(_, token, text)
+    stale_text(token, last) <= content(1, token, text) & latest(last) & notin(written(token, text))
 
 
 class Client(Messages):
@@ -83,6 +86,18 @@ class Client(Messages):
     Messages.acquire(server, here) <~ open(_) & locks(server)
     my_token(token) <= Messages.granted(_, token)
     Messages.write(server, token, text) <~ save(text) & my_token(token) & files(server)
+
+    # The claim needs tokens that tell the holders apart: no two clients ever get the same one.
+    clients = roster("client")
+    got = table(client=Address, token=int, durable=True)
+    compare = channel(to=Address, client=Address, token=int)
+    same_token = invariant(token=int)
+    ghost(got, compare, same_token)
+
+    got(here, token) <= Messages.granted(_, token)
+    got(client, token) <= compare(_, client, token)
+    compare(client, here, token) <~ got(here, token) & clients(client)
+    same_token(token) <= got(here, token) & got(client, token) & (client != here)
 
 
 cluster = Cluster(lock=Lock, file=File, client=Client * 2)

@@ -6,10 +6,11 @@ Source: Cachin, Guerraoui, Rodrigues, "Introduction to Reliable and Secure Distr
 
 from bloomish import (
     Address, Cluster, Key, Max, Program, _, channel, ghost, here, index, input, invariant, notin,
-    protocol, roster, scratch, table, variables,
+    protocol, roster, scratch, table, use, variables,
 )
+from bloomish.programs.book.lib.diary import Diary
 
-n, node, rank, text = variables("n node rank text")
+n, node, rank, text, time = variables("n node rank text time")
 
 
 class Messages(Program):
@@ -17,6 +18,7 @@ class Messages(Program):
 
     packet = channel(to=Address, sender=Address, number=int, text=str)
     received = channel(to=Address, number=int)
+    diary = use(Diary, reader="printer")
 
 
 class Sender(Messages):
@@ -34,6 +36,8 @@ class Sender(Messages):
     Messages.packet(node, here, n, text) <~ unconfirmed(n, text) & printers(node)
     unconfirmed(n, text) <- unconfirmed(n, text) & Messages.received(_, n)
 
+    Messages.diary.note("", text, 0) <+ write(text)     # for the claim
+
 
 class Printer(Messages):
     arrived = table(sender=Key(Address), number=Key(int), text=str, durable=True)
@@ -45,15 +49,15 @@ class Printer(Messages):
     printed(node, 1, text) <= arrived(node, 1, text)
     printed(node, n, text) <= arrived(node, n, text) & printed(node, n - 1, _)
 
-    # The claim: no line is printed before an earlier one, and each is printed in the end.
+    # The claim: no line is printed before an earlier one, and all end in the order of writing.
     overtook = invariant(sender=Address, number=int)
-    pre = scratch(sender=Address, number=int)
-    post = scratch(sender=Address, number=int)
+    pre = scratch(sender=Address, place=int, text=str)
+    post = scratch(sender=Address, place=int, text=str)
     ghost(overtook, pre, post)
 
     overtook(node, n) <= printed(node, n, _) & (n > 1) & notin(printed(node, n - 1, _))
-    pre(node, n) <= arrived(node, n, _)
-    post(node, n) <= printed(node, n, _)
+    pre(node, index((time, text), per=node), text) <= Messages.diary.entries(node, time, _, text, _)
+    post(node, n - 1, text) <= printed(node, n, text)
 
 
 cluster = Cluster(sender=Sender * 2, printer=Printer)

@@ -7,7 +7,8 @@ Source: Herlihy, Wing, "Linearizability: A Correctness Condition for Concurrent 
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Cluster, _, ghost, here, input, invariant, max_, output, scratch, use, variables,
+    Address, Cluster, _, ghost, here, input, invariant, max_, output, scratch, table, use,
+    variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 from bloomish.programs.book.lib.fresh import Fresh
@@ -53,7 +54,18 @@ class Replica(Zab):
     fresh.finished(n) <= writes(n, here, _, _)
     fresh.began <= read
     fresh.returned <= latest
+    fresh.returned(number, max_(last)) <= got(number, value) & writes(last, _, _, value)
     stale_read(number) <= fresh.stale(number, _, _)
+
+    # Each operation is answered in the end.
+    pre = table(what=str, number=int)
+    post = scratch(what=str, number=int)
+    ghost(pre, post)
+
+    pre("write", number) <= write(number, _)
+    pre("read", number) <= read(number)
+    post("write", number) <= done(number)
+    post("read", number) <= got(number, _)
 
 
 cluster = Cluster(node=Replica * 3)

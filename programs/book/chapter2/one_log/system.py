@@ -7,8 +7,8 @@ Source: Schneider, "Implementing Fault-Tolerant Services Using the State Machine
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Cluster, _, argmin, converged, count, ghost, here, input, max_, min_, notin, now,
-    output, scratch, size, variables,
+    Address, Cluster, _, argmin, converged, count, ghost, here, input, invariant, max_, min_, notin,
+    now, output, scratch, size, table, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 
@@ -62,6 +62,24 @@ class Member(Zab):
 
     outcomes(name, True) <= commits(name)
     outcomes(name, False) <= aborts(name)
+
+    # Each wish has its effect, and nothing is concluded against the wishes of this node.
+    asked = table(what=str, name=str, durable=True)
+    unwanted = invariant(name=str)
+    pre = scratch(what=str, name=str)
+    post = scratch(what=str, name=str)
+    ghost(asked, unwanted, pre, post)
+
+    asked <= ask
+    unwanted(name) <= leads(name, here) & notin(asked("lead", name))
+    unwanted(name) <= holds(name, here) & notin(asked("lock", name))
+    unwanted(name) <= commits(name) & notin(asked("yes", name))
+    pre("lead", name) <= asked("lead", name)
+    pre("no", name) <= asked("no", name)
+    pre("lock", name) <= asked("lock", name) & notin(asked("unlock", name))
+    post("lead", name) <= leads(name, _)
+    post("no", name) <= outcomes(name, _)
+    post("lock", name) <= holds(name, _)
 
 
 cluster = Cluster(node=Member * 3)

@@ -5,8 +5,9 @@ Source: Saltzer, Reed, Clark, "End-to-End Arguments in System Design" (TOCS 1984
 
 from bloomish import (
     Address, Cluster, Key, Program, _, channel, count, ghost, here, input, invariant, output,
-    roster, scratch, sum_, table, variables,
+    roster, scratch, sum_, table, use, variables,
 )
+from bloomish.programs.book.lib.ledger import Ledger
 
 amount, bank, n, number, payer, total = variables("amount bank n number payer total")
 
@@ -16,6 +17,7 @@ class Messages(Program):
     received = channel(to=Address, number=int)
     statement = channel(to=Address, booked=int)
     ghost(statement)
+    ledger = use(Ledger, node="bank")
 
 
 class Payer(Messages):
@@ -35,6 +37,7 @@ class Payer(Messages):
     booked_twice = invariant(booked=int, made=int)
     ghost(pre, post, made, booked_twice)
 
+    Messages.ledger.change(number, amount) <= pay(number, amount)
     pre(number) <= pay(number, _)
     post(number) <= Messages.received(_, number)
     made(count()) <= pre(_)
@@ -55,6 +58,14 @@ class Bank(Messages):
     # For the claim, the bank tells each payer how many of its payments it has booked.
     booked(payer, count()) <= payments(payer, _, _)
     Messages.statement(payer, n) <~ booked(payer, n)
+
+    # The balance ends as the sum of what the payers have paid.
+    pre = scratch(total=int)
+    post = scratch(total=int)
+    ghost(pre, post)
+
+    pre <= Messages.ledger.total
+    post <= balance
 
 
 cluster = Cluster(payer=Payer * 2, bank=Bank)

@@ -42,5 +42,14 @@ class Node(Program):
     call(node, here) <~ inside(here) & nodes(node)
     both_inside(owner) <= inside(here) & call(_, owner) & (owner != here)
 
+    # Whoever wants to enter gets in, or sees the flag of the other.
+    pre = table(owner=Address)
+    post = scratch(owner=Address)
+    ghost(pre, post)
+
+    pre(here) <= enter(_)
+    post <= inside
+    post(here) <= flags(here) & flags(owner) & (owner != here)
+
 
 cluster = Cluster(node=Node * 2)

@@ -5,7 +5,7 @@ Source: Kulkarni et al., "Logical Physical Clocks" (OPODIS 2014).
 
 from bloomish import (
     Address, Cluster, Key, LWWRegister, Max, Program, _, channel, converged, field, ghost, here,
-    input, invariant, now, output, roster, scratch, table, variables,
+    input, invariant, max_, notin, now, output, roster, scratch, table, variables,
 )
 
 key, node, seen, time, value, version = variables("key node seen time value version")
@@ -38,6 +38,13 @@ class Replica(Program):
     write_lost(key) <= (
         replaced(key, time) & store(key, seen) & (field(seen.stamp(), 0, float) <= time)
     )
+
+    # So its writer reads it in the next tick, unless another version arrives just then.
+    wrote = scratch(key=str, value=str)
+    ghost(wrote)
+
+    wrote(key, max_(value)) <+ put(key, value)
+    write_lost(key) <= wrote(key, value) & notin(current(key, value)) & notin(copy(_, key, _))
 
 
 cluster = Cluster(replica=Replica * 2)

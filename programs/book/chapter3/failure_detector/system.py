@@ -4,7 +4,8 @@ Source: Chandra, Toueg, "Unreliable Failure Detectors for Reliable Distributed S
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, ghost, invariant, output, roster, table, use, variables,
+    Address, Cluster, Program, _, converged, ghost, invariant, notin, output, roster, scratch,
+    table, use, variables,
 )
 from bloomish.programs.failure_detector import LONG, FailureDetector
 
@@ -34,6 +35,13 @@ class Member(Program):
     fooled_again(peer) <= (
         suspected(peer) & detector.silence(peer, beats) & fooled(peer, before) & (beats <= before)
     )
+
+    # In the end, all nodes that live trust the same nodes.
+    trusted = scratch(peer=Address)
+    ghost(trusted)
+    converged(trusted)
+
+    trusted(peer) <= members(peer) & notin(suspected(peer))
 
 
 cluster = Cluster(member=Member * 3)

@@ -39,7 +39,15 @@ class Member(Program):
     ghost(trusted)
     converged(trusted)
 
-    trusted(peer) <= members(peer) & notin(known(peer))
+    trusted(peer) <= members(peer) & notin(suspected(peer))
+
+    # No node that lives stays suspected.
+    pre = scratch(peer=Address)
+    post = scratch(peer=Address)
+    ghost(pre, post)
+
+    pre(here) <= members(here)
+    post <= trusted
 
 
 cluster = Cluster(member=Member * 4)

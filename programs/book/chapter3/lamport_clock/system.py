@@ -4,7 +4,7 @@ Source: Lamport, "Time, Clocks, and the Ordering of Events in a Distributed Syst
 """
 
 from bloomish import (
-    Address, Cluster, Max, Program, _, channel, input, invariant, output, scratch, table,
+    Address, Cluster, Max, Program, _, channel, ghost, input, invariant, output, scratch, table,
     variables,
 )
 
@@ -39,6 +39,13 @@ class Node(Program):
     effect_before_cause(event, sent, stamp) <= (
         letter(_, event, sent) & stamped("hear of " + event, stamp) & (stamp <= sent)
     )
+
+    # The other cause of an event is the step before it, at the same node.
+    last = table(stamp=Max(int), durable=True)
+    ghost(last, effect_before_cause)
+
+    last(stamp) <+ stamped(_, stamp)
+    effect_before_cause(event, sent, stamp) <= stamped(event, stamp) & last(sent) & (stamp <= sent)
 
 
 cluster = Cluster(node=Node * 3)

@@ -8,8 +8,8 @@ from bloomish import (
     output, roster, scratch, size, table, variables,
 )
 
-answered, asker, follower, followers, name, node = variables(
-    "answered asker follower followers name node"
+answered, asker, follower, followers, n, name, node = variables(
+    "answered asker follower followers n name node"
 )
 
 
@@ -51,14 +51,22 @@ class Asker(Messages):
     # The claim: no number is exact before all parts have answered, and in the end one is.
     answers = table(name=str, part=Address)
     guessed = invariant(name=str, missing=Address)
-    pre = scratch(name=str)
+    pre = table(name=str)
     post = scratch(name=str)
     ghost(answers, guessed, pre, post)
 
     answers(name, node) <= Messages.answer(_, node, name, _)
     guessed(name, node) <= exactly(name, _) & parts(node) & notin(answers(name, node))
-    pre <= asked
+    pre <= question
     post(name) <= exactly(name, _)
+
+    # No number is below that of one part.
+    too_few = invariant(name=str)
+    ghost(too_few)
+
+    too_few(name) <= (
+        Messages.answer(_, _, name, followers) & exactly(name, n) & (n < size(followers))
+    )
 
 
 cluster = Cluster(part=Part * 3, asker=Asker)

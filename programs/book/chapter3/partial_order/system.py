@@ -29,11 +29,16 @@ class Replica(Program):
     before(old, version) <= before(old, middle) & parent(version, middle)
     heads(version) <= parent(version, _) & notin(before(version, _))
 
-    # The claim: a version on which nothing builds is shown.
+    # The claim: a version on which nothing builds is shown, and no other.
+    known = table(version=str, parent=str)
     work_lost = invariant(version=str)
-    ghost(work_lost)
+    outdated = invariant(version=str)
+    ghost(known, work_lost, outdated)
 
-    work_lost(version) <= parent(version, _) & notin(parent(_, version)) & notin(heads(version))
+    known <= commit
+    known(version, old) <= sync(_, version, old)
+    work_lost(version) <= known(version, _) & notin(known(_, version)) & notin(heads(version))
+    outdated(version) <= heads(version) & known(_, version)
 
 
 cluster = Cluster(replica=Replica * 2)

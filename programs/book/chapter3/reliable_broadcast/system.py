@@ -5,7 +5,8 @@ figure 2.
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, input, roster, table, variables,
+    Address, Cluster, Program, _, channel, converged, ghost, input, roster, scratch, table,
+    variables,
 )
 
 node, text = variables("node text")
@@ -21,6 +22,14 @@ class Node(Program):
     heard <= say
     heard(text) <= tell(_, text)
     tell(node, text) <~ heard(text) & nodes(node)
+
+    # The claim: all have heard the same, and that includes what each has said.
+    pre = table(text=str)
+    post = scratch(text=str)
+    ghost(pre, post)
+
+    pre <= say
+    post <= heard
 
 
 cluster = Cluster(node=Node * 4)

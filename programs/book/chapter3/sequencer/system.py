@@ -5,9 +5,10 @@ Survey" (Computing Surveys 2004), section 4.1.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, converged, here, index, input, protocol,
-    roster, scratch, table, variables,
+    Address, Cluster, Key, Max, Program, _, channel, converged, ghost, here, index, input, protocol,
+    roster, scratch, table, use, variables,
 )
+from bloomish.programs.book.lib.diary import Diary
 
 client, node, number, place, rank, text = variables("client node number place rank text")
 
@@ -15,6 +16,7 @@ client, node, number, place, rank, text = variables("client node number place ra
 class Messages(Program):
     submit = channel(to=Address, client=Address, text=str)
     ordered = channel(to=Address, number=Key(int), text=str)
+    diary = use(Diary, reader="replica")
 
 
 class Client(Messages):
@@ -22,6 +24,7 @@ class Client(Messages):
     say = input(text=str)
 
     Messages.submit(node, here, text) <~ say(text) & sequencers(node)
+    Messages.diary.note("", text, 0) <= say(text)       # for the claim
 
 
 class Sequencer(Messages):
@@ -51,6 +54,14 @@ class Replica(Messages):
     received(number, text) <= Messages.ordered(_, number, text)
     log(place, text) <= next(1, place) & received(place, text)
     next(1, place + 1) <+- next(1, place) & received(place, _)
+
+    # The claim: both logs are the same, and have all that clients have said.
+    pre = scratch(text=str)
+    post = scratch(text=str)
+    ghost(pre, post)
+
+    pre(text) <= Messages.diary.entries(_, _, _, text, _)
+    post(text) <= log(_, text)
 
 
 cluster = Cluster(client=Client * 2, sequencer=Sequencer, replica=Replica * 2)

@@ -53,6 +53,13 @@ class Node(Messages):
         & not_(time.before(stamp))
     )
 
+    # And each step comes after the one before it, at the same node.
+    last = table(stamp=VectorClock, durable=True)
+    ghost(last)
+
+    last(stamp) <+ stamped(_, stamp)
+    cause_unknown(event) <= stamped(event, stamp) & last(time) & not_(time.before(stamp))
+
 
 class Observer(Messages):
     """Compares the stamps of all events."""

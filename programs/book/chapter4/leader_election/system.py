@@ -5,8 +5,8 @@ Source: Ongaro, Ousterhout, "In Search of an Understandable Consensus Algorithm"
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, SetUnion, _, channel, here, invariant, min_, notin,
-    output, protocol, roster, scratch, size, table, use, variables,
+    Address, Cluster, Key, Max, Program, SetUnion, _, channel, eventually, ghost, here, invariant,
+    min_, notin, output, protocol, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
@@ -54,6 +54,12 @@ class Node(Program):
     term(n) <+ told(_, n, _)
     reigns <= leads
     two_leaders(n, leader, other) <= leads(n, leader) & leads(n, other) & (leader < other)
+
+    # The claim has a second half: each node hears of a leader in the end.
+    elected = eventually(leader=Address)
+    ghost(elected)
+
+    elected(leader) <= reigns(_, leader)
 
 
 cluster = Cluster(node=Node * 3)

@@ -48,6 +48,14 @@ class Server(Messages):
 
     Messages.fresh.finished(n) <= current(1, n, _)
 
+    # The claim: no write waits for ever.
+    pre = table(value=str)
+    post = table(value=str)
+    ghost(pre, post)
+
+    pre <= write
+    post <= written
+
 
 class Cache(Messages):
     """Asks again before its lease runs out.  Counts the lease from the moment of asking."""

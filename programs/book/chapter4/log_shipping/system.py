@@ -4,8 +4,8 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 4, on M
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, _, channel, here, index, input, invariant, notin, output,
-    protocol, roster, scratch, table, variables,
+    Address, Cluster, Key, Max, Program, _, channel, ghost, here, index, input, invariant, notin,
+    output, protocol, roster, scratch, table, variables,
 )
 
 client, n, node, rank, text = variables("client n node rank text")
@@ -32,6 +32,14 @@ class Primary(Messages):
     Messages.written(client, text) <~ Messages.write(_, client, text)
     Messages.ship(node, n, text) <~ log(n, text) & backups(node)
 
+    # The claim: each write that arrives is logged.
+    pre = table(text=str)
+    post = scratch(text=str)
+    ghost(pre, post)
+
+    pre(text) <= Messages.write(_, _, text)
+    post(text) <= log(_, text)
+
 
 class Backup(Messages):
     """Writes down what arrives in the order of the primary, so that it could take over."""
@@ -48,6 +56,17 @@ class Backup(Messages):
     log(n, text) <+ next(1, n) & waiting(n, text)
     next(1, n + 1) <+- next(1, n) & waiting(n, _)
     hole(n) <= log(n, _) & (n > 1) & notin(log(n - 1, _))
+
+    # The backup ends with each entry that has reached it after all earlier ones.
+    shipped = table(n=int, text=str)
+    pre = scratch(n=int, text=str)
+    post = scratch(n=int, text=str)
+    ghost(shipped, pre, post)
+
+    shipped(n, text) <= Messages.ship(_, n, text)
+    pre(1, text) <= shipped(1, text)
+    pre(n, text) <= shipped(n, text) & pre(n - 1, _)
+    post <= log
 
 
 class Client(Messages):

@@ -3,7 +3,7 @@
 Source: Lamport, "Paxos Made Simple" (2001).
 """
 
-from bloomish import Cluster, invariant, variables
+from bloomish import Cluster, _, ghost, invariant, scratch, table, variables
 from bloomish.programs.paxos import Node
 
 instance, one, other = variables("instance one other")
@@ -16,6 +16,14 @@ class Member(Node):
     two_decisions(instance, one, other) <= (
         Node.decided(instance, one) & Node.decided(instance, other) & (one < other)
     )
+
+    # A name for which this node has proposed a value gets one.
+    pre = table(instance=str)
+    post = scratch(instance=str)
+    ghost(pre, post)
+
+    pre(instance) <= Node.propose(instance, _)
+    post(instance) <= Node.chosen(instance, _)
 
 
 cluster = Cluster(node=Member * 3)

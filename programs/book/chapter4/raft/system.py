@@ -4,8 +4,8 @@ Source: Ongaro, Ousterhout, "In Search of an Understandable Consensus Algorithm"
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, SetUnion, _, channel, here, index, input, invariant, max_,
-    min_, notin, output, periodic, protocol, random, roster, scratch, size, table, variables,
+    Address, Cluster, Key, Max, Program, SetUnion, _, channel, ghost, here, index, input, invariant,
+    max_, min_, notin, output, periodic, protocol, random, roster, scratch, size, table, variables,
 )
 
 at, beats, before, candidate, i, j, leader, limit, mine, n = variables(
@@ -131,6 +131,14 @@ class Node(Audit):
     )
     Audit.led(node, n, here, i, text) <~ leading(n) & log(i, _, text) & Audit.auditors(node)
     Audit.decided(node, n, i, text) <~ term(n) & done(i, text) & Audit.auditors(node)
+
+    # Each command is applied in the end.
+    pre = table(text=str)
+    post = scratch(text=str)
+    ghost(pre, post)
+
+    pre(text) <= propose(text) & (text != "")
+    post(text) <= applied(_, text)
 
 
 class Auditor(Audit):

@@ -5,11 +5,11 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 4.
 
 from bloomish import (
     Address, Cluster, Key, Program, SetUnion, _, channel, ghost, here, input, invariant, notin,
-    roster, size, table, variables,
+    roster, scratch, size, table, variables,
 )
 
-backup, backups, client, number, server, value = variables(
-    "backup backups client number server value"
+backup, backups, client, number, other, server, value = variables(
+    "backup backups client number other server value"
 )
 
 
@@ -59,7 +59,17 @@ class Client(Store):
 
     Store.write(server, here, number, value) <~ put(number, value) & primaries(server)
     done(number) <= Store.written(_, number, _)
-    Store.inspect(backup, number, value) <~ Store.written(_, number, value) & members(backup)
+
+    # For the claim, the client looks for what it has put, once it is told that this is done.
+    wanted = table(number=int, value=str, durable=True)
+    reused = scratch(number=int)
+    ghost(wanted, reused)
+
+    wanted <= put
+    reused(number) <= wanted(number, value) & wanted(number, other) & (value < other)
+    Store.inspect(backup, number, value) <~ (
+        done(number) & wanted(number, value) & notin(reused(number)) & members(backup)
+    )
 
 
 cluster = Cluster(primary=Primary, backup=Backup * 2, client=Client)

@@ -93,5 +93,13 @@ class Node(Program):
 
     two_commands(n, command, other) <= executed(n, command) & logged(n, other) & (command != other)
 
+    # Each command is executed in the end.
+    pre = table(command=str)
+    post = scratch(command=str)
+    ghost(pre, post)
+
+    pre <= submit
+    post(command) <= executed(_, command)
+
 
 cluster = Cluster(node=Node * 3)

@@ -6,8 +6,8 @@ Source: Junqueira, Reed, Serafini, "Zab: High-Performance Broadcast for Primary-
 
 from bloomish import (
     Address, Any, Cluster, Key, Max, Program, SetUnion, _, channel, converged, count, each, either,
-    field, function, greatest, here, index, input, max_, not_, notin, protocol, roster, scratch,
-    size, table, use, variables,
+    field, function, ghost, greatest, here, index, input, max_, not_, notin, protocol, roster,
+    scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
@@ -129,6 +129,14 @@ class Node(Zab):
     submit = input(change=Any)
 
     Zab.wishes <= submit
+
+    # The claim: all deliver the same, and that includes what each has submitted.
+    pre = table(change=Any)
+    post = scratch(change=Any)
+    ghost(pre, post)
+
+    pre <= submit
+    post(change) <= Zab.delivered(_, change)
 
 
 cluster = Cluster(node=Node * 3)

@@ -42,5 +42,13 @@ class Person(Program):
     explained(text) <= arrived(text, after) & notin(missing(text, after))
     too_early(text) <= chat(text) & notin(explained(text))
 
+    # Everybody reads what they have said themselves.
+    pre = table(text=str)
+    post = scratch(text=str)
+    ghost(pre, post)
+
+    pre <= say
+    post <= chat
+
 
 cluster = Cluster(person=Person * 3)

@@ -59,5 +59,17 @@ class Agent(Messages):
     refused <+ no
     wrong_no(start, end) <= refused(start, end) & notin(no(start, end)) & notin(changed(_))
 
+    # A way of one or two flights gets a "yes", and no question gets both answers.
+    flies = table(flight=(str, str))
+    way = scratch(start=str, end=str)
+    wrong_answer = invariant(start=str, end=str)
+    ghost(flies, way, wrong_answer)
+
+    flies(flight) <= Messages.timetable(_, _, flights) & each(flight, flights)
+    way(start, end) <= flies((start, end))
+    way(start, end) <= flies((start, stop)) & flies((stop, end))
+    wrong_answer(start, end) <= ask(start, end) & way(start, end) & notin(yes(start, end))
+    wrong_answer(start, end) <= yes(start, end) & no(start, end)
+
 
 cluster = Cluster(airline=Airline * 3, agent=Agent)

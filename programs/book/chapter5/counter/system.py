@@ -42,7 +42,8 @@ class Node(Program):
     post = scratch(likes=int)
     ghost(pre, post)
 
-    ledger.change(now(), up - down) <= clicks(up, down)
+    ledger.change(now(), n) <= like(n) & (n > 0)
+    ledger.change(now(), 0 - n) <= unlike(n) & (n > 0)
     pre <= ledger.total
     post <= total
 

@@ -4,7 +4,7 @@ Source: Demers et al., "Epidemic Algorithms for Replicated Database Maintenance"
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, argmin, channel, converged, here, input, periodic, random,
+    Address, Cluster, Program, _, argmin, channel, converged, ghost, here, input, periodic, random,
     roster, scratch, table, variables,
 )
 
@@ -24,6 +24,14 @@ class Node(Program):
     rumours(rumour) <= tell(_, rumour)
     chosen(argmin(node, by=random())) <= clock(_) & nodes(node) & (node != here)
     tell(peer, rumour) <~ chosen(peer) & rumours(rumour)
+
+    # The claim: all know the same, and that includes what each was told.
+    pre = table(rumour=str)
+    post = scratch(rumour=str)
+    ghost(pre, post)
+
+    pre <= hear
+    post <= rumours
 
 
 cluster = Cluster(node=Node * 8)

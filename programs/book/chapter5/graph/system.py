@@ -5,8 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Bool, Cluster, Program, _, channel, converged, ghost, input, invariant, not_, output,
-    roster, scratch, table, variables,
+    Address, Bool, Cluster, Program, _, channel, converged, ghost, input, invariant, not_, notin,
+    output, roster, scratch, table, variables,
 )
 
 first, gone, name, phone, second = variables("first gone name phone second")
@@ -37,12 +37,25 @@ class Phone(Program):
     present(name) <= people(name, gone) & not_(gone)
     knows(first, second) <= links(first, second) & present(first) & present(second)
 
-    # The claim: no connection leads to a person who was removed.
+    # The claim: no connection leads to a person who was removed, and all others are shown.
+    added = table(name=str)
+    removed = table(name=str)
+    connected = table(first=str, second=str)
     loose_end = invariant(name=str)
-    ghost(loose_end)
+    missing = invariant(first=str, second=str)
+    ghost(added, removed, connected, loose_end, missing)
 
-    loose_end(name) <= knows(name, _) & people(name, True)
-    loose_end(name) <= knows(_, name) & people(name, True)
+    added <= add
+    added(name) <= tell_person(_, name, _)
+    removed(name) <= remove(name) & added(name)
+    removed(name) <= tell_person(_, name, True)
+    connected <= connect
+    loose_end(name) <= knows(name, _) & removed(name)
+    loose_end(name) <= knows(_, name) & removed(name)
+    missing(first, second) <= (
+        connected(first, second) & added(first) & added(second) & notin(knows(first, second))
+        & notin(removed(first)) & notin(removed(second))
+    )
 
 
 cluster = Cluster(phone=Phone * 3)

@@ -5,7 +5,7 @@ Source: Johnson, Thomas, "The Maintenance of Duplicate Databases" (RFC 677, 1975
 
 from bloomish import (
     Address, Cluster, Key, LWWRegister, Max, Program, _, channel, converged, field, ghost, here,
-    input, invariant, now, output, roster, table, variables,
+    input, invariant, max_, notin, now, output, roster, scratch, table, variables,
 )
 
 latest, node, text, time, user = variables("latest node text time user")
@@ -33,6 +33,17 @@ class Replica(Program):
     earlier_wins(user) <= (
         written(user, time) & known(user, latest) & (field(latest.stamp(), 0, float) < time)
     )
+
+    # So a writer reads its own text at once, unless another replica has told of a later one.
+    wrote = scratch(user=str, text=str)
+    told = table(user=Key(str), time=Max(float))
+    replaced = scratch(user=str)
+    ghost(wrote, told, replaced)
+
+    wrote(user, max_(text)) <= write(user, text)
+    told(user, field(latest.stamp(), 0, float)) <= tell(_, user, latest)
+    replaced(user) <= wrote(user, _) & told(user, time) & (time >= now())
+    earlier_wins(user) <= wrote(user, text) & notin(status(user, text)) & notin(replaced(user))
 
 
 cluster = Cluster(replica=Replica * 3)

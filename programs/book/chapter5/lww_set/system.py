@@ -6,10 +6,10 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 
 from bloomish import (
     Address, Cluster, Key, Max, Program, _, channel, converged, field, ghost, input, invariant,
-    output, roster, table, variables,
+    notin, output, roster, scratch, table, variables,
 )
 
-item, latest, phone, time = variables("item latest phone time")
+item, later, latest, phone, time = variables("item later latest phone time")
 
 
 class Phone(Program):
@@ -27,15 +27,21 @@ class Phone(Program):
     tell(phone, item, latest) <~ known(item, latest) & phones(phone)
     items(item) <= known(item, latest) & field(latest, 1, bool)
 
-    # The claim: a removed thing is on the list only if an addition is at least as late.
-    removed = table(item=Key(str), time=Max(int))
+    # The claim: a thing is on the list exactly if no removal is later than all its additions.
+    seen = table(item=str, time=int, added=bool)
+    outdated = scratch(item=str, time=int)
+    wanted = scratch(item=str)
     still_there = invariant(item=str)
-    ghost(removed, still_there)
+    missing = invariant(item=str)
+    ghost(seen, outdated, wanted, still_there, missing)
 
-    removed(item, time) <= remove(item, time)
-    still_there(item) <= (
-        items(item) & removed(item, time) & known(item, latest) & (field(latest, 0, int) < time)
-    )
+    seen(item, time, True) <= add(item, time)
+    seen(item, time, False) <= remove(item, time)
+    seen(item, field(latest, 0, int), field(latest, 1, bool)) <= tell(_, item, latest)
+    outdated(item, time) <= seen(item, time, True) & seen(item, later, False) & (later > time)
+    wanted(item) <= seen(item, time, True) & notin(outdated(item, time))
+    still_there(item) <= items(item) & notin(wanted(item))
+    missing(item) <= wanted(item) & notin(items(item))
 
 
 cluster = Cluster(phone=Phone * 3)

@@ -7,8 +7,8 @@ et al., "Dynamo: Amazon's Highly Available Key-value Store" (SOSP 2007), section
 from hashlib import blake2b
 
 from bloomish import (
-    Address, Any, Cluster, Key, Max, Program, _, channel, collect, const, converged, function, here,
-    input, notin, periodic, roster, scratch, table, variables,
+    Address, Any, Cluster, Key, Max, Program, _, channel, collect, const, converged, function,
+    ghost, here, input, notin, periodic, roster, scratch, table, variables,
 )
 
 digest, key, mine, node, rows, size, start, theirs, version = variables(
@@ -58,6 +58,14 @@ class Replica(Program):
         compare(_, node, size, start, theirs) & notin(digests(size, start, _)) & (theirs != b"")
     )
     send(node, key, version) <~ differs(node, 1, key) & store(key, version)
+
+    # The claim: both end with the same store, and no version in it is older than one that was put.
+    pre = table(key=int, version=int)
+    post = scratch(key=int, version=int)
+    ghost(pre, post)
+
+    pre <= put
+    post(key, version) <= pre(key, version) & store(key, mine) & (mine >= version)
 
 
 cluster = Cluster(replica=Replica * 2)

@@ -30,10 +30,12 @@ class Phone(Program):
     # The claim: a thing stays on the list until somebody removes this very addition.
     added = table(item=str, tag=(Address, float))
     addition_lost = invariant(item=str)
-    ghost(added, addition_lost)
+    still_there = invariant(item=str)
+    ghost(added, addition_lost, still_there)
 
     added(item, (here, now())) <+ add(item)
     addition_lost(item) <= added(item, tag) & notin(known(item, tag, True)) & notin(items(item))
+    still_there(item) <= remove(item) & items(item)     # a removal takes all that the phone knows
 
 
 cluster = Cluster(phone=Phone * 3)

@@ -5,7 +5,7 @@ Source: Gifford, "Weighted Voting for Replicated Data" (SOSP 1979).
 
 from bloomish import (
     Address, Cluster, Key, Max, Program, SetUnion, _, channel, const, ghost, here, input, invariant,
-    notin, roster, size, table, use, variables,
+    notin, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.book.lib.fresh import Fresh
 
@@ -68,6 +68,14 @@ class Watched(Client):
     fresh.began <= Client.get
     fresh.returned(number, version) <= Client.got(number, (version, _))
     stale_read(number) <= fresh.stale(number, _, _)
+
+    # Each write is done in the end.
+    pre = table(version=int)
+    post = scratch(version=int)
+    ghost(pre, post)
+
+    pre(version) <= Client.put(version, _)
+    post <= Client.done
 
 
 cluster = Cluster(replica=Replica * 3, client=Watched * 2)

@@ -2,9 +2,9 @@
 
 from bloomish.programs.book.lib.changed import changed
 
-BREAKS = "uncounted"
+BREAKS = "post"
 DIFFERENCE = """
-- changes(item, (here, now()), 1) <= add(item)
-+ changes(item, ("anybody", 0.0), 1) <= add(item)
+- changes(item, (here, request), 1) <= add(request, item)
++ changes(item, ("anybody", ""), 1) <= add(_, item)
 """
 cluster = changed(__file__, DIFFERENCE)

@@ -5,41 +5,47 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, converged, ghost, here, input, invariant, now,
-    output, roster, scratch, sum_, table, variables,
+    Address, Cluster, Key, Program, _, channel, converged, ghost, here, input, notin, output,
+    roster, scratch, sum_, table, use, variables,
 )
+from bloomish.programs.book.lib.diary import Diary
 
-change, count, item, n, phone, tag = variables("change count item n phone tag")
+change, count, item, phone, request, tag = variables("change count item phone request tag")
 
 
 class Phone(Program):
     phones = roster("phone")
-    add = input(item=str)
-    remove = input(item=str)
-    tell = channel(to=Address, item=str, tag=(Address, float), change=int)
-    changes = table(item=str, tag=(Address, float), change=int)
+    add = input(request=str, item=str)
+    remove = input(request=str, item=str)
+    tell = channel(to=Address, item=str, tag=(Address, str), change=int)
+    changes = table(item=str, tag=(Address, str), change=int, durable=True)
     total = scratch(item=Key(str), count=int)
     items = output(item=str)
     converged(items)
 
-    changes(item, (here, now()), 1) <= add(item)
-    changes(item, (here, now()), -1) <= remove(item)
+    # Equal rows in one tick are one row.  So only its request tells an addition from the next one.
+    changes(item, (here, request), 1) <= add(request, item)
+    changes(item, (here, request), -1) <= remove(request, item)
     changes(item, tag, change) <= tell(_, item, tag, change)
     tell(phone, item, tag, change) <~ changes(item, tag, change) & phones(phone)
     total(item, sum_(change)) <= changes(item, _, change)
     items(item) <= total(item, count) & (count > 0)
 
-    # The claim: each addition counts by itself.
-    added = table(item=str, time=float)
-    made = scratch(item=str, additions=int)
-    counted = scratch(item=str, additions=int)
-    uncounted = invariant(item=str)
-    ghost(added, made, counted, uncounted)
+    # The claim: a thing is on the list if users have added it more often than they removed it.
+    diary = use(Diary, reader="phone")
+    asked = scratch(phone=Address, request=str, item=str, change=int)
+    wanted = scratch(item=str, count=int)
+    pre = scratch(item=str, listed=bool)
+    post = scratch(item=str, listed=bool)
+    ghost(asked, wanted, pre, post)
 
-    added(item, now()) <= add(item)
-    made(item, sum_(1)) <= added(item, _)
-    counted(item, sum_(change)) <= changes(item, _, change) & (change > 0)
-    uncounted(item) <= made(item, n) & counted(item, count) & (count < n)
+    diary.note(request, item, 1) <= add(request, item)
+    diary.note(request, item, -1) <= remove(request, item)
+    asked(phone, request, item, change) <= diary.entries(phone, _, request, item, change)
+    wanted(item, sum_(change)) <= asked(_, _, item, change)
+    pre(item, count > 0) <= wanted(item, count)
+    post(item, True) <= items(item)
+    post(item, False) <= wanted(item, _) & notin(items(item))
 
 
 cluster = Cluster(phone=Phone * 3)

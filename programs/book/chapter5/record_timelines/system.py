@@ -4,8 +4,8 @@ Source: Cooper et al., "PNUTS: Yahoo!'s Hosted Data Serving Platform" (VLDB 2008
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, argmax, channel, const, converged, index, input, invariant, max_,
-    now, output, protocol, roster, scratch, table, variables,
+    Address, Cluster, Program, _, argmax, channel, const, converged, ghost, index, input, invariant,
+    max_, now, output, protocol, roster, scratch, table, variables,
 )
 
 home, last, node, number, other, rank, text, time, user = variables(
@@ -41,6 +41,17 @@ class Replica(Program):
     profile(user, argmax(text, by=number)) <= history(user, number, text) & (number > 0)
     fork(user, number) <= (
         history(user, number, text) & history(user, number, other) & (text < other)
+    )
+
+    # No change is lost, and a profile shows the last one.
+    pre = table(user=str, text=str)
+    post = scratch(user=str, text=str)
+    ghost(pre, post)
+
+    pre(user, text) <= save(user, text) & homes(user, _)
+    post(user, text) <= (
+        history(user, _, text) & latest(user, last) & history(user, last, other)
+        & profile(user, other)
     )
 
 

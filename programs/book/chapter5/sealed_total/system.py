@@ -5,17 +5,19 @@ seals.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, count, ghost, here, input, invariant, notin, output,
-    protocol, roster, scratch, table, variables,
+    Address, Cluster, Key, Program, _, channel, count, ghost, here, input, invariant, min_, notin,
+    output, protocol, roster, scratch, size, table, use, variables,
 )
+from bloomish.programs.book.lib.diary import Diary
 
-number, office, party, station = variables("number office party station")
+end, number, office, party, station, time = variables("end number office party station time")
 
 
 class Messages(Program):
     protocol(by="a station seals its ballots with their number")
     ballot = channel(to=Address, station=Address, number=int, party=str)
     seal = channel(to=Address, station=Address, ballots=int)
+    diary = use(Diary, reader="office")
 
 
 class Station(Messages):
@@ -34,6 +36,10 @@ class Station(Messages):
     counted(0) <= closed(_) & notin(ballots(_, _))
     Messages.ballot(office, here, number, party) <~ ballots(number, party) & offices(office)
     Messages.seal(office, here, number) <~ closed(_) & counted(number) & offices(office)
+
+    # For the claim, note what the voters and the clerk do.
+    Messages.diary.note("vote", party, number) <= vote(number, party)
+    Messages.diary.note("close", "", 0) <= close(_)
 
 
 class Office(Messages):
@@ -60,6 +66,23 @@ class Office(Messages):
 
     announced <+ result
     corrected(party, number) <= announced(party, number) & notin(result(party, number))
+
+    # When all stations have closed, the result counts the votes that came in time.
+    ends = scratch(station=Address, time=float)
+    closed = scratch(stations=int)
+    cast = scratch(station=Address, number=int, party=str)
+    pre = scratch(party=str, ballots=int)
+    post = scratch(party=str, ballots=int)
+    ghost(ends, closed, cast, pre, post)
+
+    ends(station, min_(time)) <= Messages.diary.entries(station, time, "close", _, _)
+    closed(count()) <= ends(_, _)
+    cast(station, number, party) <= (
+        Messages.diary.entries(station, time, "vote", party, number) & ends(station, end)
+        & (time <= end)
+    )
+    pre(party, count()) <= cast(_, _, party) & closed(size(stations))
+    post <= result
 
 
 cluster = Cluster(station=Station * 2, office=Office)

@@ -80,13 +80,15 @@ class Client(Messages):
     answers(number, home, page) <= Messages.answer(_, home, number, page)
     got(number, page) <= answers(number, home, page) & answers(number, other, _) & (home != other)
 
-    # The claim: each write is confirmed, even if a home has died.
-    pre = scratch(version=int)
-    post = scratch(version=int)
+    # The claim: each write is confirmed and each read answered, even if a home has died.
+    pre = table(what=str, number=int)
+    post = scratch(what=str, number=int)
     ghost(pre, post)
 
-    pre(version) <= puts(version, _)
-    post <= done
+    pre("put", version) <= put(version, _)
+    pre("get", number) <= get(number)
+    post("put", version) <= done(version)
+    post("get", number) <= got(number, _)
 
 
 cluster = Cluster(replica=Replica * 4, client=Client * 2)

@@ -6,7 +6,7 @@ System" (SOSP 1995).
 
 from bloomish import (
     Address, Cluster, Key, Program, _, argmin, channel, converged, ghost, input, invariant, notin,
-    now, output, protocol, roster, table, variables,
+    now, output, protocol, roster, scratch, table, variables,
 )
 
 node, other, room, time, who = variables("node other room time who")
@@ -56,6 +56,14 @@ class Replica(Messages):
     converged(certainly)
 
     double_booked(room) <= certainly(room, who) & certainly(room, other) & (who < other)
+
+    # Each room that somebody wants is given to somebody in the end.
+    pre = table(room=str)
+    post = scratch(room=str)
+    ghost(pre, post)
+
+    pre(room) <= book(room, _)
+    post(room) <= certainly(room, _)
 
 
 cluster = Cluster(primary=Primary, replica=Replica * 2)

@@ -6,7 +6,7 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 
 from bloomish import (
     Address, Bool, Cluster, Key, Program, _, channel, converged, ghost, input, invariant, not_,
-    output, roster, table, variables,
+    output, roster, scratch, table, variables,
 )
 
 gone, item, phone = variables("gone item phone")
@@ -34,6 +34,17 @@ class Phone(Program):
 
     removed(item) <+ remove(item) & known(item, _)
     came_back(item) <= removed(item) & items(item)
+
+    # And a thing that was added stays until somebody removes it.
+    pre = table(item=str)
+    post = scratch(item=str)
+    ghost(pre, post)
+
+    pre <= add
+    removed(item) <+ remove(item) & pre(item)
+    removed(item) <= tell(_, item, True)
+    post <= items
+    post <= removed
 
 
 cluster = Cluster(phone=Phone * 3)

@@ -5,8 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, here, input, now, protocol, roster, scratch,
-    table, variables,
+    Address, Cluster, Program, _, channel, converged, ghost, here, input, notin, now, protocol,
+    roster, scratch, table, variables,
 )
 
 note, screen, tag = variables("note screen tag")
@@ -34,6 +34,19 @@ class Screen(Program):
     waiting(note, tag) <- waiting(note, tag) & held(note, tag)
     notes(note) <= held(note, _)
     removals(note) <= waiting(note, _)
+
+    # The claim: a note stays until somebody removes it, and then it goes.
+    taken_down = table(note=str, durable=True)
+    pre = table(note=str, tag=(Address, float), stays=bool)
+    post = scratch(note=str, tag=(Address, float), stays=bool)
+    ghost(taken_down, pre, post)
+
+    taken_down(note) <= tell_removed(_, note, _)
+    pre(note, (here, now()), True) <= add(note)
+    pre(note, tag, False) <= remove(note) & held(note, tag)
+    post(note, tag, True) <= pre(note, tag, True) & notes(note)
+    post(note, tag, True) <= pre(note, tag, True) & taken_down(note)
+    post(note, tag, False) <= pre(note, tag, False) & notin(held(note, tag))
 
 
 cluster = Cluster(screen=Screen * 3)

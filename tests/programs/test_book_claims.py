@@ -1,0 +1,31 @@
+"""The `sim` command on each page of the book fails for that page's broken program."""
+
+import json
+import re
+
+import pytest
+
+from bloomish.cli.book.systems import systems
+from bloomish.cli.main import run
+
+QUICK = {"commit_wait", "fencing", "pn_set", "paxos"}
+
+
+def command_of(system, target):
+    section = system.page.read_text().partition("## The claim")[2]
+    words = re.search(r"(?m)^\$ bloomish (sim .*)$", section)[1].split()
+    return [target if word == system.target() else word for word in words]
+
+
+@pytest.mark.parametrize(
+    "system",
+    [
+        pytest.param(one, marks=pytest.mark.slow if one.name in QUICK else pytest.mark.campaign)
+        for one in systems()
+        if one.has("broken")
+    ],
+    ids=lambda system: system.name,
+)
+def test_the_command_of_a_page_fails_for_its_broken_program(system, capsys):
+    assert run([*command_of(system, system.target("broken")), "--format", "json"]) == 1
+    assert json.loads(capsys.readouterr().out)["violations"]
