@@ -3,9 +3,13 @@
 One bad row must not stop a node: a user's function may raise an exception, or two rows
 may have the same key.  A failed tick changes nothing, so it can be tried again.  The
 arrived rows are sorted by collection and value.  Bisection finds the shortest prefix
-that fails; its last row is rejected, and the tick is tried without it.  After 64
-rejected rows the rest of the batch is rejected too.  To other nodes a rejected row looks
-like a lost message.  The node keeps it, so that clients can list it and replay it.
+that fails; its last row is rejected, and the tick is tried without it.  To other nodes a
+rejected row looks like a lost message.  The node keeps it, so that clients can list it
+and replay it.
+
+That search takes long if many rows fail.  So after 64 rows of one collection, the node
+rejects each of its rows that fails alone.  If that is not enough, it rejects the rest of
+that collection.  The rows of other collections never pay for it.
 
 A tick may also fail without any arrived row.  If it fails because of commands that a log
 delivers, the log skips these.  A module with a log has an input `skip` for this purpose,
@@ -20,6 +24,7 @@ takes can differ between replicas.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -32,7 +37,7 @@ from bloomish.programs.log.interface import SKIP
 from bloomish.runtime.evaluator import Arrival, Evaluator, Row, Tick, TickFailed
 
 LIMIT = 64
-"""Rows that are rejected one by one, before the rest of the batch is rejected at once."""
+"""Rows that are rejected one by one, in each collection, before the search gets coarser."""
 LOCAL_SKIP = f"{SERVING}.{SKIP}"
 """The same for the queries and early calls of a service, which concern only this replica."""
 BLAME = "blame"
@@ -44,6 +49,8 @@ ALL = 1 << 32
 KEEP = 10_000
 """Rejected rows that a node keeps.  It forgets the oldest ones first."""
 
+Probe = Callable[[Sequence[Arrival]], TickFailed | None]
+"""Returns how the tick would fail with only these arrived rows."""
 Suspend = Callable[[TickFailed, bool], list[Arrival]]
 """See `SuspendedViews.suspend`."""
 
@@ -100,7 +107,7 @@ class Recovery:
     tick: Tick
     rejected: list[RejectedRow]
     failures: list[TickFailed]
-    """Why: one failure for each rejected row, and one for the rest of the batch."""
+    """Why: one failure for each rejected row, but only one for a batch that is too large."""
     skipped: TickFailed | None = None
     """Why a log skipped a command, if it did."""
 
@@ -137,20 +144,22 @@ def recover(
             failure = other
     rejected: list[RejectedRow] = []
     failures: list[TickFailed] = []
+    searches: Counter[str] = Counter()
+
+    def probe(rows: Sequence[Arrival]) -> TickFailed | None:
+        return evaluator.probe(now, [*skipping, *rows])
+
     while True:
-        if len(rejected) == LIMIT or is_too_large(failure):
-            failure = _explained(failure)
+        if is_too_large(failure):
             failures.append(failure)
-            reason = str(failure)
-            if len(rejected) == LIMIT:
-                reason = f"the rest of a batch in which {LIMIT} rows failed: {failure}"
-            rejected += rejected_rows.add(arrivals, number, reason)
+            rejected += rejected_rows.add(arrivals, number, str(failure))
             arrivals = []
         else:
-            length, why = _shortest_failing_prefix(evaluator, now, skipping, arrivals, failure)
-            why = _explained(why)
-            failures.append(why)
-            rejected += rejected_rows.add([arrivals.pop(length - 1)], number, str(why))
+            blamed = _rows_to_blame(probe, arrivals, failure, searches)
+            for place, why in blamed.items():
+                failures.append(_explained(why))
+                rejected += rejected_rows.add([arrivals[place]], number, str(failures[-1]))
+            arrivals = [row for place, row in enumerate(arrivals) if place not in blamed]
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
             return Recovery(evaluator.tick(now), rejected, failures, skipped)
@@ -158,6 +167,29 @@ def recover(
             if not arrivals:
                 raise UnrecoverableTick(again) from again
             failure = again
+
+
+def _rows_to_blame(
+    probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed, searches: Counter[str]
+) -> dict[int, TickFailed]:
+    """Return the places of some rows to reject, all of one collection, each with the reason.
+
+    `searches` counts how often each collection was to blame in this tick.
+    """
+    length, why = _shortest_failing_prefix(probe, arrivals, failure)
+    collection = arrivals[length - 1][0]
+    searches[collection] += 1
+    if searches[collection] <= LIMIT:
+        return {length - 1: why}
+    places = [place for place, (name, _) in enumerate(arrivals) if name == collection]
+    if searches[collection] == LIMIT + 1:
+        alone = {place: found for place in places if (found := probe([arrivals[place]]))}
+        if alone:
+            return alone
+    rest = f"one of the rest of {collection} in a batch in which {LIMIT} of its rows failed"
+    return dict.fromkeys(
+        places, TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span)
+    )
 
 
 def is_too_large(failure: TickFailed) -> bool:
@@ -254,11 +286,7 @@ def _to_blame(succeeds: Callable[[list[tuple[int, int]]], bool]) -> list[tuple[i
 
 
 def _shortest_failing_prefix(
-    evaluator: Evaluator,
-    now: float,
-    skipping: Sequence[Arrival],
-    arrivals: Sequence[Arrival],
-    failure: TickFailed,
+    probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed
 ) -> tuple[int, TickFailed]:
     """Return the length of a prefix that fails, and why, although one row less would succeed.
 
@@ -267,7 +295,7 @@ def _shortest_failing_prefix(
     succeeds, fails = 0, len(arrivals)
     while fails - succeeds > 1:
         middle = (succeeds + fails) // 2
-        found = evaluator.probe(now, [*skipping, *arrivals[:middle]])
+        found = probe(arrivals[:middle])
         if found is None:
             succeeds = middle
         else:

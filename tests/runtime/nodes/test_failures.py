@@ -41,10 +41,10 @@ async def test_an_insert_that_the_tick_cannot_take(tmp_path: Path) -> None:
         with pytest.raises(RequestFailed, match="1 is not a row: .* takes a list of tuples"):
             await node.insert("give", (1, 1))
         assert await node.contents("shares") == [(2, 10)]
-        # After 64 failing rows, the whole batch is rejected.
+        # Also after 64 failing rows, a good one is taken.
         with pytest.raises(RowsRejected) as caught:
             await node.insert("give", [(n, 0) for n in range(100, 200)] + [(500, 1)])
-        assert (caught.value.count, len(caught.value.rows)) == (101, 100)
+        assert (caught.value.count, len(caught.value.rows)) == (100, 100)
         with pytest.raises(NodeUnavailable, match="arguments of watch"):
             await node._session.request("watch", 1, 2, 3)
 

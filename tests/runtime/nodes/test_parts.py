@@ -270,10 +270,10 @@ def test_after_many_commands_that_fail_a_log_skips_the_rest() -> None:
     assert skipped[-2:] == [(2 * LIMIT - 2, 2 * LIMIT - 1), (2 * LIMIT - 1, ALL)]
 
 
-def test_above_the_limit_the_whole_batch_goes() -> None:
+def test_above_the_limit_each_row_that_fails_alone_goes() -> None:
     picky = Picky(range(LIMIT + 40), lambda numbers: any(n >= 2 for n in numbers))
     rejected, taken = recovered(picky)
-    assert (len(rejected), taken) == (LIMIT + 40, 0)
+    assert (len(rejected), taken) == (LIMIT + 38, 2)
 
 
 def test_a_tick_that_fails_without_arrivals_is_stuck() -> None:
