@@ -138,6 +138,21 @@ class Assumption:
 
 
 @dataclass(frozen=True, slots=True)
+class ProofStep:
+    """A step of a proof.  It concludes a `fact` about some collections.
+
+    `premises` are the numbers of earlier steps, from 1.  `questions` counts those to the solver.
+    """
+
+    fact: str
+    collections: tuple[str, ...]
+    name: str
+    statement: str
+    premises: tuple[int, ...] = ()
+    questions: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Verdict:
     """What a user may rely on for one output, durable table or unread collection.
 
@@ -164,6 +179,8 @@ class Verdict:
     facts: tuple[str, ...] = ()
     assumes: tuple[Assumption, ...] = ()
     proof: str = ""
+    steps: tuple[ProofStep, ...] = ()
+    """The proof of a green verdict, if an explanation was asked for."""
 
     @property
     def points(self) -> tuple[Point, ...]:

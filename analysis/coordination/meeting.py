@@ -56,11 +56,16 @@ def never_together(system: System, unit: Unit) -> tuple[str, ...]:
 
 
 def _may_need_two(system: System, unit: Unit) -> bool:
-    """Return whether a rule tests rows that a join or a count of passing rows has made."""
+    """Return whether a rule tests rows that a join or a count of passing rows has made.
+
+    A lattice in which passing rows are merged counts them, too.
+    """
     queue = [unit]
     for rule in queue:
         passing = [use.node for use in rule.positives if _prompts(system, use.node, ())]
-        if passing[1:] or (passing and any(one.name == "count" for _, one in rule.aggregates)):
+        counts = any(one.name == "count" for _, one in rule.aggregates)
+        merges = rule is not unit and system.nodes[rule.head].lattices
+        if passing[1:] or (passing and (counts or merges)):
             constants = (isinstance(x, ir.Const) for use in unit.positives for x in use.atom.args)
             return (rule is unit and bool(passing[1:])) or bool(unit.conditions) or any(constants)
         views = (node for node in passing if system.nodes[node].kind not in SOURCES)

@@ -43,6 +43,7 @@ class _Tick:
     def never(self, unit: Unit) -> bool:
         """Return whether a rule is proved to have no match."""
         goal = self.encoder.clause(unit.rule, self.moment).some()
+        self.encoder.values.bound_singletons()
         return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
 
     def _read(self, atom: ir.Atom) -> Relation:

@@ -70,9 +70,11 @@ class Clause(NamedTuple):
     row: Sequence[Value] = ()
 
     def where(self, condition: Term) -> Clause:
+        """Return the clause with one more condition."""
         return self._replace(condition=and_(self.condition, condition))
 
     def terms(self, places: Sequence[int]) -> list[Term]:
+        """Return the terms in some columns of the row."""
         return [self.row[i].term for i in places]
 
     def some(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
@@ -113,10 +115,12 @@ class Match(NamedTuple):
 
 
 def plain_places(collection: ir.Collection) -> list[int]:
+    """Return the places of the columns that are no lattices."""
     return [i for i, c in enumerate(collection.columns) if not isinstance(c.type, ir.Lattice)]
 
 
 def cell_places(collection: ir.Collection) -> list[int]:
+    """Return the places of the lattice columns."""
     return [i for i, c in enumerate(collection.columns) if isinstance(c.type, ir.Lattice)]
 
 
@@ -142,14 +146,17 @@ class Encoder:
         return self.theory.unknown((expr, tick), (), self._clock_sort(expr))
 
     def _clock_sort(self, expr: ir.Expr) -> Sort:
+        """Return the sort of a clock: only the number of a tick is an int."""
         return self.whole if isinstance(expr, ir.TickNumber) else "Real"
 
     def is_node(self, role: str, address: Term) -> Term:
+        """Return that an address is that of a node of a role."""
         if role in self.nodes:
             return or_(*(equal(address, self.theory.text(node)) for node in self.nodes[role]))
         return self.theory.unknown("in", [self._roster(role), address], "Bool")
 
     def _roster(self, role: str) -> Term:
+        """Return the set of the nodes of a role."""
         return self.theory.unknown(("roster", role), (), "Real")
 
     def _size(self, role: str) -> Term:
@@ -385,6 +392,7 @@ class Encoder:
                 raise Unsupported("its variables depend on each other")
 
     def _elements(self, source: Value, count: int) -> Clause:
+        """Return the items of `each`: those of a set or a map, or else unknown ones."""
         values = self.values
         element, entry = parts(source.type, "SetUnion"), parts(source.type, "MapUnion")
         if not element and not entry:
@@ -413,6 +421,7 @@ class Encoder:
     def _found(
         self, scope: Scope, atom: ir.Atom, collection: ir.Collection, relation: Relation
     ) -> Term:
+        """Return that some row matches an atom whose variables are all bound."""
         rows = self.rows(collection, relation)
         own, given = [], []
         for arg, value, column in zip(atom.args, rows.row, collection.columns, strict=True):
@@ -456,6 +465,7 @@ class Encoder:
         return Clause(variables, and_(matches.condition, known), row)
 
     def _aggregate(self, rule: ir.Rule, place: int, matches: Clause, scope: Scope) -> Value:
+        """Return an aggregate of a group: its best value, or a function of its set of matches."""
         theory, values, arg = self.theory, self.values, rule.args[place]
         assert isinstance(arg, ir.Aggregate)
         plain = [scope.value(one) for one in rule.args if not isinstance(one, ir.Aggregate)]

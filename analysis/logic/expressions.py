@@ -50,6 +50,7 @@ class Scope:
     bound: dict[str, Value] = field(default_factory=dict)
 
     def truth(self, expr: ir.Expr) -> Term:
+        """Return that a condition holds."""
         return self.values.cast(self.value(expr), BOOL).term
 
     def column(self, expr: ir.Expr, type_: ir.Type) -> Value:
@@ -73,6 +74,7 @@ class Scope:
         return values.cast(self.value(expr), type_)
 
     def value(self, expr: ir.Expr) -> Value:
+        """Return the value of an expression in this match."""
         values = self.values
         match expr:
             case ir.Var(name):
@@ -131,18 +133,21 @@ class Scope:
                 assert_never(expr)
 
     def _type(self, expr: ir.Expr) -> ir.Type:
+        """Return the type that the checks give an expression; raise Unsupported."""
         try:
             return self.checker.expr(expr, self.types)
         except Clash:
             raise Unsupported(f"`{expr_text(expr)}` has no type") from None
 
     def _when(self, expr: ir.When) -> Value:
+        """Return one of two values, each converted to their common type."""
         type_, holds = self._type(expr), self.truth(expr.test)
         yes, no = (self.column(side, type_) for side in (expr.then, expr.otherwise))
         bottom = FALSE if yes.bottom == no.bottom == FALSE else if_(holds, yes.bottom, no.bottom)
         return Value(if_(holds, yes.term, no.term), yes.type, bottom)
 
     def _merged(self, type_: ir.Type, left: ir.Expr, right: ir.Expr) -> Value:
+        """Return `left | right`, which has the atoms of both sides."""
         values, plain = self.values, carrier(type_)
         sides = [self.column(side, type_) for side in (left, right)]
         merged = values.unknown(("|", type_), sides, type_, is_ordered(plain))
@@ -151,6 +156,7 @@ class Scope:
         return merged._replace(atoms=lambda *x: or_(*(values.has_atom(s, plain, x) for s in sides)))
 
     def _binary(self, op: str, left: Value, right: Value) -> Value:
+        """Return a comparison or a result of arithmetic.  It is exact only on ordered types."""
         values, types = self.values, {left.type, right.type}
         bottom, numbers = or_(left.bottom, right.bottom), types <= {*NUMBERS}
         if op == "!=":
@@ -197,6 +203,7 @@ class Scope:
     def _method(
         self, name: str, receiver: ir.Expr, args: Sequence[ir.Expr], result: ir.Type
     ) -> Value:
+        """Return the result of a method: exact for a few, rising if marked so, else unknown."""
         values, declared = self.values, self._type(receiver)
         own, given = self.value(receiver), [*map(self.value, args)]
         if own.type == carrier(declared) and isinstance(declared, ir.Lattice):
@@ -221,6 +228,9 @@ class Scope:
         rises = values.whole == "Real" and self._rises(name, declared, own, given, result)
         optional = is_ordered(carrier(result)) and not (rises and result == ir.Lattice("Bool"))
         optional &= not (is_ordered(declared) and all(one.is_certain for one in (own, *given)))
+        marked = self.checker.schema.lattices.get(getattr(declared, "name", ""))
+        if rises and marked and name in dict(marked.methods):
+            values.marks.add(marked)
         if rises and values.theory.first_time((key, *(one.type for one in given))):
             types = [own.type, own.type, *(one.type for one in given)]
             low, high, *rest = every = [

@@ -43,6 +43,7 @@ def is_positive_number(term: Term) -> bool:
 
 
 def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) -> Term:
+    """Return a conjunction or disjunction, without the parts that make no difference."""
     kept: list[Term] = []
     for part in parts:
         if part == deciding:
@@ -52,10 +53,12 @@ def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) 
 
 
 def and_(*parts: Term) -> Term:
+    """Return that all parts hold."""
     return _connect("and", TRUE, FALSE, parts)
 
 
 def or_(*parts: Term) -> Term:
+    """Return that some part holds."""
     return _connect("or", FALSE, TRUE, parts)
 
 
@@ -65,14 +68,17 @@ def some_of(parts: Iterable[Term]) -> Term:
 
 
 def not_(part: Term) -> Term:
+    """Return that a formula does not hold."""
     return FALSE if part == TRUE else TRUE if part == FALSE else apply("not", part)
 
 
 def implies(premise: Term, conclusion: Term) -> Term:
+    """Return that the conclusion holds if the premise does."""
     return or_(not_(premise), conclusion)
 
 
 def if_(test: Term, then: Term, otherwise: Term) -> Term:
+    """Return one of two terms."""
     if test in (TRUE, FALSE):
         return then if test == TRUE else otherwise
     return apply("ite", test, then, otherwise, sort=then.sort)
@@ -86,26 +92,31 @@ def compare(symbol: str, left: Term, right: Term) -> Term:
 
 
 def equal(left: Term, right: Term) -> Term:
+    """Return that two terms are equal.  Terms of different sorts are compared as reals."""
     if left.sort != right.sort:
         left, right = _real(left), _real(right)
     return TRUE if left == right else apply("=", left, right)
 
 
 def all_equal(left: Sequence[Term], right: Sequence[Term]) -> Term:
+    """Return that two rows of terms are equal."""
     return and_(*(equal(a, b) for a, b in zip(left, right, strict=True)))
 
 
 def _real(term: Term) -> Term:
+    """Return a term as a real.  False is 0, and true is 1."""
     if term.sort == "Bool":
         return if_(term, number(1), number(0))
     return apply("to_real", term, sort="Real") if term.sort == "Int" else term
 
 
 def _binders(variables: Sequence[Term]) -> str:
+    """Return the text that declares the variables of a quantifier."""
     return " ".join(f"({variable.text} {variable.sort})" for variable in variables)
 
 
 def exists(variables: Sequence[Term], body: Term) -> Term:
+    """Return that a formula holds for some values of these variables."""
     if not variables or body in (TRUE, FALSE):
         return body
     return Term(f"(exists ({_binders(variables)}) {body.text})")
@@ -144,6 +155,7 @@ class Theory:
         return Term(f"v{next(self._numbers)}", sort)
 
     def variables(self, sorts: Iterable[Sort]) -> list[Term]:
+        """Return a new variable for each sort."""
         return [self.variable(sort) for sort in sorts]
 
     def constant(self, sort: Sort = "Real") -> Term:
@@ -187,6 +199,7 @@ class Theory:
         return sorted(self._texts, key=lambda value: (isinstance(value, bytes), value))
 
     def assume(self, axiom: Term) -> None:
+        """Add an axiom, which each later question may use."""
         if axiom != TRUE:
             self.axioms.append(axiom)
 

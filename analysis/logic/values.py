@@ -65,6 +65,7 @@ class Value(NamedTuple):
 
     @property
     def is_certain(self) -> bool:
+        """Whether it is never None, and its number keeps its order."""
         return is_ordered(self.type) and self.bottom == FALSE
 
 
@@ -96,6 +97,7 @@ def carrier(type_: ir.Type) -> ir.Type:
 
 
 def _inside(type_: ir.Type) -> ir.Type:
+    """Return the carrier of a part of a value.  There, a `Max` or `Min` stays a lattice."""
     if isinstance(type_, ir.Lattice) and is_chain(type_):
         return ir.Lattice(type_.name, tuple(map(carrier, type_.args)))
     return carrier(type_)
@@ -116,9 +118,12 @@ class Values:
 
     def __init__(self, theory: Theory, whole: Sort) -> None:
         self.theory, self.whole = theory, whole
+        self.marks: set[ir.LatticeDecl] = set()
+        """The user's lattices of which an axiom says that a marked method is monotone."""
         self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
 
     def sort(self, type_: ir.Type) -> Sort:
+        """Return the sort of the terms of a type."""
         plain = carrier(type_)
         return "Bool" if plain == BOOL else self.whole if plain == INT else "Real"
 
@@ -165,6 +170,7 @@ class Values:
         return Value(self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain)
 
     def tuple_of(self, items: Sequence[Value]) -> Value:
+        """Return the tuple of some values.  Its items are known only if they are certain."""
         if not all(item.is_certain for item in items):
             return self.unknown("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))
@@ -181,6 +187,7 @@ class Values:
         return Value(term, type_, whole.bottom)
 
     def _one_to_one(self, key: Hashable, args: Sequence[Term]) -> Term:
+        """Return a function of some terms that has an inverse."""
         theory = self.theory
         if theory.first_time(key):
             xs = theory.variables(arg.sort for arg in args)
@@ -190,6 +197,7 @@ class Values:
         return theory.unknown(key, args, "Real")
 
     def _zero(self, sort: Sort) -> Term:
+        """Return the term that stands in for None."""
         return FALSE if sort == "Bool" else number(0, sort)
 
     def terms(self, value: Value) -> list[Term]:
@@ -247,6 +255,7 @@ class Values:
     # ------------------------------------------------------------------ lattices
 
     def atom_sorts(self, type_: ir.Type) -> list[Sort]:
+        """Return the sorts of the terms that name one atom of a lattice."""
         if is_chain(type_) and isinstance(type_, ir.Lattice):
             return [self.sort(arg) for arg in type_.args]
         if entry := parts(carrier(type_), "MapUnion"):
@@ -273,6 +282,7 @@ class Values:
         return forall(atom, implies(*(self.has_atom(one, type_, atom) for one in (low, high))))
 
     def is_bottom(self, value: Value, type_: ir.Type) -> Term:
+        """Return that a value of a lattice has no atom."""
         if is_chain(type_) and type_ != ir.Lattice("Bool"):
             return value.bottom
         atom = self.theory.variables(self.atom_sorts(type_))
@@ -284,6 +294,7 @@ class Values:
         return self.function_of(("at", whole.type), [whole.term, key], type_)
 
     def set_of(self, elements: Sequence[Value], type_: ir.Type) -> Value:
+        """Return the set that has just these elements."""
         name = self.unknown("set", elements, type_)
         return name._replace(atoms=lambda x: or_(*(equal(x, one.term) for one in elements)))
 
@@ -312,6 +323,17 @@ class Values:
                 differ = exists(w, not_(equal(in_i, in_j)))
                 theory.assume(forall([i, j], or_(equal(i, j), differ), both))
         return total(bag)
+
+    def bound_singletons(self) -> None:
+        """State that a set without two different elements has a size of at most 1."""
+        theory = self.theory
+        for total, sorts in self._totals:
+            if total is theory.function(["Real"], self.whole, ("size", *sorts)):
+                i, v, w = theory.variable(), theory.variables(sorts), theory.variables(sorts)
+                both = (theory.unknown("in", [i, *one], "Bool") for one in (v, w))
+                two = exists(v + w, and_(*both, not_(all_equal(v, w))))
+                small = compare("<=", total(i), number(1, self.whole))
+                theory.assume(forall([i], or_(small, two), [total(i)]))
 
     def add_totals(self) -> None:
         """State that the totals of two disjoint sets add up to the total of their union."""

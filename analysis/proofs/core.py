@@ -14,10 +14,14 @@ from typing import NamedTuple, cast
 
 from bloomish import ir
 from bloomish.analysis.logic.values import carrier
-from bloomish.analysis.proofs.normal import REMOVING, Place, Promise, Role
+from bloomish.analysis.proofs.casts import keeps_order
+from bloomish.analysis.proofs.normal import REMOVING, Place, Role
+from bloomish.analysis.proofs.promises import Promise
 from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.expression_types import Clash
 from bloomish.checks.type_relations import ANY, BOOL, NUMBERS
 from bloomish.ir.binding import assigned, is_positive, ranged
+from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of, walk
 from bloomish.lattices.methods import NoSuchMethod, method_of
 from bloomish.lattices.structure import expand, has_any
@@ -47,7 +51,7 @@ def shape(role: Role, rule: ir.Rule) -> Shape | None:
     """Return the shape of a rule, or None if it is not monotone by its form."""
     if id(rule) not in role.known:
         role.known[id(rule)] = None, rule  # a shape that needs itself is none
-        with suppress(Falls, NoSuchMethod):
+        with suppress(Falls, NoSuchMethod, ProgramError, Clash):
             role.known[id(rule)] = _shape(role, rule), rule
     return cast("Shape | None", role.known[id(rule)][0])
 
@@ -59,6 +63,7 @@ def shapes(place: Place) -> list[Shape] | None:
 
 
 def _shape(role: Role, rule: ir.Rule) -> Shape:
+    """Return the shape of a rule; raise Falls."""
     places = role.places
     if rule.op in REMOVING or is_volatile(rule) or places[rule.head].opaque:
         raise Falls
@@ -189,6 +194,7 @@ class _Cells:
         return self.distributes and (once or not self.tested)
 
     def check(self) -> None:
+        """Check each use of a cell: in an atom, in a condition, and in the head."""
         rule, bound = self.rule, [arg for atom in atoms_of(self.rule) for arg in atom.args]
         for atom in self.changing:
             for arg, type_ in zip(atom.args, self.role.places[atom.collection].types, strict=True):
@@ -230,6 +236,7 @@ class _Cells:
                 raise Falls
 
     def _each(self, each: ir.Each, known: set[str]) -> None:
+        """Check that `each` finds no fewer items in a greater set or map."""
         ready = all(variables_of(x) <= known or isinstance(x, ir.Var) for x in each.items)
         if not ready or not all(map(self._is_fixed, each.items)):
             raise Falls
@@ -243,6 +250,7 @@ class _Cells:
                 raise Falls
 
     def _head(self) -> None:
+        """Check that each argument of the head is fixed, or rises in its column."""
         rule = self.rule
         grouped = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         for arg, type_ in zip(rule.args, self.role.places[rule.head].types, strict=True):
@@ -252,9 +260,16 @@ class _Cells:
                 raise Falls
             elif arg.value is not None:
                 self._into(arg.value, BOOL if arg.name == "count" else type_)
+                if arg.name != "count" and not keeps_order(self._type(arg.value), type_):
+                    raise Falls  # the column would pick another value than the aggregate
             self.distributes &= not isinstance(arg, ir.Aggregate) or arg.name != "count"
 
+    def _type(self, expr: ir.Expr) -> ir.Type:
+        """Return the type by which the evaluators choose how to merge and convert a value."""
+        return self.role.checker.expr(expr, self.role.checker.rule(self.rule))
+
     def _is_fixed(self, node: ir.HeadArg | ir.Literal) -> bool:
+        """Return whether a part of the rule has no variable that rises."""
         return variables_of(node).isdisjoint(self.rising)
 
     def _into(self, expr: ir.Expr, type_: ir.Type) -> None:
@@ -285,7 +300,10 @@ class _Cells:
                 return self._lattice(ir.Method("size", of))
             case ir.Method(name, receiver, args):
                 own = self._lattice(receiver)
-                method = method_of(self.role.checker.schema.lattices, own, name)
+                marked = self.role.checker.schema.lattices
+                method = method_of(marked, own, name)
+                if own.name in marked and name in dict(marked[own.name].methods):
+                    self.promises.add(marked[own.name])
                 signed = zip(method.polarity[1:], method.parameters(own), strict=False)
                 rising = {i: type_ for i, (sign, type_) in enumerate(signed) if sign == "+"}
                 for i, arg in enumerate(args):
@@ -306,10 +324,14 @@ class _Cells:
                 if declared.monotone and isinstance(result, ir.Lattice):
                     return result
             case ir.Binary(op, left, right):
-                return self._binary(op, left, right)
+                own = self._binary(op, left, right)
+                used = self._type(expr) if op == "|" else own
+                if isinstance(used, ir.Lattice) and _is_same(own, used):
+                    return own
         raise Falls
 
     def _binary(self, op: str, left: ir.Expr, right: ir.Expr) -> ir.Lattice:
+        """Return the lattice in which the result of an operator rises."""
         if self._is_fixed(left):
             mirrored = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
             if op not in (*mirrored, "+", "*", "|", "and", "or"):

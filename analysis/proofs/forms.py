@@ -21,13 +21,17 @@ from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 
 
 class WithForms(Normal):
+    """The normal form in which all forms of this file are rewritten."""
+
     def rewrite(self, role: Role) -> None:
+        """Apply each form to each place of a role."""
         for form in (_first_tick, _frame, _timed, _without_repeats, _maxima, _cursor, _queue):
             for place in [*role.places.values()]:
                 form(place)
 
 
 def are_names(args: Sequence[ir.HeadArg]) -> bool:
+    """Return whether these arguments are different variables."""
     return all(isinstance(arg, ir.Var) for arg in args) and len(set(args)) == len(args)
 
 
@@ -48,6 +52,7 @@ def _with(rule: ir.Rule, old: ir.Literal | None, *new: ir.Literal) -> ir.Rule:
 
 
 def _now(rule: ir.Rule) -> list[ir.Atom]:
+    """Return the positive atoms of a rule that read this tick."""
     return [atom for atom in rule.body if is_positive(atom) and atom.at is None]
 
 
@@ -59,11 +64,13 @@ def _less(rule: ir.Rule) -> list[tuple[ir.Expr, ir.Expr]]:
 
 
 def _substituted(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule:
+    """Return a rule with values in place of some variables."""
     args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
     return replace(rule, args=args, body=tuple(transform.literal(x, values.get) for x in rule.body))
 
 
 def _scratch(role: Role, name: str, columns: Sequence[ir.Column]) -> Place:
+    """Add a view without a key to a role."""
     return role.add(ir.Collection(name, "scratch", tuple(replace(c, key=False) for c in columns)))
 
 

@@ -14,23 +14,27 @@ from typing import NamedTuple, TypeVar
 from bloomish.analysis.logic.formulas import Term, Theory
 from bloomish.analysis.logic.solver import Answer, Search, solve
 from bloomish.analysis.logic.values import Unsupported
-from bloomish.analysis.proofs.normal import Place, Promise
+from bloomish.analysis.proofs.normal import Place
+from bloomish.analysis.proofs.promises import Promise
 
 
 class Fact(StrEnum):
     """What can be proved about a place."""
 
-    WORD = "a word of a verdict is right for it"
-    ENDS = "it ends the same in all runs with the same inputs and logs"
-    FUNCTION = "its end is a function of the set of arrivals at its node"
-    RISES = "one of its rules derives no less if certain places grow"
-    KEEPS = "it never loses a row, and no cell falls; or it hands over events"
-    KEY = "no run has a key conflict in it that another run lacks"
-    GOES_ON = "a key conflict in it only rejects arrivals, and never stops the node"
-    SHARED = "all nodes of its role get the same rows for it"
-    FOLLOWS = "it ends as a function of the inputs, and of certain shared places"
-    SAME = "it ends the same at all nodes of its role"
-    BELOW = "it shows only what it would show if every message were kept"
+    WORD = "has the facts that its word promises"
+    ENDS = "ends the same in all runs with the same inputs and logs"
+    FUNCTION = "ends as a function of the set of arrivals at its node"
+    RISES = "has a rule that derives no less if certain places grow"
+    KEEPS = "never loses a row or a part of a cell, or hands over events"
+    KEY = "has no key conflict in any run"
+    REJECTS = "rejects the same arrivals in all runs"
+    GOES_ON = "never stops its node by a key conflict"
+    PACED = "does not depend on the empty ticks between commands"
+    IN_TIME = "hands a seal all that it needs before a part ends"
+    SHARED = "gets the same rows at all nodes of its role"
+    FOLLOWS = "ends as a function of the inputs, and of certain shared places"
+    SAME = "ends the same at all nodes of its role"
+    BELOW = "shows only what it would show if every message were kept"
 
     def __call__(self, place: Place, *about: Hashable) -> Claim:
         return Claim(self, place, about)
@@ -58,6 +62,9 @@ class Theorem(NamedTuple):
     claim: Claim | Goal
     methods: frozenset[str]
     promises: frozenset[Promise]
+    step: Callable[..., Premises] | None = None
+    """The step that concludes a claim.  The solver refutes a goal."""
+    premises: tuple[Theorem, ...] = ()
 
 
 Premises = Iterator[Claim | Goal | Promise | None]
@@ -66,7 +73,11 @@ STEPS: dict[Callable[..., Premises], tuple[Fact, str]] = {}
 
 
 def proves(fact: Fact, method: str = "core") -> Callable[[Step], Step]:
-    """Declare a step.  If it asks the solver, its own name is that of its method."""
+    """Declare a step.  If it asks the solver, its own name is that of its method.
+
+    The docstring of a step has its statement, then its `Premises:`, then the `Reason:` why it is
+    sound.  `check --explain` prints the statement.
+    """
 
     def declare(step: Step) -> Step:
         STEPS[step] = fact, method
@@ -76,6 +87,7 @@ def proves(fact: Fact, method: str = "core") -> Callable[[Step], Step]:
 
 
 def require(condition: object, why: str = "") -> None:
+    """Give up a step unless a condition holds.  `why` is for the report."""
     if not condition:
         raise Unsupported(why)
 
@@ -92,16 +104,18 @@ def derive(
     require(not place.opaque or fact not in (Fact.FUNCTION, Fact.RISES, Fact.SHARED), place.opaque)
     methods: set[str] = set()
     promises: set[Promise] = set()
+    premises: list[Theorem] = []
     for premise in step(place, *claim.about, *hints):
         if isinstance(premise, (Claim, Goal)):
             theorem = find(premise)
             require(theorem.claim == premise)
+            premises.append(theorem)
             methods |= theorem.methods
             promises |= theorem.promises
             method = step.__name__.replace("_", " ") if isinstance(premise, Goal) else method
         elif premise is not None:
             promises.add(premise)
-    return Theorem(claim, frozenset({*methods, method}), frozenset(promises))
+    return Theorem(claim, frozenset({*methods, method}), frozenset(promises), step, tuple(premises))
 
 
 def refute(goal: Goal, steps: int, search: Search) -> tuple[Theorem | None, Answer]:

@@ -6,7 +6,6 @@ promises to seal, are sources: they are *given*.  `forms` finds more sources.
 
 from __future__ import annotations
 
-import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -14,8 +13,9 @@ from functools import cached_property
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.library import in_library
 from bloomish.analysis.logic.clauses import cell_places, plain_places
+from bloomish.analysis.proofs import promises
+from bloomish.analysis.proofs.promises import covers, is_shipped, is_shipped_seal, is_within, under
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.expression_types import Clash
 from bloomish.checks.type_relations import constant
@@ -26,8 +26,6 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.lattices.structure import expand, has_any, leaves
 
-Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.Collection
-"""What a program states, and a proof may rest on.  For a collection, see `Place.mixes`."""
 REMOVING = ("<-", "<+-")
 
 
@@ -41,6 +39,8 @@ class Place:
     arrives: bool
     """Whether rows come that no rule in `rules` derives."""
     makers: list[ir.Rule] = field(default_factory=list)
+    cut_off: list[ir.Rule] = field(default_factory=list)
+    """The makers that it had before a proof took it for a source."""
     facts: list[tuple[object, ...]] = field(default_factory=list)
     timed: list[ir.Facts] = field(default_factory=list)
     """The facts that are there at one tick only."""
@@ -51,9 +51,11 @@ class Place:
     promise: ir.Guard | None = None
     """The promise that makes it a given place."""
     guard: ir.Guard | None = None
-    """The protocol that answers for it."""
+    """The protocol that answers for it.  Each of its rules then belongs to a protocol."""
     sequence: str = ""
     """The log or cursor that passes its rows on one by one, in the same order in every run."""
+    restores: bool = False
+    """Whether it has the snapshots of a log.  The log promises that they are settled."""
     opaque: str = ""
     """Why nothing is proved about its end."""
     is_cursor: bool = False
@@ -78,6 +80,7 @@ class Place:
 
     @property
     def rules(self) -> list[ir.Rule]:
+        """The rules that a proof looks at.  A given place has none."""
         return [] if self.given else self.makers
 
     @property
@@ -99,8 +102,10 @@ class Place:
 
     @cached_property
     def hides_a_set(self) -> bool:
-        """Whether a fact or a rule may give a column with `Any` more sets than its type has."""
+        """Whether a client, fact or rule may give a column with `Any` more sets than its type."""
         checker, loose = self.role.checker, [i for i, t in enumerate(self.types) if has_any(t)]
+        if loose and self.kind in ("input", "channel") and not self.senders:
+            return True
         given = [(i, constant(row[i])) for i in loose for row in self.facts]
         try:
             for rule in self.makers if loose else ():
@@ -112,16 +117,18 @@ class Place:
         return any(_sets(type_) > _sets(self.types[i]) for i, type_ in given)
 
     @property
-    def restores(self) -> bool:
-        """Whether it has the snapshots of a log.  The log promises that they are settled."""
-        return bool(self.sequence and self.promise) and self.name.endswith(".installed")
+    def is_log(self) -> bool:
+        """Whether a protocol promises the order of its rows."""
+        return self.promise is not None and self.name in self.promise.ordered
 
     @cached_property
     def volatile(self) -> bool:
+        """Whether one of its rules reads a clock or chance."""
         return any(map(is_volatile, self.rules))
 
     @cached_property
     def loses_rows(self) -> bool:
+        """Whether one of its rules deletes or overwrites."""
         return any(rule.op in REMOVING for rule in self.rules)
 
     @cached_property
@@ -163,22 +170,27 @@ class Role:
         self.checker = RuleChecker(replace(program, collections=collections))
         for guard in program.guards:
             self._declare(guard)
+        for guard in program.guards:
+            self._answer(guard)
         for place in self.places.values():
             if place.name in normal.given.get(name, ()):
-                place.given, place.makers = True, []
+                place.given, place.makers, place.cut_off = True, [], place.makers
                 place.table |= place.kind != "channel"
             place.arrives |= place.given
         self._classify()
 
     def add(self, collection: ir.Collection) -> Place:
+        """Make a place for a collection."""
         kind = collection.kind
         self.places[collection.name] = Place(self, collection, kind == "table", kind in SOURCES)
         return self.places[collection.name]
 
     def read(self, rule: ir.Rule) -> list[Place]:
+        """Return the place of each atom of a rule."""
         return [self.places[atom.collection] for atom in atoms_of(rule)]
 
     def positives(self, rule: ir.Rule) -> list[Place]:
+        """Return the place of each atom that a rule does not negate."""
         return [self.places[atom.collection] for atom in rule.body if is_positive(atom)]
 
     def is_prompted(self, rule: ir.Rule) -> bool:
@@ -188,6 +200,7 @@ class Role:
 
     @cached_property
     def is_replicated(self) -> bool:
+        """Whether several nodes run the role."""
         listed = any(place.kind == "roster" for place in self.places.values())
         return self.normal.sizes.get(self.name, 1) > 1 or (listed and not self.normal.nodes)
 
@@ -203,30 +216,49 @@ class Role:
         sent = replace(old, name=name, kind="scratch", columns=columns, wire=old.wire or old.name)
         return self.places.get(name) or self.add(sent)
 
+    def is_inner(self, rule: ir.Rule, guard: ir.Guard) -> bool:
+        """Return whether a rule belongs to a protocol, or to another one within its path."""
+        others = (one for one in self.written.guards if is_within(under(one, ""), guard))
+        return any(covers(one, rule) for one in others)
+
     def _declare(self, guard: ir.Guard) -> None:
+        """Make sources of a protocol's logs, and of the collections of a shipped seal."""
         self.seals += ((self.places[rows], self.places[end], guard) for rows, end in guard.sealed)
-        sealed = [self.places[name] for pair in guard.sealed for name in pair]
+        pairs = guard.sealed if is_shipped_seal(guard) else ()
+        sealed = [self.places[name] for pair in pairs for name in pair]
         logs = [self.places[name] for name in guard.ordered]
-        for place in (*logs, *(sealed if guard.scope else ())):
+        for place in (*logs, *sealed):
             place.given, place.promise = True, guard
             place.table |= place in sealed
-            if not all(_is_inner(rule, guard) and rule.op not in REMOVING for rule in place.makers):
-                place.opaque = f"a rule changes {place.name}, for which a protocol answers"
+            for one in reach([place], lambda p: _behind(p) if self._is_own(p, guard) else ()):
+                inner = [self.is_inner(rule, guard) for rule in one.makers]
+                removes = one is place and any(rule.op in REMOVING for rule in one.makers)
+                if removes or (not all(inner) and (one is place or any(inner))):
+                    place.opaque = f"a rule changes {one.name}, for which a protocol answers"
         for log in logs:
-            if guard.scope and "one slot per tick" in guard.by and not log.table:
-                # `order_1` and `order_2` are shards of one log: no command meets one of the other.
-                sharded = any(one.name == "shard_of" for one in self.written.functions)
-                log.sequence = re.sub(r"_\d+$", "", guard.scope) if sharded else guard.scope
-        covered = [place for place in self.places.values() if _is_within(place.name, guard)]
-        if not guard.scope and (sealed or logs):  # it promises nothing about other collections
-            covered = reach([*sealed, *logs], _behind)
-            if sealed and in_library(file := guard.span.file):  # its messages are tested with it
-                sent = (place for place in self.places.values() if place.is_sent)
-                covered += (p for p in sent if all(rule.span.file == file for rule in p.makers))
-        for place in covered:
-            place.guard = place.guard or guard
+            if guard.scope and promises.ONE_SLOT in guard.by and not log.table:
+                log.sequence = guard.scope if is_shipped(guard) else log.name
+                log.restores = is_shipped(guard) and log.name == under(guard, promises.INSTALLED)
+
+    def _is_own(self, place: Place, guard: ir.Guard) -> bool:
+        """Return whether only the rules of a protocol fill a place."""
+        return all(self.is_inner(rule, guard) for rule in place.makers)
+
+    def _answer(self, guard: ir.Guard) -> None:
+        """Let a protocol answer for the places that only its rules fill.
+
+        A whole program that names logs or seals promises nothing about its other collections.
+        """
+        places = [place for place in self.places.values() if is_within(place.name, guard)]
+        named = [self.places[name] for names in (guard.ordered, *guard.sealed) for name in names]
+        if named and not guard.scope and not is_shipped_seal(guard):
+            places = reach(named, _behind)
+        for place in places:
+            if self._is_own(place, guard):
+                place.guard = place.guard or guard
 
     def _classify(self) -> None:
+        """Find the places that are passing, constant or sudden."""
         places = [*self.places.values()]
         readers: dict[Place, list[tuple[Place, bool]]] = {place: [] for place in places}
         for place in places:
@@ -284,7 +316,7 @@ class Normal(ABC):
         for place in (place for place in places if place.kind == "channel"):
             place.senders = self.sent.get(place.collection.wire or place.name, [])
         for place in places:
-            if place.promise is not None and place.name not in place.promise.ordered:
+            if place.promise is not None and not place.is_log:
                 place.needs = [*_entries(place)]
         self._cuts: dict[frozenset[Place], Normal] = {frozenset(): self}
 
@@ -308,6 +340,7 @@ class Normal(ABC):
 
 
 def _mixes(type_: ir.Type, is_key: bool = False) -> bool:
+    """Return whether a type has `Any` in the key of a map."""
     if isinstance(type_, ir.Plain):
         return is_key and has_any(type_)
     if isinstance(type_, ir.TupleOf):
@@ -317,6 +350,7 @@ def _mixes(type_: ir.Type, is_key: bool = False) -> bool:
 
 
 def _sets(type_: ir.Type) -> int:
+    """Count the sets in a type."""
     if isinstance(type_, ir.Lattice):
         core = expand(type_)
         return (core.name in ("SetUnion", "Antichain")) + sum(map(_sets, core.args))
@@ -324,33 +358,25 @@ def _sets(type_: ir.Type) -> int:
 
 
 def _entries(sealed: Place) -> Iterator[Place]:
-    """Yield the collections through which a program hands rows to the modules behind a place."""
+    """Yield the collections through which a program hands rows to the seals behind a place."""
+    allowed = (*promises.GIVEN, promises.ENDS, *promises.AWAITED, promises.TOLD)
 
-    def own(place: Place) -> list[bool]:
-        guard = place.guard
-        return [bool(guard and guard.sealed and _is_inner(rule, guard)) for rule in place.makers]
+    def is_entry(place: Place) -> bool:
+        seals = (guard for _, _, guard in place.role.seals if is_shipped_seal(guard))
+        return any(place.name == under(guard, name) for guard in seals for name in allowed)
 
-    for place in reach([sealed], lambda one: _behind(one) + one.senders if all(own(one)) else ()):
-        if not all(own(place)):
+    for place in reach([sealed], lambda one: () if is_entry(one) else _behind(one) + one.senders):
+        if is_entry(place):
             yield place
-            if any(own(place)):
-                sealed.opaque = f"a rule changes {place.name}, for which a protocol answers"
+        elif place.makers and not (place.guard and is_shipped_seal(place.guard)):
+            sealed.opaque = f"a rule changes {place.name}, for which a protocol answers"
 
 
 def _behind(place: Place) -> list[Place]:
+    """Return what the rules of a place read, also if it is given, and what is sent on it."""
     sent = place.role.places.get(f"{place.name}~")
-    read = [other for rule in place.makers for other in place.role.read(rule)]
+    read = [other for rule in place.makers + place.cut_off for other in place.role.read(rule)]
     return [*read, sent] if sent else read
-
-
-def _is_within(name: str, guard: ir.Guard) -> bool:
-    return not guard.scope or name.startswith(f"{guard.scope}.")
-
-
-def _is_inner(rule: ir.Rule, guard: ir.Guard) -> bool:
-    """Return whether a rule belongs to the module that makes a promise."""
-    names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
-    return all(_is_within(name, guard) for name in names)
 
 
 def reach(starts: Iterable[Place], step: Callable[[Place], Iterable[Place]]) -> list[Place]:

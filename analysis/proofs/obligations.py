@@ -19,10 +19,13 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.values import is_chain
-from bloomish.analysis.proofs.facts import Reads, can_reject, ordered_rules, standing
+from bloomish.analysis.proofs.growth import Reads, standing
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of, upstream
+from bloomish.analysis.proofs.keys import can_reject, conflicts
+from bloomish.analysis.proofs.logs import busy_of, ordered_rules
+from bloomish.analysis.proofs.normal import REMOVING, Place, in_one_tick, slice_of, upstream
 from bloomish.analysis.proofs.origins import Question, State
+from bloomish.analysis.proofs.sequences import is_ordered
 from bloomish.analysis.proofs.ticks import Batch, Node, Tick, bases, is_state, nothing
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.binding import is_positive
@@ -31,10 +34,12 @@ from bloomish.ir.walk import mentions
 
 @proves(Fact.FUNCTION)
 def merge(place: Place, pause: int) -> Premises:
-    """Show that two ticks end as one tick does that has the arrivals of both.
+    """Conclude that a place is a function, because two ticks end as one with both their arrivals.
 
-    Take a run at rest, and merge its last two ticks, again and again.  One tick with all arrivals
-    is left.  The node settles in `pause` empty ticks, and as many after each timer.
+    Premises: the solver shows that for any state and any two batches.  The node settles in `pause`
+    empty ticks, and as many after each timer.  It does not sleep before that.
+    Reason: take a run at rest, and merge its last two ticks, again and again.  One tick with all
+    arrivals is left.
     """
     node, places = Node(place.role), _awake(place)
     question, timers = node.question, [one for one in places if one.kind == "periodic"]
@@ -69,9 +74,11 @@ def merge(place: Place, pause: int) -> Premises:
 
 @proves(Fact.FUNCTION)
 def merge_states(place: Place, totals: bool) -> Premises:
-    """Show that two ticks leave the same state as one.  Without clocks, equal states end alike.
+    """Conclude that a place is a function, because two ticks leave the same state as one.
 
-    With `totals`, the solver is told that the totals of two disjoint sets add up.
+    Premises: the solver shows that for each state below it, and no rule reads a clock.  With
+    `totals`, it is told that the totals of two disjoint sets add up.
+    Reason: without clocks, equal states end alike.  The rest is as for `merge`.
     """
     node, places = Node(place.role), _awake(place)
     require(not place.passing and not any(p.kind == "periodic" or p.volatile for p in places))
@@ -86,10 +93,12 @@ def merge_states(place: Place, totals: bool) -> Premises:
 
 
 def _together(*batches: Batch) -> Batch:
+    """Return the batch that has the arrivals of all these."""
     return lambda place: [rows for batch in batches for rows in batch(place)]
 
 
 def _equal(question: Question, place: Place, one: Relation, other: Relation) -> Premises:
+    """Yield the goals that show that two relations have the same rows and cells."""
     yield from question.below(place, one, other)
     yield from question.below(place, other, one)
 
@@ -108,30 +117,57 @@ def _awake(place: Place) -> list[Place]:
     return places
 
 
-@proves(Fact.FUNCTION)
-def pace(place: Place) -> Premises:
-    """Show that an empty tick before a command changes neither the state nor what is shown."""
+@proves(Fact.PACED)
+def pace(place: Place, within: bool, waits: bool) -> Premises:
+    """Conclude that an empty tick before a command changes neither the state nor what is shown.
+
+    Premises: the solver shows that at the start, and after any tick.  If the log `waits`, it may
+    assume that `busy` is empty, and must show that it stays so.  With `within`, the place must
+    also have the same rows within the tick of the command.
+    Reason: remove the empty ticks of a run one by one, down to those that the log waits for.
+    """
     ordered_rules(place)
-    node, places = Node(place.role), slice_of(place)
-    question, logs = node.question, [one for one in places if one.sequence and not one.restores]
-    earlier, command = Tick(node, node.state, node.one_row(logs)), node.one_row(logs)
-
-    def shown(*ticks: Tick) -> Relation:
-        rows = [question.rows(place.collection, tick.content(place)) for tick in ticks]
-        return question.union(place.collection, rows)
-
-    for state, before in ((earlier.after, [earlier]), (cache(node.start), [])):
+    places = slice_of(place)
+    logs = [one for one in places if one.sequence and not one.restores]
+    busy = busy_of(logs[0]) if waits and len(logs) == 1 else None
+    if busy is not None:
+        ordered_rules(busy)
+        require({one.sequence for one in slice_of(busy) if one.arrives} == {logs[0].sequence})
+        places = [*dict.fromkeys(places + slice_of(busy))]
+        yield logs[0].promise
+    for is_first in (False, True):
+        node = Node(place.role)
+        question, command = node.question, node.one_row(logs)
+        before = [] if is_first else [Tick(node, node.state, node.one_row(logs))]
+        state = before[0].after if before else cache(node.start)
         idle, direct = Tick(node, state, nothing), Tick(node, state, command)
         late = idle.then(command)
+        if busy is not None:
+            question.theory.assume(not_(question.rows(busy.collection, idle.content(busy)).some()))
+            yield question.never(idle.then(nothing).content(busy).has(*question.row(busy)))
         for one in filter(is_state, places):
             yield from _equal(question, one, late.after(one), direct.after(one))
-        if place.passing:
-            yield from _equal(question, place, shown(*before, idle, late), shown(*before, direct))
+        if within:
+            yield from _equal(question, place, late.content(place), direct.content(place))
+        elif place.passing:
+            shown = _shown(place, *before, idle, late), _shown(place, *before, direct)
+            yield from _equal(question, place, *shown)
+
+
+def _shown(place: Place, *ticks: Tick) -> Relation:
+    """Return all rows that a place has in some ticks."""
+    question = ticks[0].node.question
+    rows = [question.rows(place.collection, tick.content(place)) for tick in ticks]
+    return question.union(place.collection, rows)
 
 
 @proves(Fact.KEEPS)
 def keeps(place: Place) -> Premises:
-    """Show that what a place has in one tick, it also has in the next."""
+    """Conclude that a place keeps its rows, because each tick shows no more than the next one.
+
+    Premises: the solver shows that for any state and any two batches.
+    Reason: by induction over the ticks.
+    """
     node = Node(place.role)
     tick = Tick(node, node.state, node.batch())
     later = tick.then(node.batch())
@@ -140,7 +176,12 @@ def keeps(place: Place) -> Premises:
 
 @proves(Fact.RISES)
 def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> Premises:
-    """Show that a rule derives no less from greater `bases`.  Sealed groups do not grow."""
+    """Conclude that a rule derives no less from greater `bases`.
+
+    Premises: the solver shows that for any two states of which one is below the other.  It may
+    assume that a sealed group does not grow.
+    Reason: this is the definition of RISES.
+    """
     role, rule = place.role, place.rules[number]
     require(reads == bases(role, rule) and rule.op not in REMOVING and not is_volatile(rule))
     require(not any(p.opaque or p.kind == "periodic" or (p.passing and not joins) for p in reads))
@@ -166,9 +207,12 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
 
 @proves(Fact.FUNCTION)
 def refresh(place: Place) -> Premises:
-    """Show that rules which only overwrite a table never stop deriving a key.
+    """Conclude that a table which rules only overwrite is a function of what they read.
 
-    At rest the table then has the rows that they derive from the ends, and the facts of other keys.
+    Premises: all that they read is a FUNCTION, and KEEPS its rows or its keys.  The solver shows
+    that the rules never stop deriving a key.
+    Reason: at rest the table has the rows that the rules derive from the ends, and the facts of
+    other keys.
     """
     require(place.table and not (place.arrives or place.volatile))
     require(all(rule.op == "<+-" for rule in place.rules))
@@ -195,6 +239,7 @@ def refresh(place: Place) -> Premises:
 
 
 def _assume_below(question: Question, place: Place, low: Relation, high: Relation) -> None:
+    """State that one relation has all rows of another one, with cells that are no less."""
     theory, values, xs = question.theory, question.values, question.variables(place)
     theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
     for i in place.cells:
@@ -215,7 +260,7 @@ def _conflict(question: Question, place: Place, has: Function, bound: bool = Fal
     return exists([*dict.fromkeys(one + other)], both) if bound else both
 
 
-def _conflicts(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
+def conflicts_in(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
     """Return that a tick has a conflict in a place, and that its next state has one."""
     moments = [tick.content(place), *([tick.after(place)] if is_state(place) else [])]
     return [_conflict(tick.node.question, place, rows.has, bound) for rows in moments]
@@ -223,7 +268,11 @@ def _conflicts(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
 
 @proves(Fact.KEY)
 def key_by_origin(place: Place) -> Premises:
-    """Show that no two rows that a place can ever have are in conflict."""
+    """Conclude that no two rows that a place can ever have are in conflict.
+
+    Premises: the solver shows that for all rows that their origin allows.
+    Reason: the origin holds of every row in every run.
+    """
     question = Question(place.role.normal)
     here = question.node(place.role)
     yield question.never(
@@ -231,9 +280,13 @@ def key_by_origin(place: Place) -> Premises:
     )
 
 
-@proves(Fact.KEY)
+@proves(Fact.REJECTS)
 def key_without_facts(place: Place) -> Premises:
-    """Show that copies of rows from outside conflict only with facts, and so in every run."""
+    """Conclude that copies of rows from outside conflict only with facts.
+
+    Premises: each rule copies one input.  The solver shows that no two such copies are in conflict.
+    Reason: a row that contradicts a fact is rejected in every run, and no other row is.
+    """
     require(place.table and not (place.arrives or place.opaque or place.is_copy))
     for one in place.reads():
         derived = one.makers or one.facts or one.senders or one.given or one.opaque
@@ -249,30 +302,61 @@ def key_without_facts(place: Place) -> Premises:
 
 @proves(Fact.KEY)
 def key_by_rules(place: Place, reads: Reads) -> Premises:
-    """Show that no rule takes a row back, and that the rows of one moment have no conflict."""
-    require(place.table and not place.arrives)
-    yield from standing(place, range(len(place.rules)), reads)
+    """Conclude that a place has no conflict, because the rows of one moment have none.
+
+    Premises: the solver shows that for any state.  The place is a view, or its rows replace the old
+    ones, or no rule takes a row back.
+    Reason: the rows of each key are then all derived in one tick.
+    """
+    ops = {rule.op for rule in place.rules} - {"<-"}
+    replaces = ops == ({"<+-"} if place.table else {"<="})
+    require(not place.arrives and not place.opaque and (place.table or replaces))
+    if not replaces:
+        yield from standing(place, range(len(place.rules)), reads)
     node = Node(place.role)
-    rows = node.question.view(place, node.views(node.state), node.here)
-    yield node.question.never(_conflict(node.question, place, rows.has))
+    question, passing = node.question, node.batch()
+    read = node.views(lambda one: passing(one)[0] if one.passing else node.state(one))
+    clauses = [node.clause(rule, read) for rule in place.rules if rule.op != "<-"]
+    clauses += [] if place.table and replaces else question.facts(place)
+    yield question.never(_conflict(question, place, question.union(place.collection, clauses).has))
 
 
 @proves(Fact.KEY)
 def key_by_tick(place: Place) -> Premises:
-    """Show that no tick has a conflict.  A cursor that is alone passes one row at a time."""
+    """Conclude that no tick has a conflict in a place.
+
+    Premises: the solver shows that for any state without one, and any batch.  A cursor that is
+    alone passes one row at a time.
+    Reason: by induction over the ticks.
+    """
     node, steps = Node(place.role), [p for p in slice_of(place) if p.sequence and not p.promise]
     batch, step = node.batch(), node.one_row(steps)
     tick = Tick(node, node.state, lambda one: step(one) or batch(one))
-    yield from map(node.question.never, _conflicts(place, tick))
+    yield from map(node.question.never, conflicts_in(place, tick))
     yield from (Fact.KEY(rows) for one in steps for rows in one.needs if rows.is_copy)
 
 
 @proves(Fact.GOES_ON)
-def goes_on(place: Place) -> Premises:
-    """Show that an empty tick has no conflict, at the start and after a tick that had none."""
-    yield from can_reject(place)
-    node = Node(place.role)
-    yield from map(node.question.never, _conflicts(place, Tick(node, cache(node.start), nothing)))
-    good = Tick(node, node.state, node.batch())
-    fine = and_(*map(not_, _conflicts(place, good, bound=True)))
-    yield from (node.question.never(fine, one) for one in _conflicts(place, good.then(nothing)))
+def goes_on(place: Place, depth: int) -> Premises:
+    """Conclude that an empty tick has no conflict in a place.
+
+    Premises: the solver shows that after any `depth` ticks that had no conflict, and after fewer
+    from the start.  The node can leave out all that arrives.  A log delivers one command per tick.
+    Reason: a node that rejects enough arrivals then always finds a tick that succeeds.
+    """
+    yield from can_reject(in_one_tick([place, *place.reads()]))
+    places = slice_of(place)
+    logs = [one for one in places if one.sequence and one.promise and not one.restores]
+    sequences = dict.fromkeys(one.sequence for one in logs) if is_ordered(place) else {}
+    keyed = [one for one in conflicts(place.role)[0] if one in places] if sequences else [place]
+    yield from (one.promise for one in logs if sequences)
+    for sequence in sequences or [""]:  # to the rows of one shard, the others deliver nothing
+        node, own = Node(place.role), [one for one in logs if one.sequence == sequence]
+        for length in range(depth + 1):
+            state, fine = node.state if length == depth else cache(node.start), list[Term]()
+            for _ in range(length):
+                good = Tick(node, state, node.one_row(own) if own else node.batch())
+                fine += (not_(x) for one in keyed for x in conflicts_in(one, good, bound=True))
+                state = good.after
+            for conflict in conflicts_in(place, Tick(node, state, nothing)):
+                yield node.question.never(*fine, conflict)

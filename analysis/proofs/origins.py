@@ -21,11 +21,13 @@ from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.core import to_all
 from bloomish.analysis.proofs.forms import are_names
 from bloomish.analysis.proofs.kernel import Goal, require
-from bloomish.analysis.proofs.normal import Normal, Place, Promise, Role, reach
+from bloomish.analysis.proofs.normal import Normal, Place, Role, reach
+from bloomish.analysis.proofs.promises import Promise
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS, INT, STR
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions, walk
+from bloomish.lattices.structure import has_any
 
 State = Callable[[Place], Relation]
 Barred = tuple[str, Sequence[Term]]
@@ -45,16 +47,18 @@ class Question(Encoder):
 
     def never(self, *failure: Term) -> Goal:
         """Return the goal that these formulas cannot hold together."""
-        return Goal(self.theory, and_(*failure), frozenset(self.promises))
+        return Goal(self.theory, and_(*failure), frozenset({*self.promises, *self.values.marks}))
 
     def row(self, place: Place) -> list[Term]:
         """Return unknown constants for the plain columns of a place."""
         return [self.theory.constant(sort) for sort in self.sorts(place.collection)]
 
     def variables(self, place: Place) -> list[Term]:
+        """Return new variables for the plain columns of a place."""
         return self.theory.variables(self.sorts(place.collection))
 
     def facts(self, place: Place) -> list[Clause]:
+        """Return a clause for each fact of a place, or one for all nodes of a roster."""
         if place.kind == "roster":
             x = self.theory.variable()
             return [Clause([x], self.is_node(place.collection.role, x), [Value(x, STR)])]
@@ -92,7 +96,18 @@ class Question(Encoder):
         self.theory.assume(forall(group, implies(has, some), [has]))
         return Clause(group, has, rows.row)
 
+    def received(self, channel: Place, sent: Clause) -> Clause:
+        """Return messages as they arrive.  A set in a column of `Any` becomes something else."""
+        row = [
+            self.values.unknown("received", [value], type_, value.bottom != f.FALSE)
+            if has_any(type_) and channel.flattens
+            else value
+            for value, type_ in zip(sent.row, channel.types, strict=True)
+        ]
+        return sent._replace(row=row)
+
     def view(self, place: Place, read: State, here: Term) -> Relation:
+        """Return the facts of a place, and the rows that its rules derive from some relations."""
         clauses = [self.derived(place.role, rule, read, here) for rule in place.rules]
         return self.union(place.collection, self.facts(place) + clauses)
 
@@ -113,6 +128,7 @@ class Question(Encoder):
         return here
 
     def _total_of_constants(self, role: Role, rule: ir.Rule) -> Clause:
+        """Return the rows of an aggregate over constants, which are the same at all nodes."""
         return self.derived(role, rule, self.constants(here := self.node(role)), here)
 
     def bound_count(
@@ -156,13 +172,13 @@ class Question(Encoder):
         barred: Barred = ("", ()),
         focus: Callable[[Sequence[Value]], Term] = lambda row: TRUE,
     ) -> Term:
+        """Return that a fact, rule or sender could make a row.  Past a limit, any row may be."""
         known = [*self._promised(place, node, row)]
         known += [equal(row[0], node)] if is_addressed(place) else []
         if _is_received(place) and (place.collection.wire or place.name) == barred[0]:
             first = bool(_receivers(place.senders))  # who got one copy shows that all were sent
             known.append(not_(f.all_equal(row[first:], barred[1][first:])))
         unknown = place.arrives and not place.senders and not (place.promise and place.needs)
-        unknown |= place.flattens
         self._left = (self._left if path else search.UNFOLDED) - 1
         if unknown or place.timed or place in path or len(path) >= search.DEPTH or self._left < 0:
             return and_(*known)
@@ -173,7 +189,8 @@ class Question(Encoder):
             yield from (possible(place.role, r, node) for r in place.makers if r.op != "<-")
             for role, rule in ((sent.role, rule) for sent in place.senders for rule in sent.rules):
                 sender = self.theory.variable()
-                clause = possible(role, rule, sender).where(self.is_node(role.name, sender))
+                clause = self.received(place, possible(role, rule, sender))
+                clause = clause.where(self.is_node(role.name, sender))
                 yield clause._replace(variables=[*clause.variables, sender])
 
         with suppress(Unsupported):
@@ -213,7 +230,7 @@ class Question(Encoder):
         outside = place.kind in ("input", "channel") and not place.senders
         keyed = outside and not (place.makers or place.facts or (place.given and not place.promise))
         pairs = [(place.key, [*at], [node])] if keyed else []
-        for one, key, value in _assumed(place):  # an assumption is about all nodes together
+        for one, key, value in assumed(place):  # an assumption is about all nodes together
             pairs.append((key, value, []))
             self.promises.add(one)
         for key, value, where in pairs:
@@ -224,7 +241,7 @@ class Question(Encoder):
 
     def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> Value | None:
         """Return the cell that an `assume` fixes for some plain columns, also in a copy of it."""
-        for one, key, value in _assumed(place):
+        for one, key, value in assumed(place):
             if i in value and at.keys() >= {*key}:
                 self.promises.add(one)
                 name = (place.role.name, place.name, i, *key)
@@ -289,7 +306,7 @@ class Question(Encoder):
         return Relation(has_row, {i: partial(cell, i) for i in place.cells})
 
 
-def _assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
+def assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
     """Yield each assumption by which some columns of a place determine others, and both."""
     for one in place.role.written.assumptions:
         if one.collection == place.name and one.kind in ("fd", "injective"):
@@ -299,6 +316,7 @@ def _assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
 
 
 def _is_received(place: Place) -> bool:
+    """Return whether a place has only the messages that arrive."""
     return place.kind == "channel" and not place.makers and not place.facts
 
 

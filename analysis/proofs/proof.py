@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bloomish.analysis.proofs.kernel import Theorem
-from bloomish.analysis.proofs.normal import Place, Promise
+from bloomish.analysis.proofs.normal import Place
+from bloomish.analysis.proofs.promises import Promise
 
 
 class Gap(NamedTuple):
@@ -17,6 +18,11 @@ class Gap(NamedTuple):
     place: Place
     why: str = "no proof"
 
+    @property
+    def is_about_a_key(self) -> bool:
+        """Whether a key conflict may reject a row, or stop a node."""
+        return self.fact in ("ACCEPTS", "GOES ON")
+
 
 @dataclass(frozen=True, slots=True)
 class Proof:
@@ -25,8 +31,13 @@ class Proof:
     methods: frozenset[str] = frozenset()
     promises: frozenset[Promise] = frozenset()
     gap: Gap | None = None
-    theorem: Theorem | None = None
-    """What the kernel has checked, if the proof is that of one claim."""
+    theorems: tuple[Theorem, ...] = ()
+    """What the kernel has checked."""
+
+    @property
+    def theorem(self) -> Theorem | None:
+        """What the kernel has checked, if the proof is that of one claim."""
+        return self.theorems[0] if len(self.theorems) == 1 else None
 
     def __bool__(self) -> bool:
         return self.gap is None
@@ -44,12 +55,14 @@ def every(proofs: Iterable[Proof]) -> Proof:
     """Return all proofs as one, or the first gap."""
     methods: set[str] = set()
     promises: set[Promise] = set()
+    theorems: list[Theorem] = []
     for proof in proofs:
         if not proof:
             return proof
         methods |= proof.methods
         promises |= proof.promises
-    return Proof(frozenset(methods), frozenset(promises))
+        theorems += proof.theorems
+    return Proof(frozenset(methods), frozenset(promises), None, tuple(theorems))
 
 
 def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:

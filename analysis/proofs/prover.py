@@ -6,16 +6,19 @@ Nothing here is trusted.  The kernel checks each step, so a mistake only loses p
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from functools import cache
 
 from bloomish import ir
 from bloomish.analysis.logic.values import Unsupported
-from bloomish.analysis.proofs import facts, obligations, rest, search
+from bloomish.analysis.proofs import facts, keys, logs, obligations, replicas, rest, seals, search
 from bloomish.analysis.proofs.core import shape, shapes, to_all
 from bloomish.analysis.proofs.facts import Sources
 from bloomish.analysis.proofs.forms import WithForms
 from bloomish.analysis.proofs.kernel import Claim, Fact, Goal, Premises, Theorem, derive, refute
 from bloomish.analysis.proofs.normal import Place, Role, reach, slice_of
 from bloomish.analysis.proofs.proof import Proof, every, first, missing
+from bloomish.analysis.proofs.refutations import LATE_CONFLICT, is_refuted, stops_a_log
+from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
 from bloomish.analysis.proofs.ticks import bases
 
 NESTING = 50
@@ -29,7 +32,9 @@ REASONS = {
 REPORTED = {
     Fact.KEEPS: "KEEPS",
     Fact.KEY: "ACCEPTS",
-    Fact.GOES_ON: "ACCEPTS",
+    Fact.REJECTS: "ACCEPTS",
+    Fact.GOES_ON: "GOES ON",
+    Fact.IN_TIME: "IN TIME",
     Fact.SHARED: "SAME",
     Fact.FOLLOWS: "SAME",
     Fact.SAME: "SAME",
@@ -55,6 +60,7 @@ class Prover:
         self.normal = WithForms(target, sizes, given)
         self.effort = search.Effort()
         self._known: dict[Claim, Proof] = {}
+        self._is_refuted = cache(is_refuted)
         self._nesting = 0
         self._too_long: set[tuple[Step, Place]] = set()
         """The obligations that were too long to be asked.  Those of what they feed are longer."""
@@ -64,8 +70,6 @@ class Prover:
 
     def is_replicated(self, role: Role) -> bool:
         return role.is_replicated
-
-    is_ordered = staticmethod(facts.is_ordered)
 
     def ends(self, place: Place) -> Proof:
         return self.prove(Fact.ENDS(place))
@@ -83,11 +87,19 @@ class Prover:
         return self.prove(Fact.SAME(place, shared))
 
     def accepts(self, places: Iterable[Place]) -> Proof:
-        return every(map(self.prove, facts.accepts(places)))
+        return every(map(self.prove, keys.accepts(places)))
 
     def has_no_conflict(self, place: Place) -> Proof:
-        keyed = place in facts.conflicts(place.role)[0]
-        return self.prove(Fact.KEY(place)) if keyed else Proof(frozenset(["core"]))
+        keyed = place in keys.conflicts(place.role)[0]
+        return self.prove(Fact.REJECTS(place)) if keyed else Proof(frozenset(["core"]))
+
+    def unless_vacuous(self, proof: Proof) -> Proof:
+        """Return a proof, or a gap if the solver refutes one of its assumptions."""
+        for role in self.normal.roles.values():
+            for one in (one for one in role.written.assumptions if one in proof.promises):
+                if self._is_refuted(place := role.places[one.collection], one):
+                    return missing("ASSUMED", place, "the solver refutes it")
+        return proof
 
     def prove(self, claim: Claim) -> Proof:
         """Return the proof of a claim, or its gap.  A proof that needs itself fails."""
@@ -103,7 +115,13 @@ class Prover:
 
     def _searched(self, claim: Claim) -> Proof:
         fact, place, _ = claim
-        attempts = {Fact.FUNCTION: self._function, Fact.KEEPS: self._keeps, Fact.KEY: self._key}
+        attempts = {
+            Fact.FUNCTION: self._function,
+            Fact.PACED: self._paced,
+            Fact.KEEPS: self._keeps,
+            Fact.KEY: self._key,
+            Fact.REJECTS: self._rejects,
+        }
         if fact in attempts:
             return first(attempts[fact](claim), REPORTED.get(fact, "ENDS"), place)
         match fact:
@@ -113,18 +131,17 @@ class Prover:
                 found = self._by(claim, facts.positive)
                 return found or self._by(claim, obligations.rises, steps=search.steps_to_rise)
             case Fact.GOES_ON:
-                found = self._by(claim, facts.prompted) or self._by(claim, facts.keyed)
-                if found or search.has_steps(place):
-                    return found
-                return self._by_ticks(claim, obligations.goes_on)
+                return self._goes_on(claim)
+            case Fact.IN_TIME:
+                return self._by(claim, seals.handed)
             case Fact.SHARED:
                 return self._shared(claim)
             case Fact.BELOW:
                 return self._below(claim)
             case Fact.FOLLOWS:
-                return self._by(claim, facts.follows)
+                return self._by(claim, replicas.follows)
             case Fact.SAME:
-                return self._by(claim, facts.same)
+                return self._by(claim, replicas.same)
         return self._by(claim, facts.worded)
 
     def _by(
@@ -159,10 +176,11 @@ class Prover:
         except _Unproved as unproved:
             return Proof(gap=unproved.args[0].gap)
         except Unsupported as reason:
-            return _missing(claim, f"opaque: {reason}" if str(reason) else "no proof")
+            opaque = "" if claim.fact is Fact.IN_TIME else "opaque: "
+            return _missing(claim, f"{opaque}{reason}" if str(reason) else "no proof")
         except RecursionError:
             return _missing(claim, "limit reached")
-        return Proof(theorem.methods, theorem.promises, None, theorem)
+        return Proof(theorem.methods, theorem.promises, None, (theorem,))
 
     def _by_ticks(
         self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
@@ -207,11 +225,8 @@ class Prover:
             return
         if place.is_view:
             yield self._by(claim, facts.view)
-        if search.has_order(place.role) and facts.is_ordered(slice_of(place)):
-            yield self._by(claim, facts.waiting)
-            yield (idle := self._by(claim, facts.idle))
-            if idle.gap and idle.gap.why == "no proof":
-                yield self._by_ticks(claim, obligations.pace)
+        if search.has_order(place.role) and is_ordered(place):
+            yield self._by(claim, logs.logged)
         yield self._calm(claim)
         yield self._by(claim, facts.cursor)
         if search.is_refreshed(place) and (found := self._by(claim, obligations.refresh)):
@@ -225,6 +240,14 @@ class Prover:
                 found = self._by(claim, facts.above, sources)
                 yield found if found.gap is None else _missing(claim, found.gap.why)
             yield self._by(claim, rest.drains, steps=lambda place: search.USUAL)
+
+    def _paced(self, claim: Claim) -> Iterator[Proof]:
+        yield self._by(claim, logs.waiting)
+        yield (idle := self._by(claim, logs.idle))
+        if idle.gap and idle.gap.why == "no proof":
+            yield self._by_ticks(claim, obligations.pace, False)
+            if any(map(logs.busy_of, slice_of(claim.place))):
+                yield self._by_ticks(claim, obligations.pace, True)
 
     def _calm(self, claim: Claim) -> Proof:
         """Follow positive rules back, to places that have proofs of their own."""
@@ -273,6 +296,7 @@ class Prover:
     def _keeps(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
         yield self._by(claim, facts.stays)
+        yield self._by(claim, facts.sealed)
         if place.passing:
             yield self._by(claim, facts.hands_over, self._reads)
             return
@@ -301,20 +325,43 @@ class Prover:
             yield self._by(claim, obligations.key_by_origin)
             return
         if not place.table or place.loses_rows:
-            yield self._by(claim, facts.grouped, self._reads)
-        yield self._by(claim, facts.guarded)
-        yield self._by(claim, facts.skipped)
+            yield self._by(claim, keys.grouped, self._reads)
+        yield self._by(claim, keys.guarded)
         prompted = any(map(place.role.is_prompted, place.rules))
         if place.table and not (place.arrives or place.loses_rows or prompted):
             reads = self._rising(place)
             if reads is not None and not any(one.passing for one in reads):
-                yield self._by(claim, facts.grouped, self._reads)
+                yield self._by(claim, keys.grouped, self._reads)
                 yield self._by(claim, obligations.key_by_rules, self._reads)
-        if place.facts:
-            yield self._by(claim, obligations.key_without_facts)
         if not search.is_overwritten(place):
             yield self._by(claim, obligations.key_by_origin)
         yield self._by_ticks(claim, obligations.key_by_tick, steps=search.SOME)
+        if not place.table or all(rule.op in ("<-", "<+-") for rule in place.rules):
+            if search.is_unwieldy(place):
+                yield self._by(claim, obligations.key_by_rules, self._reads)
+
+    def _goes_on(self, claim: Claim) -> Proof:
+        place = claim.place
+        if found := self._by(claim, keys.prompted) or self._by(claim, keys.keyed):
+            return found
+        if search.has_steps(place):
+            return _missing(claim)
+        if (found := self._by_ticks(claim, obligations.goes_on, 1)) or not follows_a_log(place):
+            return found
+        if stops_a_log(place):
+            return _missing(claim, LATE_CONFLICT)
+        deeper = (
+            self._by_ticks(claim, obligations.goes_on, n) for n in range(2, search.SETTLING + 1)
+        )
+        return next(filter(None, deeper), found)
+
+    def _rejects(self, claim: Claim) -> Iterator[Proof]:
+        place = claim.place
+        if not place.guard and search.has_order(place.role) and follows_a_log(place):
+            yield self._by(claim, logs.skipped)
+        if place.facts:
+            yield self._by(claim, obligations.key_without_facts)
+        yield self._by(claim, keys.unique)
 
     # ------------------------------------------------------------- SAME, BELOW
 
@@ -347,7 +394,7 @@ class Prover:
                 following.add(one)
             elif not (ends := self.ends(one)):
                 return ends
-        return self._by(claim, facts.below, inner, self._reads, following)
+        return self._by(claim, replicas.below, inner, self._reads, following)
 
 
 def _missing(claim: Claim, why: str = "no proof") -> Proof:

@@ -17,9 +17,9 @@ from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, im
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.core import is_ignored, shape, to_all
-from bloomish.analysis.proofs.facts import accepts
 from bloomish.analysis.proofs.forms import without_own
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.keys import accepts
 from bloomish.analysis.proofs.normal import Place, Role, in_one_tick, reach, slice_of, upstream
 from bloomish.analysis.proofs.origins import State
 from bloomish.analysis.proofs.ticks import Node, Tick
@@ -54,6 +54,7 @@ class Flow:
     def _clause(
         self, node: Node, head: Place, written: ir.Rule, again: bool, hops: int
     ) -> Iterator[Clause]:
+        """Yield the rows of one rule, if it needs at most one passing row."""
         rule, places = _lucky(written), node.role.places
         if head.table and rule.op != "<-" and not head.cells:
             rule = without_own(rule)
@@ -72,13 +73,15 @@ class Flow:
             yield node.clause(rule, lambda one: rows if one is source else self.at_rest[node](one))
 
     def _rows(self, node: Node, place: Place, again: bool, hops: int) -> Relation:
+        """Return the rows that are certain to pass in a place."""
         question = self.question
         clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
         if place.kind == "periodic":
             clauses.append(question.fact(place.collection, (1,)))
-        for sent in () if place.given or place.flattens else place.senders:
+        for sent in () if place.given else place.senders:
             for sender in (one for one in self.nodes if one.role is sent.role):
                 messages = [*self.derived(sender, sent, ("<=",), again, hops)]
+                messages = [question.received(place, one) for one in messages]
                 messages += [] if again else _acknowledged(sent, sender, sender.state)
                 both = and_(*(question.is_node(one.role.name, one.here) for one in (node, sender)))
                 clauses += (m.where(and_(both, equal(m.row[0].term, node.here))) for m in messages)
@@ -133,7 +136,12 @@ def _lucky(rule: ir.Rule) -> ir.Rule:
 
 @proves(Fact.SHARED)
 def spreads(table: Place) -> Premises:
-    """Show that at rest each node has been given all that another one has in a table."""
+    """Conclude that at rest each node has all that another one has in a table.
+
+    Premises: the table loses no rows.  The solver shows that the messages which keep flowing bring
+    each row and each part of a cell to any other node.  No conflict rejects them.
+    Reason: at rest these messages change nothing, so the other node has it all.
+    """
     require(table.table and not (table.loses_rows or table.given or table.senders))
     one = Node(table.role)
     question, other = one.question, Node(table.role, one.question)
@@ -158,7 +166,12 @@ def spreads(table: Place) -> Premises:
 
 @proves(Fact.SHARED)
 def reaches_all(channel: Place) -> Premises:
-    """Show that what a tick sends to one node of a role, it sends to each that lacks it."""
+    """Conclude that all nodes of a role get the same messages on a channel.
+
+    Premises: each rule sends to the whole roster, or the solver shows that a tick which sends a row
+    to one node sends it to each that lacks it.
+    Reason: every message arrives.
+    """
     require(channel.senders and not channel.given and not channel.rules)
     for sent in channel.senders:
         if all(to_all(sent.role, rule) == channel.role.name for rule in sent.rules):
@@ -179,9 +192,11 @@ def _addressed(rows: Relation, to: Term) -> Relation:
 
 @proves(Fact.FUNCTION)
 def drains(table: Place) -> Premises:
-    """Show that a table is empty at rest: a node sends each row, and the answer deletes it.
+    """Conclude that a table is empty at rest, because an answer deletes each row.
 
-    If it only stores arrivals, it may keep rows that no rule can ever delete.
+    Premises: only arrivals fill it.  The solver shows that each row is sent, and that the answer
+    deletes it.  If it only stores arrivals, it may keep rows that no rule can ever delete.
+    Reason: at rest the messages still flow and change nothing, so no such row is left.
     """
     role, adding = table.role, [rule for rule in table.rules if rule.op != "<-"]
     answers = {p for p in in_one_tick(p for p in table.reads("<-") if p.passing) if p.senders}

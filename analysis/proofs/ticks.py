@@ -34,6 +34,7 @@ class Node:
         self.constants = self.question.constants(self.here)
 
     def any_state(self) -> State:
+        """Return a new unknown state, of which only the origins are known."""
         return cache(lambda place: self.question.free(place, self.here))
 
     def start(self, place: Place) -> Relation:
@@ -42,6 +43,7 @@ class Node:
         return self.question.union(place.collection, facts)
 
     def clause(self, rule: ir.Rule, read: State, tick: int = -1) -> Clause:
+        """Return the rows that a rule derives at this node."""
         return self.question.derived(self.role, rule, read, self.here, tick)
 
     def views(self, base: State, stop: Container[Place] = ()) -> State:
@@ -112,12 +114,15 @@ class Tick:
         self.after: State = cache(self._after)
 
     def then(self, batch: Batch) -> Tick:
+        """Return the next tick."""
         return Tick(self.node, self.after, batch)
 
     def _derived(self, place: Place, op: str) -> list[Clause]:
+        """Return the rows of the rules with one operator."""
         return [self.node.clause(r, self.content, self._number) for r in place.rules if r.op == op]
 
     def _content(self, place: Place) -> Relation:
+        """Return the rows of a place in this tick: its state, arrivals, facts and `<=` rules."""
         question, collection = self.node.question, place.collection
         if place.constant:
             return self.node.constants(place)
@@ -136,6 +141,7 @@ class Tick:
         return rows._replace(has=lambda to, *row: and_(equal(to, here), rows.has(here, *row)))
 
     def _after(self, place: Place) -> Relation:
+        """Return what a place takes to the next tick.  A row that is added outlasts a deletion."""
         question, collection = self.node.question, place.collection
         if all(rule.op == "<=" for rule in place.rules):
             return self.content(place)

@@ -57,4 +57,6 @@ def _checked(
     """Return a word with the proof that the kernel has accepted for it, or with its gap."""
     final = ("KEEPS",) if any(place.collection.final for place in places) else ()
     proof = every(prover.prove(Fact.WORD(place, word, shared)) for place in places)
-    return Judgement(word, tuple(dict.fromkeys(("ACCEPTS", *facts, *final))), proof)
+    return Judgement(
+        word, tuple(dict.fromkeys(("ACCEPTS", *facts, *final))), prover.unless_vacuous(proof)
+    )

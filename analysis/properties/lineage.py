@@ -14,6 +14,7 @@ from bloomish import ir
 from bloomish.analysis.graph import SOURCES, System, Unit, Use
 from bloomish.analysis.modes import CONST, SEQ, Mode
 from bloomish.analysis.monotonicity.polarity import is_chain
+from bloomish.analysis.proofs.promises import ONE_SLOT
 from bloomish.ir.walk import variables_of, walk
 
 Columns = Mapping[int, frozenset[int]]
@@ -32,9 +33,6 @@ TICKS, CLOCK = "ticks", "clock"
 
 Changes may follow each other tick by tick, and a clock reading or a random number may flow in.
 """
-
-ONE_SLOT = "one slot per tick"
-"""The name under which a guard, `protocol(by=...)`, promises this."""
 
 
 class Lineage:

@@ -29,12 +29,17 @@ def as_data(report: Report) -> dict[str, Any]:
         "verdicts": [_verdict(verdict) for verdict in report.verdicts],
         "points": [_point(point) for point in report.points],
         "notes": [_point(note) for note in report.notes],
-        "invariants": [asdict(invariance) for invariance in report.invariants],
+        "invariants": [as_json(invariance) for invariance in report.invariants],
         "modes": report.modes,
-        "derivations": [asdict(derivation) for derivation in report.derivations],
+        "derivations": [as_json(derivation) for derivation in report.derivations],
         "warnings": list(report.warnings),
         "too_large": list(report.too_large),
     }
+
+
+def as_json(value: Any) -> dict[str, Any]:
+    """Return a dataclass as data.  A place in the source is shown without its protocols."""
+    return asdict(value, dict_factory=lambda pairs: {k: v for k, v in pairs if k != "protocols"})
 
 
 def _verdict(verdict: Verdict) -> dict[str, Any]:
@@ -46,23 +51,25 @@ def _verdict(verdict: Verdict) -> dict[str, Any]:
         "mode": verdict.mode,
         "label": verdict.label,
         "own": verdict.own,
-        "span": asdict(verdict.span),
+        "span": as_json(verdict.span),
         "advice": verdict.advice,
         "flags": [_flag(flag) for flag in verdict.flags],
         "evidence": verdict.evidence,
         "facts": list(verdict.facts),
-        "assumes": [asdict(one) for one in verdict.assumes],
+        "assumes": [as_json(one) for one in verdict.assumes],
         "proof": verdict.proof,
-        "counterexample": verdict.counterexample and asdict(verdict.counterexample),
+        "steps": [as_json(step) for step in verdict.steps],
+        "counterexample": verdict.counterexample and as_json(verdict.counterexample),
     }
 
 
 def _point(point: Point) -> dict[str, Any]:
     fixes = [
-        asdict(replace(fix, edits=())) | {"edits": list(map(str, fix.edits))} for fix in point.fixes
+        as_json(replace(fix, edits=())) | {"edits": list(map(str, fix.edits))}
+        for fix in point.fixes
     ]
-    return asdict(replace(point, fixes=())) | {"fixes": fixes}
+    return as_json(replace(point, fixes=())) | {"fixes": fixes}
 
 
 def _flag(flag: Flag) -> dict[str, Any]:
-    return {"point": flag.point.id, "path": [asdict(hop) for hop in flag.path]}
+    return {"point": flag.point.id, "path": [as_json(hop) for hop in flag.path]}

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
 from typing import Any
 
 from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.graph import System
+from bloomish.analysis.report.json import as_json
 from bloomish.analysis.result import Point
 from bloomish.ir.errors import counted, where
 
@@ -25,7 +25,7 @@ def render(coordinated: Coordinated) -> str:
 def as_data(coordinated: Coordinated) -> dict[str, Any]:
     """Return the plan for programs."""
     return {
-        **asdict(coordinated.plan),
+        **as_json(coordinated.plan),
         "before": {v.collection: v.word for v in coordinated.before.verdicts},
         "after": {v.collection: v.word for v in coordinated.after.verdicts},
         "status": coordinated.after.status,
@@ -70,6 +70,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
         yield from _wrapped(f"{gap.collection}: {gap.why}", "  ")
     if plan.not_proved:
         yield from ("`run --coordinate` runs these with a warning. Test them with `sim`.", "")
+    yield from _per_node(coordinated)
     if plan.proposals:
         yield "Cheaper, if the program may change:"
         by_text: dict[str, dict[str, None]] = {}
@@ -79,6 +80,15 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
             yield from _field("-", f"{', '.join(rules)}: {text}", 1)
         yield ""
     yield _summary(coordinated)
+
+
+def _per_node(coordinated: Coordinated) -> Iterator[str]:
+    """Yield the collections in which the replicas of an inserted log may still differ."""
+    roles = {one.role for one in coordinated.plan.insertions if one.mechanism == "consensus"}
+    own = (one for one in coordinated.after.verdicts if one.own and one.word == "ordered")
+    if names := ", ".join(one.collection for one in own if one.role in roles):
+        text = f"{names}: per node: replicas with equal logs are not proved to be equal in these"
+        yield from (*_wrapped(text, "  "), "")
 
 
 def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
+from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.picture import Box, Line, Picture
 from bloomish.analysis.report.sarif import location
 from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
@@ -80,7 +81,7 @@ def as_data(service: Explained) -> dict[str, Any]:
             "class": one.word,
             "late": one.operation.late,
             "reason": one.reason,
-            "span": asdict(one.span),
+            "span": as_json(one.span),
             "counterexample": one.witness and asdict(one.witness),
             "rule": one.rule and one.rule.name,
             "fixes": list(one.fixes),

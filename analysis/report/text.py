@@ -17,6 +17,7 @@ from bloomish.analysis.result import (
     Hop,
     Invariance,
     Point,
+    ProofStep,
     Report,
     Verdict,
 )
@@ -56,6 +57,7 @@ def _lines(report: Report) -> Iterator[str]:
     if not report.verdicts:
         yield f"{report.name}: nothing to judge: no output, and no unread collection"
     yield from _verdicts(report, explained)
+    yield from _statements(report)
     yield from _counterexamples(report, explained)
     yield from _points(report, explained)
     shown = report.invariants if explained else report.invariants[:INVARIANTS]
@@ -134,6 +136,23 @@ def _evidence(verdict: Verdict) -> Iterator[str]:
         yield from _field(
             "assumes", f"{one.text}  ({where(one.span)})" if one.span.file else one.text
         )
+    for number, step in enumerate(verdict.steps, 1):
+        yield from _field("steps" if number == 1 else "", f"{number}. {_step(step)}")
+
+
+def _step(step: ProofStep) -> str:
+    """Return what a step concludes, and from what."""
+    grounds = [*map(str, step.premises)]
+    grounds += [f"{counted(step.questions, 'question')} to the solver"] * bool(step.questions)
+    premises = f", from {', '.join(grounds)}" if grounds else ""
+    return f"{step.fact} of {', '.join(step.collections)}: by `{step.name}`{premises}"
+
+
+def _statements(report: Report) -> Iterator[str]:
+    """Yield what each kind of step in the proofs says."""
+    used = {step.name: step.statement for one in report.verdicts for step in one.steps}
+    for name in sorted(used):
+        yield from textwrap.wrap(f"step `{name}`: {used[name]}", WIDTH, subsequent_indent="    ")
 
 
 def judged(verdict: Verdict) -> str:

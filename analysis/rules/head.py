@@ -293,9 +293,9 @@ def t14_ordered(case: Case) -> None:
     Replicas with the same log then go through the same states, whatever the rules do: `Seq`. The
     rule may read the log, constants, and state that is itself derived from these. A message, clock
     or random choice beside the log ends this guarantee. So does a second log. Only shards of one
-    log, such as `order_1` and `order_2`, may fill the same tables: their commands have different
-    keys. If the effects of a command take several ticks, a proof must show that the log need not
-    wait for them.
+    log may fill the same tables: a proof must show that their commands have different keys. If the
+    effects of a command take several ticks, a proof must show that the log waits for them, or need
+    not.
 
         log = table(slot=int, item=str, n=int)
         at = table(one=Key(int), slot=int)

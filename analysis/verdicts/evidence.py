@@ -15,16 +15,20 @@ from bloomish import ir
 from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.graph import System
 from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
-from bloomish.analysis.proofs import core, words
-from bloomish.analysis.proofs.normal import Place, Promise, slice_of, upstream
+from bloomish.analysis.proofs import core, seals, words
+from bloomish.analysis.proofs.normal import Place, slice_of, upstream
+from bloomish.analysis.proofs.promises import Promise, is_within
 from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
 from bloomish.analysis.proofs.prover import Prover
+from bloomish.analysis.proofs.refutations import LATE_CONFLICT
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
 from bloomish.analysis.rules.case import Proved
 from bloomish.ir.walk import atoms_of, mentions
 
 FLAGGED: Word = "needs coordination"
+KNOWN_RACES = (LATE_CONFLICT, *seals.RACES)
+"""The reasons for a gap that say what can go wrong, and not only that a proof is missing."""
 
 
 class Evidence:
@@ -106,6 +110,8 @@ class Evidence:
         logs = (one for one in sources if one.sequence and one.promise)
         if any(one.guard and not one.promise for one in (*places, *sources)) or any(logs):
             return None  # its order is a protocol's
+        if any(self._is_handed_over(place) for place in places):
+            return None  # a seal never gives a row back
         proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
         if proof and not all(prover.has_no_conflict(rows) for p in sources for rows in p.needs):
             return Proved(NONDET, frozenset(), "cursor")  # the rows that it passes are to blame
@@ -117,6 +123,10 @@ class Evidence:
         read = frozenset(self.id(one) for one in needs if one.promise or not one.needs)
         mode = EVENT if passing else GROW if kept else FLUX
         return Proved(mode, read, ", ".join(sorted(proof.methods)))
+
+    def _is_handed_over(self, place: Place) -> bool:
+        """Return whether a place belongs to an embedded seal."""
+        return any(one.scope and is_within(place.name, one) for *_, one in place.role.seals)
 
     def is_replicated(self, id: str) -> bool:
         """Return whether several nodes hold a collection."""
@@ -222,6 +232,8 @@ def _text(promise: Promise) -> str:
         return assumption_text(promise)
     if isinstance(promise, ir.Collection):
         return f"{promise.name.rstrip('~')} never meets two of 1, 1.0 and True"
+    if isinstance(promise, ir.LatticeDecl):
+        return f"the marked methods of {promise.name} are monotone"
     if isinstance(promise, ir.FunctionDecl):
         return f"{promise.name} is monotone"
     return f"protocol(by={', '.join(map(repr, promise.by))})".replace("'", '"')
@@ -229,6 +241,9 @@ def _text(promise: Promise) -> str:
 
 MEANING = {
     "ACCEPTS": "that no key conflict in {} rejects a row",
+    "GOES ON": "that no key conflict in {} stops the node",
+    "IN TIME": "that the seal gets {} in time",
+    "ASSUMED": "that the rules can keep what the program assumes about {}",
     "ENDS": "that {} ends the same in every order",
     "KEEPS": "that {} never takes a row back",
     "SAME": "that all replicas get the same rows in {}",
@@ -240,5 +255,7 @@ def gap_text(gap: Gap) -> str:
     """Return what is not proved, and why."""
     name = gap.place.name.rstrip("~").partition("@")[0]
     what = f"what is sent on {name}" if gap.place.name.endswith("~") else name
+    if gap.why in KNOWN_RACES or gap.fact == "IN TIME":
+        return f"not proved {MEANING[gap.fact].format(what)}: {gap.why}"
     why = "" if gap.why == "no proof" else f" ({gap.why})"
     return f"not proved{why} {MEANING[gap.fact].format(what)}"

@@ -25,6 +25,13 @@ def fixes(system: System, finding: Finding, origin: Origin | None) -> tuple[Fix,
 
 def _fixes(system: System, unit: Unit, finding: Finding, origin: Origin | None) -> Iterator[Fix]:
     match finding.kind:
+        case PointKind.EXPORT if finding.rule == "R14":
+            yield Fix(
+                "seal",
+                "hand each row to the seal at the node and in the tick in which it is made, and "
+                'end a part by an input with `assume("ends", ...)`. `Sender` and `Receiver` carry '
+                "rows and ends to other nodes; take their `producers` from a roster",
+            )
         case PointKind.UNGUARDED_JOIN:
             yield from _join(system, unit)
         case PointKind.DELETE_RACE:

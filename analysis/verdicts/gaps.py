@@ -5,9 +5,9 @@ from __future__ import annotations
 from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.proofs import core
-from bloomish.analysis.proofs.facts import is_ordered
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
 from bloomish.analysis.proofs.proof import Gap
+from bloomish.analysis.proofs.sequences import follows_a_log
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.evidence import Evidence, gap_text
 from bloomish.analysis.verdicts.rejections import RACES
@@ -20,7 +20,7 @@ def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ..
 
     `blame` has those of the inference before any proof has withdrawn one.
     """
-    is_key = gap.fact == "ACCEPTS"
+    is_key = gap.is_about_a_key
     found = [
         finding
         for place in ([gap.place] if is_key else slice_of(gap.place))
@@ -43,7 +43,11 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
     """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
     places = slice_of(gap.place)
     units = [(place, unit) for place in places for unit in system.producers[evidence.id(place)]]
-    if gap.fact == "ACCEPTS":
+    if gap.fact == "IN TIME":
+        entering = (unit for _, unit in units)
+        unit = next(entering, None) or system.readers[evidence.id(gap.place)][0]
+        return Finding(unit.id, PointKind.EXPORT, "R14", gap.why)
+    if gap.is_about_a_key:
         adding = (unit for _, unit in units if unit.op != "<-")
         return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap))
     doubtful = (
@@ -55,7 +59,7 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
     )
     readers = system.readers[evidence.id(gap.place)]
     unit = next(doubtful, None) or next(iter((*(u for _, u in units), *readers, *system.units)))
-    if gap.fact == "ENDS" and is_ordered(places, by_log=True):
+    if gap.fact == "ENDS" and follows_a_log(gap.place):
         return Finding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
     if unit.op in REMOVING:
         kind = PointKind.DELETE_RACE if unit.op == "<-" else PointKind.OVERWRITE

@@ -15,9 +15,9 @@ from bloomish.analysis.findings import Finding
 from bloomish.analysis.graph import SOURCES, Node, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART
-from bloomish.analysis.proofs.facts import is_ordered
-from bloomish.analysis.proofs.normal import slice_of
+from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.proofs.proof import Gap, Proof, by, every
+from bloomish.analysis.proofs.sequences import is_ordered
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Word
@@ -29,8 +29,7 @@ def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
     if inference.known.contracts.gives(unit):
         return []  # a module does not answer for the rows that its user hands to it
     declared = inference.system.program(unit.role).guards
-    names = (unit.rule.name, unit.rule.head)
-    return [guard for guard in declared if any(within(name, guard.scope) for name in names)]
+    return [guard for guard in declared if covers(guard, unit.rule)]
 
 
 def guards(inference: Inference, unit: Unit) -> tuple[str, ...]:
@@ -61,8 +60,12 @@ class Protocols:
 
     def keeps_a_log(self, node: Node) -> bool:
         """Return whether a collection belongs to an embedded module that keeps a log."""
+        rules = [unit.rule for unit in self.system.producers[node.id]]
         return any(
-            guard.ordered and guard.scope and within(node.collection.name, guard.scope)
+            guard.ordered
+            and guard.scope
+            and within(node.collection.name, guard.scope)
+            and all(covers(guard, rule) for rule in rules)
             for guard in (self.system.program(node.role).guards if node.role else ())
         )
 
@@ -134,9 +137,9 @@ class Protocols:
 
     def _answers_for(self, id: str, gap: Gap) -> bool:
         """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""
-        if gap.fact == "ACCEPTS" and self._copies_a_key(id):
+        if gap.is_about_a_key and self._copies_a_key(id):
             return True
-        follows_a_log = is_ordered(slice_of(gap.place))
+        follows_a_log = is_ordered(gap.place)
         return id in self.promises and bool(gap.place.guard or not follows_a_log)
 
     def _copies_a_key(self, id: str) -> bool:

@@ -22,13 +22,20 @@ from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report
 from bloomish.analysis.rules.case import Proved
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.deliveries import Deliveries
-from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence, assumptions, gap_text
+from bloomish.analysis.verdicts.evidence import (
+    FLAGGED,
+    KNOWN_RACES,
+    Evidence,
+    assumptions,
+    gap_text,
+)
 from bloomish.analysis.verdicts.fixes import fixes
 from bloomish.analysis.verdicts.gaps import findings_of
 from bloomish.analysis.verdicts.invariants import invariances
 from bloomish.analysis.verdicts.labels import labels
 from bloomish.analysis.verdicts.protocols import Protocols, guards
 from bloomish.analysis.verdicts.rejections import RACES
+from bloomish.analysis.verdicts.steps import proof_steps
 from bloomish.ir.text import rule_text
 
 ADVICE: dict[Word, str] = {
@@ -47,11 +54,12 @@ LIVE = "live: rows may be taken back; ends the same in every order"
 """The advice on an eventual output, whose readers see each change."""
 LOSSY = "depends on rows that a crash can lose"
 REJECTED = "misses the messages that a key conflict rejects"
+OWN = "depends on the decided log, and on what each node has of its own"
 SPLIT = "the replicas hold different rows: some commands change only one of them"
 
 MODES: dict[Word, Mode] = {"snapshot": PART, "eventual": FLUX, "local": DET, "ordered": SEQ}
 WORDS = {mode: word for word, mode in MODES.items()}
-MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent")
+MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent", "ordered")
 """Verdicts that say how a collection ends, so that replicas may be compared."""
 ROUNDS = 8
 """How often the inference is repeated with new proofs.  More would only improve explanations."""
@@ -122,7 +130,7 @@ class Judge:
     def _is_racy(self, verdict: Verdict) -> bool:
         """Return whether more is wrong with a flagged verdict than that a proof is missing."""
         late = any(point.kind == PointKind.LATE_EFFECT.value for point in verdict.points)
-        return late or self._suspects(verdict.collection)
+        return late or verdict.proof.endswith(KNOWN_RACES) or self._suspects(verdict.collection)
 
     # -------------------------------------------------- what the inference expects
 
@@ -190,8 +198,6 @@ class Judge:
                 findings, blame = findings_of(gap, self.unproved, self.evidence), self.unproved
         elif word == FLAGGED and guess.rejected:
             advice = REJECTED
-        elif word == "ordered" and id in self.split:
-            advice = SPLIT
         lost = self.deliveries.behind(id)
         if lost and word != FLAGGED:
             word, advice = FLAGGED, LOSSY
@@ -229,7 +235,7 @@ class Judge:
 
         They do not if all that is missing is a key, and none of them is about one.
         """
-        is_key = gap.fact == "ACCEPTS" and not any(one.kind in RACES for one in guess.findings)
+        is_key = gap.is_about_a_key and not any(one.kind in RACES for one in guess.findings)
         only_key = is_key and self.evidence.prover.function(gap.place)
         return guess.word == FLAGGED and bool(guess.findings) and not only_key
 
@@ -241,6 +247,9 @@ class Judge:
             is_own = not same
             if same:
                 facts, proof = (*facts, "SAME"), every([proof, same])
+        if is_own and verdict.word == "ordered":
+            label = "Diverge" if verdict.label and id in self.after_logs else verdict.label
+            verdict = replace(verdict, advice=SPLIT if id in self.split else OWN, label=label)
         assumes = assumptions(proof.promises)
         return replace(
             verdict,
@@ -249,6 +258,7 @@ class Judge:
             facts=facts,
             assumes=assumes,
             proof=", ".join(sorted(proof.methods)),
+            steps=proof_steps(proof.theorems) if _is_explained(self.inference) else (),
         )
 
     def _label(self, id: str, word: Word, guess: Guess, is_lossy: bool) -> str:
@@ -344,9 +354,13 @@ class Judge:
         )
 
 
+def _is_explained(inference: Inference) -> bool:
+    return any(conclusion.steps for conclusion in inference.conclusions)
+
+
 def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
     """Return the inference without the points of order that are proved to be harmless."""
-    verbose = any(conclusion.steps for conclusion in inference.conclusions)
+    verbose = _is_explained(inference)
     asked: dict[str, Proved | None] = {}
     for _ in range(ROUNDS):  # a point of order hides those behind it
         open_ = [id for id in dict.fromkeys(_doubtful(inference)) if id not in asked]

@@ -25,6 +25,8 @@ class Span:
     line: int = 0
     column: int = 0
     text: str = ""
+    protocols: tuple[str, ...] = field(default=(), compare=False)
+    """The classes with a `protocol(...)` that state what stands here, or that embed it."""
 
 
 # ---------------------------------------------------------------------- types

@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from bloomish import ir
 from bloomish.ir.embedding import embedded, merged
@@ -28,6 +28,8 @@ from bloomish.notation.recorded import Boundary, Given, Reference, Stated
 from bloomish.notation.scope import Scope
 from bloomish.notation.terms import Built
 from bloomish.notation.zeros import with_zeros
+
+Statement = TypeVar("Statement", ir.Rule, ir.Guard)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,19 @@ def _bases(cls: type[Any]) -> list[type[Any]]:
 
 def _doc(cls: type[Any]) -> str:
     return inspect.cleandoc(vars(cls).get("__doc__") or "")
+
+
+def _of_class(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
+    """Return statements whose spans name their class, if that class declares a protocol."""
+    scope = scope_of(owner)
+    if not any(isinstance(one.value, ir.Guard) for one in scope.statements.boundaries):
+        return statements
+    name = f"{source_of(owner)}:{scope.span.line}"
+
+    def named(span: ir.Span) -> ir.Span:
+        return replace(span, protocols=(*span.protocols, name))
+
+    return [replace(statement, span=named(statement.span)) for statement in statements]
 
 
 def _name_of(used: Reference) -> str:
@@ -107,7 +122,7 @@ class _Builder:
                 self.refer(given.span, frozenset({given.collection}))
                 self.given.append(given)
             for boundary in statements.boundaries:
-                self.bound(boundary)
+                self.bound(boundary, base)
         classes = {name: cls for name, (_, cls) in self.lattices.items()}
         values = Values((decl for decl, _ in self.lattices.values()), classes)
         for decl, cls in self.lattices.values():
@@ -163,7 +178,7 @@ class _Builder:
         program = _contents(embedding)
         for collection in program.collections:
             self.add(collection)
-        self.rules += program.rules
+        self.rules += _of_class(owner, program.rules)
         if embedding._columns and "_bloomish_compiled" not in vars(owner):
             self.new += program.rules
         for rule in program.rules:
@@ -204,7 +219,7 @@ class _Builder:
         ordinal = self.ordinals[head] = self.ordinals.get(head, 0) + 1
         if stated.rule is None:
             stated.rule = self.rule(stated)
-        rule = replace(stated.rule, name=f"{head}_{ordinal}")
+        (rule,) = _of_class(owner, [replace(stated.rule, name=f"{head}_{ordinal}")])
         self.rules.append(rule)
         if "_bloomish_compiled" not in vars(owner):
             self.new.append(rule)
@@ -230,12 +245,18 @@ class _Builder:
         )
         return with_places(rule, declarations, records)
 
-    def bound(self, boundary: Boundary) -> None:
+    def bound(self, boundary: Boundary, owner: type[Any]) -> None:
         self.refer(boundary.span, boundary.uses)
-        if isinstance(boundary.value, ir.Guard):
-            self.guards.append(boundary.value)
-        else:
+        if not isinstance(boundary.value, ir.Guard):
             self.assumptions.append(boundary.value)
+            return
+        (guard,) = _of_class(owner, [boundary.value])
+        if guard.scope and guard in self.guards:  # it extends a module's promise to its own rules
+            known = self.guards[place := self.guards.index(guard)]
+            classes = (*known.span.protocols, *guard.span.protocols)
+            self.guards[place] = replace(known, span=replace(known.span, protocols=classes))
+        else:
+            self.guards.append(guard)
 
     def facts(self, given: ir.Facts | Given, values: Values) -> ir.Facts:
         if isinstance(given, ir.Facts):

@@ -11,7 +11,7 @@ import importlib
 import keyword
 import math
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
@@ -190,8 +190,9 @@ class _Placing:
                 if _plain(statement) not in covered:
                     home = self._home(statement.span, names_in(statement))
                     layout.parts[home].items.append(statement)
+        promised = [guard for guard in program.guards if guard in covered and not guard.sealed]
         for part in layout.parts.values():
-            part.items = _in_order(part, spans)
+            part.items = [*_in_order(part, spans), *_extended(promised, part)]
 
     def _home(self, span: ir.Span, names: Iterable[str] = ()) -> str:
         """Return the class in whose text a span is, if all these names are known there."""
@@ -206,6 +207,18 @@ class _Placing:
         yield source
         for base in self.bases.get(source, ()):
             yield from self._ancestors(base)
+
+
+def _extended(promised: Sequence[ir.Guard], part: Part) -> list[ir.Guard]:
+    """Return the promises of modules that a class repeats, because they cover rules of its own."""
+    rules = [item for item in part.items if isinstance(item, ir.Rule)]
+    found: dict[str, ir.Guard] = {}
+    for guard in sorted(promised, key=lambda guard: len(guard.ordered + guard.regained)):
+        for rule in (rule for rule in rules if rule.head.startswith(f"{guard.scope}.")):
+            is_named = not {*guard.span.protocols}.isdisjoint(rule.span.protocols)
+            if is_named or rule.origin.startswith(INSERTED):
+                found.setdefault(guard.scope, replace(guard, span=ir.Span()))
+    return [*found.values()]
 
 
 def path_of(name: str) -> str:

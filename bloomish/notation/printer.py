@@ -160,6 +160,7 @@ class _File(Names):
             if about != before and (not span.line or INSERTED in about + before):
                 apart = True
                 comments = [f"# {about}", *comments] if about.startswith(INSERTED) else comments
+            apart |= isinstance(item, ir.Guard) and not span.line
             before, last = about, span if span.line else last
             if apart and lines:
                 lines.append("")

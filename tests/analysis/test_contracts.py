@@ -13,6 +13,7 @@ from bloomish import (
     Program,
     _,
     argmax,
+    assume,
     channel,
     check,
     choose,
@@ -181,6 +182,7 @@ class Keeping(Program):
     end = input(key=str)
     total = output(key=Any, n=int)
 
+    assume("ends", end, key="key")
     mine.give(k, v) <= give(k, v)
     mine.ends(k) <= end(k)
     total(k, count(v)) <= mine.kept(k, v) & mine.closed(k)

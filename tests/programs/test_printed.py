@@ -19,13 +19,13 @@ from tests.programs.applications import APPLICATIONS, Application
 from tests.programs.plans import coordinated
 
 LINES = {
-    "bank": 180,
-    "cart:destructive": 105,
+    "bank": 185,
+    "cart:destructive": 110,
     "concatenation": 75,
-    "first_come_lock": 125,
+    "first_come_lock": 130,
     "garbage": 90,
     "promotion": 110,
-    "register": 105,
+    "register": 110,
     "user_names": 90,
     "word_count": 80,
 }

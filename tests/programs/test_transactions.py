@@ -67,7 +67,7 @@ def test_the_verdicts() -> None:
     """The inner rules of the module belong to its protocol. What it delivers has an order."""
     report = check(f"{WORLDS / 'transactions.py'}:cluster")
     assert {one.word for one in report.verdicts} <= {"protocol", "monotone", "ordered", "eventual"}
-    assert report.verdict("moved").word == "ordered"
+    assert (report.verdict("moved").word, report.verdict("moved").own) == ("ordered", True)
 
 
 def test_both_parts(simulated: SimulatedCluster) -> None:

@@ -71,7 +71,7 @@ def agreed(world: World, table: str, *rows: tuple[int, int], seconds: float = 1)
 @pytest.mark.parametrize(("text", "log"), [(LEASES, "sequencer"), (TIMED_LEASES, "paxos")])
 def test_a_lease_is_granted_once_and_expires_without_a_message(text: str, log: str) -> None:
     found = made(text + CLIENT, log)
-    assert found.after.verdict("lease").facts == ("ACCEPTS", "LOGGED")
+    assert found.after.verdict("lease").facts == ("ACCEPTS", "LOGGED", "SAME")
     assert found.plan.insertions[0].agreed == ("lease_1", "lease_2")
     world = started(found)
     agreed(world, "lease", seconds=2.2)

@@ -546,11 +546,12 @@ def test_the_plan_says_what_only_some_nodes_keep() -> None:
     assert "warning  Register.write: rows for some of the nodes change only these" in rendered(made)
     assert made.after.verdict("replica.register").label == "Diverge"
     forwarding = Cluster(replica=Forwarding * 3, client=ToOne)
-    for target in (cluster(ToAll), forwarding):
+    # No proof shows that a replica does the same with a forwarded row as with one of its client.
+    for target, label in ((cluster(ToAll), "Run"), (forwarding, "Diverge")):
         made = coordinate(target, log="contract")
         assert made.plan.insertions[0].apart == ()
         labels = {one.label for one in made.after.verdicts if one.word == "ordered"}
-        assert labels <= {"Run", "Async"}
+        assert labels <= {label, "Async"}
 
 
 def test_what_one_is_sent_and_forwards_takes_one_slot() -> None:

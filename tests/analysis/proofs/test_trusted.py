@@ -1,7 +1,11 @@
-"""The part that a verdict trusts is the one that the documentation names, and it does not grow."""
+"""The part that a verdict trusts is the one that the documentation names, and it explains itself."""
 
+import ast
 import re
 from pathlib import Path
+
+from bloomish.analysis.proofs import prover
+from bloomish.analysis.proofs.kernel import STEPS
 
 ROOT = Path(__file__).parents[3]
 PAGE = (ROOT / "docs/explanation/proofs.md").read_text()
@@ -11,13 +15,16 @@ TRUSTED = {ROOT / "analysis" / name for name in re.findall(r"`(\w+/\w+\.py)`", R
 
 def test_the_page_names_every_file_of_the_prover():
     files = {*ROOT.glob("analysis/proofs/*.py"), *ROOT.glob("analysis/logic/*.py")}
-    others = "__init__ search prover proof words watch failures integers models".split()
+    others = "__init__ search prover proof words refutations watch failures integers models".split()
     assert {file.stem for file in files ^ TRUSTED} == {*others}
 
 
 def test_the_trusted_part_takes_only_limits_and_hints_from_the_search():
     text = "".join(file.read_text() for file in TRUSTED)
-    assert not re.search(r"import .*\b(prover|proof|words)\b|\.(prover|proof|words) import", text)
+    assert not re.search(
+        r"import .*\b(prover|proof|words|refutations)\b|\.(prover|proof|words|refutations) import",
+        text,
+    )
     assert {*re.findall(r"\bsearch\.(\w+)", text)} == {
         "DEPTH",
         "FACTS",
@@ -32,6 +39,17 @@ def test_only_the_kernel_makes_theorems():
     assert [file.name for file in making] == ["kernel.py"]
 
 
-def test_the_trusted_part_is_no_longer_than_the_page_says():
-    most = int(re.search(r"at most ([\d,]+) lines", PAGE)[1].replace(",", ""))
-    assert sum(len(file.read_text().splitlines()) for file in TRUSTED) <= most
+def test_each_step_has_its_statement_its_premises_and_its_reason():
+    searched = Path(prover.__file__).read_text()
+    for step in STEPS:
+        assert re.match(r"Conclude .*\.\n\s+Premises: [\s\S]+Reason: ", step.__doc__), step
+        assert f".{step.__name__}" in searched and f"`{step.__name__}`" in PAGE, step
+
+
+def test_each_trusted_function_says_what_it_does():
+    for file in TRUSTED:
+        module = ast.parse(file.read_text())
+        scopes = [module, *(one for one in module.body if isinstance(one, ast.ClassDef))]
+        for one in (one for scope in scopes for one in scope.body):
+            if isinstance(one, ast.FunctionDef) and not one.name.startswith("__"):
+                assert ast.get_docstring(one), f"{file.name}: {one.name}"

@@ -2,7 +2,7 @@
 
 from bloomish import (
     Address, Any, Cluster, Key, Program, _, channel, count, each, eventually, field, here,
-    input, invariant, notin, output, roster, scratch, sum_, table, use, variables,
+    input, invariant, notin, output, protocol, roster, scratch, sum_, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 from bloomish.programs.transactions import Coordinator, Participant, Submitter, Ticket, Transactions
@@ -28,6 +28,8 @@ class Audit(Program):
 
 class Teller(Submitter, Audit):
     """Makes transfers for its client: a debit at one bank and a credit at the other."""
+
+    protocol(by="one outcome for each transaction")
 
     transfer = input(
         number=int, source_bank=Address, source=str, target_bank=Address, target=str, amount=int
@@ -69,6 +71,8 @@ class Bank(Coordinator, Participant, Audit):
 
     Each one begins with 100, and must not become negative.
     """
+
+    protocol(by="one transaction at a time for each account")
 
     opened = table(account=Key(str), amount=int, durable=True)
     accounts = table(account=Key(str), amount=int, durable=True)

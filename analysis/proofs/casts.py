@@ -1,0 +1,48 @@
+"""What a column does to a value of another type.  The steps without the solver ask this.
+
+A column converts: two large ints become one float, and a list of Decimals takes both (1,) and
+(Decimal(1),).  A conversion that is not listed here may do anything.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.analysis.logic.values import carrier
+from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain
+from bloomish.lattices.structure import item_of
+
+
+def is_unchanged(value: ir.Type, column: ir.Type) -> bool:
+    """Return whether a column holds each value of a type as it is."""
+    value, column = plain(value), plain(column)
+    if column == ANY or carrier(value) == carrier(column):
+        return True
+    if (item := item_of(column)) is not None:
+        items = value.items if isinstance(value, ir.TupleOf) else [item_of(value)]
+        return all(one is not None and is_unchanged(one, item) for one in items)
+    return _is_itemwise(value, column, exact=True)
+
+
+def keeps_apart(value: ir.Type, column: ir.Type) -> bool:
+    """Return whether different values stay different in a column, and keep their order."""
+    value, column = plain(value), plain(column)
+    if is_unchanged(value, column) or (value, column) == (INT, DECIMAL):
+        return True
+    return _is_itemwise(value, column, exact=False)
+
+
+def keeps_order(value: ir.Type, column: ir.Type) -> bool:
+    """Return whether a greater value is no less in a column.
+
+    Rounding keeps the order of numbers.  It does not keep that of tuples, whose later items decide
+    once the first ones are equal.
+    """
+    return keeps_apart(value, column) or (plain(value), plain(column)) == (INT, FLOAT)
+
+
+def _is_itemwise(value: ir.Type, column: ir.Type, exact: bool) -> bool:
+    """Return whether both types are tuples, and each item is unchanged or else kept apart."""
+    if not isinstance(value, ir.TupleOf) or not isinstance(column, ir.TupleOf):
+        return False
+    test = is_unchanged if exact else keeps_apart
+    return len(value.items) == len(column.items) and all(map(test, value.items, column.items))

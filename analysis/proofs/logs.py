@@ -1,0 +1,265 @@
+"""The steps about rules behind a log or a cursor that need no solver.
+
+All replicas get the same commands in the same order.  But each takes its own empty ticks between
+them, and these must make no difference.  That is the fact PACED.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from bloomish import ir
+from bloomish.analysis.proofs.forms import are_names, head_of
+from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.normal import REMOVING, Place, Role, in_one_tick, slice_of
+from bloomish.analysis.proofs.promises import BUSY, is_shipped, under
+from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of
+
+Body = tuple[ir.Literal, ...]
+
+
+@proves(Fact.FUNCTION)
+def logged(place: Place) -> Premises:
+    """Conclude that a place which follows from one sequence of commands is a function of it.
+
+    Premises: the place is PACED.
+    Reason: two runs with one sequence differ only in their empty ticks.
+    """
+    yield Fact.PACED(place, False)
+
+
+@proves(Fact.REJECTS, "log")
+def skipped(place: Place) -> Premises:
+    """Conclude that all replicas of a log skip the same commands for a conflict in a place.
+
+    Premises: the place follows from the log alone, and is PACED also within the tick of a command.
+    Reason: by induction over the log, each command finds the same rows at every replica.  Whether a
+    conflict stops a node instead is the matter of GOES ON.
+    """
+    require(follows_a_log(place) and not place.is_copy)
+    yield from (one.promise or one.needs[0].promise for one in slice_of(place) if one.arrives)
+    yield Fact.PACED(place, True)
+
+
+def ordered_rules(place: Place) -> list[tuple[Place, ir.Rule]]:
+    """Return the rules behind a place that follows from one log, but those for its snapshots."""
+    role = place.role
+    require(is_ordered(place))
+    pairs = [(one, rule) for one in slice_of(place) for rule in one.rules]
+    pairs = [pair for pair in pairs if not any(p.restores for p in role.positives(pair[1]))]
+    idle = (atom for _, rule in pairs if not role.is_prompted(rule) for atom in atoms_of(rule))
+    waits = any(atom.negated and role.places[atom.collection].passing for atom in idle)
+    require(not waits, "a rule waits for a tick without a command")
+    return pairs
+
+
+@proves(Fact.PACED)
+def idle(place: Place, within: bool) -> Premises:
+    """Conclude from the form of the rules that each command has all its effects by the next tick.
+
+    Premises: only a command makes a rule stage a row, and only for a table.  No table gets a row in
+    an empty tick that it would not get in the tick of the next command.
+    Reason: an empty tick then only repeats what the next tick derives anyway.
+    """
+    role, pairs = place.role, ordered_rules(place)
+    for head, rule in pairs:
+        kept = head.table or (head is place and place.passing)
+        if role.is_prompted(rule):
+            require(head.table or rule.op == "<=")
+        elif not kept or not any(one.arrives for one in in_one_tick(role.read(rule))):
+            require(rule.op == "<=")
+        else:  # an empty tick repeats the last one if nothing is staged, and the first has no match
+            below = {*slice_of(head)}
+            require(any(map(_starts_empty, role.positives(rule))))
+            for other in (other for one, other in pairs if one in below):
+                passes = any(one.passing for one in role.read(other))
+                require(other.op == "<=" and (role.is_prompted(other) or not passes))
+    yield None
+
+
+def _starts_empty(place: Place, depth: int = 6) -> bool:
+    """Return whether a place has no rows in a first tick in which nothing arrives."""
+    if place.facts or place.kind == "roster" or not depth:
+        return False
+    early = (rule for rule in place.rules if rule.op == "<=")
+    return all(any(_starts_empty(p, depth - 1) for p in place.role.positives(r)) for r in early)
+
+
+def busy_of(log: Place) -> Place | None:
+    """Return the place that makes a shipped log wait, if the program derives it."""
+    if log.promise is None or not is_shipped(log.promise):
+        return None
+    name = under(log.promise, BUSY)
+    is_derived = any(rule.head == name for rule in log.role.written.rules)
+    return log.role.places[name] if is_derived else None
+
+
+@proves(Fact.PACED, "a log that waits")
+def waiting(place: Place, within: bool) -> Premises:
+    """Conclude that empty ticks do not matter, because the log waits until nothing changes.
+
+    Premises: the log promises to wait while `busy` has a row.  `busy` has one in the first tick,
+    after each command, and after each tick in which a staged rule changes something.
+    Reason: a tick that changes nothing is the same as all empty ticks after it.  So each command
+    finds the one state in which the commands before it have come to rest.
+    """
+    require(is_ordered(place))
+    logs = [one for one in slice_of(place) if one.arrives]
+    for busy in dict.fromkeys(map(busy_of, logs)):
+        require(busy)
+        assert busy is not None
+        calm = _Calm(busy, logs)
+        require(calm.follows_the_start() and calm.has_no_command())
+        require(all(map(calm.changes_nothing, calm.staged_rules(place))))
+    yield from (one.promise for one in logs)
+
+
+class _Calm:
+    """A tick after which `busy` is empty.  It reads the rules as they are written."""
+
+    def __init__(self, busy: Place, logs: Sequence[Place]) -> None:
+        self.role: Role = busy.role
+        self.busy, self.logs = busy, logs
+        self.makers: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in self.role.written.rules:
+            self.makers[rule.head + "~" * (rule.op == "<~")].append(rule)
+        self.unmatched = [*self._bodies(busy.name, "<+")]
+        """The bodies that have no match in this tick."""
+        for body in [*self.unmatched]:
+            if name := _any_row(body):
+                self.unmatched += self._bodies(name, "<=")
+        self.empty = {name for body in self.unmatched if (name := _any_row(body))}
+        """The collections that have no row in this tick."""
+
+    def _bodies(self, head: str, op: str) -> Iterator[Body]:
+        """Yield the bodies of which each match gives a collection a row."""
+        rules = (rule for rule in self.makers[head] if rule.op == op)
+        return (rule.body for rule in rules if rule.args == (ir.Const(True),))
+
+    def follows_the_start(self) -> bool:
+        """Return whether a fact makes the log wait in the first tick."""
+        for body in self._bodies(self.busy.name, "<="):
+            if len(body) == 1 and is_positive(atom := body[0]) and atom.at is None:
+                table = self.role.places[atom.collection]
+                for row in () if table.cells else table.facts:
+                    pairs = zip(atom.args, row, strict=True)
+                    if all(arg in (ir.Wild(), ir.Const(value)) for arg, value in pairs):
+                        return True
+        return False
+
+    def has_no_command(self) -> bool:
+        """Return whether the log of `busy` has delivered nothing in this tick."""
+        return all(log.name in self.empty for log in self.logs if busy_of(log) is self.busy)
+
+    def staged_rules(self, place: Place) -> Iterator[ir.Rule]:
+        """Yield the rules behind a place that act on the next tick."""
+        require(place.name in self.makers or place in self.logs)
+        names, logs = [place.name], {log.name for log in self.logs}
+        for name in names:
+            for rule in () if name in logs else self.makers[name]:
+                read = dict.fromkeys(atom.collection for atom in atoms_of(rule))
+                names += (one for one in read if one not in names)
+                if rule.op not in ("<=", "<~"):
+                    yield rule
+
+    def changes_nothing(self, rule: ir.Rule) -> bool:
+        """Return whether a staged rule leaves the next tick as this one is."""
+        head = self.role.places[rule.head]
+        if head.kind != "table":
+            is_gone = self._is_silent(rule) and rule.head in self.empty
+            return rule.op == "<+" and (is_gone or any(map(self._repeats, self._previews(rule))))
+        if self._is_silent(rule) or self._is_done(rule):
+            return True
+        return any(self._is_compared(rule, name) for name in self._previews(rule))
+
+    def _is_silent(self, rule: ir.Rule, above: tuple[str, ...] = ()) -> bool:
+        """Return whether a rule needs a row that this tick lacks."""
+
+        def is_empty(name: str) -> bool:
+            place = self.role.places[name]
+            if name in self.empty or place in self.logs or name in above:
+                return True
+            derived = place.kind in ("scratch", "output") and not (place.facts or place.arrives)
+            rules = self.makers[name]
+            return derived and all(
+                r.op == "<=" and self._is_silent(r, (*above, name)) for r in rules
+            )
+
+        return any(is_empty(atom.collection) for atom in rule.body if is_positive(atom))
+
+    def _is_done(self, rule: ir.Rule) -> bool:
+        """Return whether a rule only adds rows of constants that it has added a tick before."""
+
+        def only_grows(place: Place) -> bool:
+            removing = (one for one in self.makers[place.name] if one.op in REMOVING)
+            restored = all(any(p.restores for p in self.role.positives(one)) for one in removing)
+            return place.kind == "table" and not place.cells and restored
+
+        negated = (self.role.places[atom.collection] for atom in atoms_of(rule) if atom.negated)
+        adds = rule.op == "<+" or (rule.op == "<+-" and not self.role.places[rule.head].cells)
+        constants = all(place.constant for place in self.role.positives(rule))
+        return adds and constants and all(one.constant or only_grows(one) for one in negated)
+
+    def _previews(self, rule: ir.Rule) -> Iterator[str]:
+        """Yield the views that have the rows of a staged rule in this tick.
+
+        For `<+`, they may merge these with the rows of its head, as the next tick does.
+        """
+        head = self.role.places[rule.head]
+        for name, rules in [*self.makers.items()]:
+            rest = [one for one in rules if (one.args, one.body) != (rule.args, rule.body)]
+            if len(rest) < len(rules) and all(one.op == "<=" for one in rules):
+                view = self.role.places[name]
+                merges = rule.op == "<+" and head.kind == "table"
+                alone = all(merges and _is_copy(one, rule.head) for one in rest)
+                if alone and view.kind == "scratch" and view.types == head.types and not view.facts:
+                    yield name
+
+    def _is_compared(self, rule: ir.Rule, preview: str) -> bool:
+        """Return whether a table has all rows that a rule adds, or none that it deletes."""
+        if rule.op != "<-":
+            return self._is_within(preview, rule.head)
+        if self.role.places[rule.head].cells and head_of(rule) not in rule.body:
+            return False  # the preview may merge two rows into one that the table lacks
+        adding = (one for one in self.makers[rule.head] if one.op in ("<+", "<+-"))
+        again = {(name, True) for one in adding for name in self._previews(one)}
+        if self.role.places[rule.head].cells:
+            again = set()
+        wanted = {(preview, False), (rule.head, False)}
+        return any(wanted <= _compared(body) <= wanted | again for body in self.unmatched)
+
+    def _repeats(self, preview: str) -> bool:
+        """Return whether a view has the same rows as in the tick before."""
+        for name, rules in [*self.makers.items()]:
+            if len(rules) == 1 and rules[0].op == "<+" and _is_copy(rules[0], preview):
+                last = self.role.places[name]
+                plain = last.kind == "scratch" and not last.facts
+                if plain and self._is_within(preview, name) and self._is_within(name, preview):
+                    return True
+        return False
+
+    def _is_within(self, name: str, other: str) -> bool:
+        """Return whether a collection has no row that another one lacks."""
+        return any(_compared(body) == {(name, False), (other, True)} for body in self.unmatched)
+
+
+def _any_row(body: Body) -> str:
+    """Return the collection of which each row matches a body, or ""."""
+    if len(body) != 1 or not is_positive(atom := body[0]) or atom.at is not None:
+        return ""
+    return atom.collection if are_names([arg for arg in atom.args if arg != ir.Wild()]) else ""
+
+
+def _compared(body: Body) -> set[tuple[str, bool]]:
+    """Return the collections of a body, and which it negates, if it only compares whole rows."""
+    atoms = [one for one in body if isinstance(one, ir.Atom) and one.at is None]
+    whole = all(atom.args == atoms[0].args and are_names(atom.args) for atom in atoms)
+    return {(a.collection, a.negated) for a in atoms} if whole and atoms == [*body] else set()
+
+
+def _is_copy(rule: ir.Rule, source: str) -> bool:
+    """Return whether a rule copies all rows of a collection."""
+    return are_names(rule.args) and rule.body == (ir.Atom(source, head_of(rule).args),)

@@ -1,0 +1,80 @@
+"""What a `protocol(...)` promises, and about which rules.
+
+A promise is about the collections that it names, and about the rules of its own class.  The logs
+and seals that come with bloomish promise more, because they are model-checked.  This file names the
+collections through which a program talks to them.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from bloomish import ir
+from bloomish.analysis.library import in_library
+from bloomish.notation.layout import INSERTED
+
+Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
+"""What a program states, and a proof may rest on.  For a collection, see `Place.mixes`."""
+
+ONE_SLOT = "one slot per tick"
+"""With this in `by`, a module promises that each of its logs passes on one slot per tick."""
+
+# --- a shipped log
+SUBMITTED = ("submit", "keep")
+"""The log delivers no other commands than the rows of these collections, at any role."""
+BUSY = "busy"
+"""The log delivers nothing in a tick in which this collection has a row."""
+INSTALLED = "installed"
+"""Has a snapshot: the state that the commands up to some slot have left at another replica."""
+SAVED = "part"
+"""Has the rows that a snapshot carries."""
+
+# --- a shipped seal
+GIVEN = ("give", "send")
+"""Have the rows to seal.  The seal accepts a row up to the tick in which `ENDS` has its part."""
+ENDS = "ends"
+"""Has the parts for which this node has no more rows."""
+PEERS = "peers"
+"""A seal with this collection also accepts the rows that its own rows bring about."""
+AWAITED = ("producers", PEERS)
+"""Have the nodes that must end a part.  The seal does not wait for the rows of other nodes."""
+TOLD = "consumers"
+"""Has the nodes that learn of each end."""
+ITEM = "item"
+"""The channel on which the rows travel."""
+
+
+def is_shipped(guard: ir.Guard) -> bool:
+    """Return whether a protocol comes with bloomish."""
+    return in_library(guard.span.file)
+
+
+def is_shipped_seal(guard: ir.Guard) -> bool:
+    """Return whether a promise is that of a module in `programs/sealing.py`."""
+    return bool(guard.sealed) and is_shipped(guard) and Path(guard.span.file).stem == "sealing"
+
+
+def under(guard: ir.Guard, name: str) -> str:
+    """Return the name that a collection of a module has in the program that embeds it."""
+    return f"{guard.scope}.{name}" if guard.scope else name
+
+
+def is_within(name: str, guard: ir.Guard) -> bool:
+    """Return whether a collection is under the path at which a protocol is embedded."""
+    return name.startswith(under(guard, ""))
+
+
+def covers(guard: ir.Guard, rule: ir.Rule) -> bool:
+    """Return whether a protocol answers for a rule: its class states the rule, or embeds it.
+
+    The shipped classes are tested together, and with the rules that `coordinate` inserts under
+    their paths.  So a shipped protocol answers for all of these.  A program that was not written as
+    classes has only its paths.
+    """
+    if not is_within(rule.head, guard):
+        return False
+    inserted = bool(guard.scope) and rule.origin.startswith(INSERTED)
+    if is_shipped(guard) and (inserted or in_library(rule.span.file)):
+        return True
+    classes = guard.span.protocols
+    return not classes or any(name in classes for name in rule.span.protocols)

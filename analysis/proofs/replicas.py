@@ -1,0 +1,133 @@
+"""The steps that compare the nodes of a role, or a run with one that keeps every message."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from bloomish import ir
+from bloomish.analysis.proofs.core import is_ignored
+from bloomish.analysis.proofs.facts import Sources, ends_empty, functions
+from bloomish.analysis.proofs.growth import Reads, rising
+from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.keys import accepts
+from bloomish.analysis.proofs.normal import Place, reach, upstream
+from bloomish.analysis.proofs.promises import BUSY, ONE_SLOT, SAVED, is_shipped, under
+from bloomish.ir.walk import atoms_of, walk
+
+
+@proves(Fact.FOLLOWS)
+def follows(place: Place, shared: Sources) -> Premises:
+    """Conclude that a place is a function of the inputs and of what all replicas share.
+
+    Premises: each shared place that feeds it is SHARED.  With these as sources, it has the premises
+    of `composed`.
+    Reason: as for `composed`.
+    """
+    normal = place.role.normal
+    cut = upstream(normal.cut(shared).own(place))
+    places = [*map(normal.own, cut)]
+    used = [one for one in places if one in shared]
+    require(used and all(one.role.is_replicated for one in used))
+    yield from map(Fact.SHARED, used)
+    yield from functions(cut[0], cut)
+    yield from accepts(places)
+
+
+@proves(Fact.SAME)
+def same(place: Place, shared: Sources) -> Premises:
+    """Conclude that all nodes of a role end with the same rows in a place.
+
+    Premises: it is a FUNCTION, or ends empty.  Each source is SHARED, or is a log that all replicas
+    agree on.  No rule lets the node's address decide anything.  No conflict loses an arrival.
+    Reason: all nodes compute one function of the same rows.
+    """
+    if ends_empty(place):
+        yield Fact.ENDS(place)
+        return
+    normal = place.role.normal
+    own = normal.cut(shared).own(place)
+    places = reach([own], lambda one: [] if one.promise else one.reads() + one.needs)
+    require(not any(one.opaque for one in places) and _hides_the_address(places))
+    for one in places:
+        if _is_agreed(one):
+            require(not one.restores or _only_restores(one, places))
+            yield one.promise
+        elif one.arrives and one.kind != "periodic" and (one.promise or not one.needs):
+            yield Fact.SHARED(normal.own(one))
+        yield one.collection if one.mixes else None
+    yield Fact.FUNCTION(own)
+    for needed in (other for one in places for other in one.needs):
+        yield from (Fact.FUNCTION(needed), Fact.KEEPS(needed))
+    yield from accepts(map(normal.own, places))
+
+
+def _is_agreed(log: Place) -> bool:
+    """Return whether a protocol promises that all replicas get the same rows in a place.
+
+    Of the shipped modules, only the logs do.  Atomic commit gives each node parts of its own.
+    """
+    guard = log.promise
+    if guard is None or not log.is_log:
+        return False
+    return not (is_shipped(guard) and ONE_SLOT in guard.by) or under(guard, BUSY) in log.role.places
+
+
+def _only_restores(snapshots: Place, places: Sequence[Place]) -> bool:
+    """Return whether only the tables that snapshots carry read them.  Not every node gets one."""
+    assert snapshots.promise is not None
+    saved = snapshots.role.places[under(snapshots.promise, SAVED)].reads()
+    return all(one.table and one in saved for one in places if snapshots in one.reads())
+
+
+def _hides_the_address(places: Sequence[Place]) -> bool:
+    """Return whether the first of these places is the same at two nodes that get the same rows.
+
+    A message has the address of its node, and so may any other column, in all of its rows.  Rules
+    may only copy such a column into another one, and the first place must have none.
+    """
+    own = {(one, 0) for one in places if one.kind == "channel"}
+    rules = [(one, rule) for one in places for rule in one.rules]
+
+    def addresses(head: Place, rule: ir.Rule) -> list[ir.Expr]:
+        read = zip(atoms_of(rule), head.role.read(rule), strict=True)
+        return [x for atom, one in read for i, x in enumerate(atom.args) if (one, i) in own]
+
+    def copies(head: Place, rule: ir.Rule) -> set[tuple[Place, int]]:
+        names = [ir.Here(), *(x for x in addresses(head, rule) if isinstance(x, ir.Var))]
+        return {(head, i) for i, arg in enumerate(rule.args) if arg in names}
+
+    while more := {column for pair in rules for column in copies(*pair)} - own:
+        own |= more
+    for head, rule in rules:
+        columns = {column for column in own if column[0] is head}
+        if columns != copies(head, rule) or (columns and (head.facts or head.arrives)):
+            return False
+        parts, read = [*walk(rule)], addresses(head, rule)
+        copied = [rule.args[i] for _, i in columns]
+        if parts.count(ir.Here()) != (read + copied).count(ir.Here()):
+            return False
+        for x in (x for x in read if x != ir.Here() and not is_ignored(rule, x)):
+            if not isinstance(x, ir.Var) or parts.count(x) != (read + copied).count(x):
+                return False
+    return not any(one is places[0] for one, _ in own if one.kind != "channel")
+
+
+@proves(Fact.BELOW)
+def below(
+    place: Place, shared: Sources, inner: Collection[Place], reads: Reads, following: Sources
+) -> Premises:
+    """Conclude that each event of a place would also occur if every message were kept.
+
+    Premises: rules that RISE lead to it, from places that have ENDS or FOLLOWS.  These need no tick
+    without a message.  No conflict loses an arrival.
+    Reason: a tick has at most the rows of the ends and all messages, and the rules rise with both.
+    """
+    require(place in inner and all(one.passing and not one.given for one in inner))
+    require(place.kind != "output" or place.name in place.role.events)  # a view takes rows back
+    outer = yield from rising(inner, reads, joins=True)
+    for one in reach((p for p in outer if p.passing), lambda p: () if p.table else p.reads()):
+        negated = (a.collection for rule in one.rules for a in atoms_of(rule) if a.negated)
+        require(one.table or not any(one.role.places[name].passing for name in negated))
+    for one in (*outer, *(sent for p in inner for sent in p.senders if sent not in inner)):
+        yield Fact.FOLLOWS(one, shared) if one in following else Fact.ENDS(one)
+    yield from accepts([*inner, *(one for one in outer if one.passing)])

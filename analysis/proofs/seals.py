@@ -1,0 +1,252 @@
+"""The steps about what a program hands to a shipped seal.
+
+A seal promises its result for the rows that it has accepted, and for the nodes that it waits for.
+That result is the same in all runs only if it refuses no row, and waits for every sender.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cached_property
+
+from bloomish import ir
+from bloomish.analysis.proofs.casts import keeps_apart
+from bloomish.analysis.proofs.forms import are_names, head_of
+from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.normal import Place, Role
+from bloomish.analysis.proofs.promises import (
+    AWAITED,
+    ENDS,
+    GIVEN,
+    ITEM,
+    PEERS,
+    TOLD,
+    Promise,
+    is_shipped_seal,
+    under,
+)
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of, mentions
+
+OVERTAKEN = "the end of a part may overtake its rows, which the seal then refuses"
+UNKNOWN_SENDERS = "the seal must wait for a fixed list of all nodes that send to it"
+RACES = (OVERTAKEN, UNKNOWN_SENDERS)
+"""The reasons for which a gap is a known race."""
+UNPROMISED = 'a row may come after its end, unless an input says otherwise by `assume("ends", ...)`'
+
+Fixed = Mapping[int, str]
+"""Columns of a collection, each with the name of a value: a constant, or a column of the part."""
+Path = tuple[tuple[Place, Fixed], ...]
+
+
+@proves(Fact.IN_TIME)
+def handed(entry: Place) -> Premises:
+    """Conclude that a seal refuses no row of an entry, and waits for all nodes that send to it.
+
+    Premises: a part ends only when each source of its rows has ended, by `assume("ends", ...)` or
+    by another seal.  No rule delays a row.  The nodes to wait for are constants, and list all
+    senders.
+    Reason: all rows of the part are then derived by the tick in which it ends.
+    """
+    guard, name = _seal_of(entry)
+    if name in GIVEN:
+        ends = entry.role.places[under(guard, ENDS)]
+        require(not entry.rules or not (ends.facts or ends.timed), OVERTAKEN)
+        for rule in ends.rules if entry.rules else ():
+            yield from _End(guard, ends, rule).follows(entry)
+    elif name in AWAITED:
+        senders = entry.role.places[under(guard, ITEM)].senders
+        listed = (_lists(entry, sent.role) for sent in senders)
+        require(entry.constant and all(listed), UNKNOWN_SENDERS)
+    elif name == TOLD:
+        require(not entry.passing, "the nodes to tell of an end must stay")
+
+
+def _seal_of(entry: Place) -> tuple[ir.Guard, str]:
+    """Return the promise of the seal to which an entry belongs, and the entry's name there."""
+    for _, _, guard in entry.role.seals:
+        for name in (*GIVEN, ENDS, *AWAITED, TOLD) if is_shipped_seal(guard) else ():
+            if under(guard, name) == entry.name:
+                return guard, name
+    raise AssertionError(f"{entry} is no entry of a seal")
+
+
+def _lists(place: Place, role: Role, depth: int = 3) -> bool:
+    """Return whether a constant place has all nodes of a role."""
+    if place.kind == "roster":
+        return place.collection.role == role.name
+    nodes = role.normal.nodes.get(role.name)
+    if nodes and all((node,) in place.facts for node in nodes):
+        return True
+    copies = (r for r in place.rules if len(r.body) == 1 and are_names(r.args) and depth)
+    return any(
+        atom.args == rule.args and _lists(place.role.places[atom.collection], role, depth - 1)
+        for rule in copies
+        for atom in filter(is_positive, rule.body)
+    )
+
+
+class _End:
+    """The first tick in which a rule ends a part.  No source that it waits for gets more rows."""
+
+    def __init__(self, guard: ir.Guard, ends: Place, rule: ir.Rule) -> None:
+        self.role, self.guard, self.ends, self.rule = ends.role, guard, ends, rule
+        self.promises: set[Promise] = set()
+        self.why = UNPROMISED
+        self.names = {arg: repr(arg) for arg in rule.args if isinstance(arg, ir.Var)}
+        self.ended = self._implied(rule, self.names, ())
+        """Rows that some tick up to this one has had."""
+
+    def follows(self, entry: Place) -> Iterator[Promise]:
+        """Yield the promises by which an entry gets no new rows of the part in later ticks."""
+        part = self._passed(self.ends, self.rule, self.names, head_of(self.rule))
+        columns = [column.name for column in entry.collection.columns]
+        fixed = {columns.index(self.ends.collection.columns[i].name): part[i] for i in part}
+        if self._own_rows:  # it counts the rows of all parts together
+            whole = all(isinstance(arg, ir.Const) for arg in self.rule.args)
+            require(whole and len(self.ends.rules) == 1, "a cycle of messages ends as a whole")
+            fixed = {}
+        done = all(self._is_done(entry, rule, fixed, (), last=True) for rule in entry.rules)
+        require(done, self.why)
+        yield from self.promises
+
+    @cached_property
+    def _own_rows(self) -> list[Place]:
+        """The rows of a seal that detects termination.  They may make a node send more."""
+        cyclic = under(self.guard, PEERS) in self.role.places
+        return [self.role.places[rows] for rows, _ in self.guard.sealed if cyclic]
+
+    # ---------------------------------------------------------- what has ended
+
+    def _implied(
+        self, rule: ir.Rule, names: Mapping[ir.Var, str], above: tuple[Place, ...]
+    ) -> list[tuple[Place, Fixed]]:
+        """Return the rows that each match of a rule needs, in its tick or an earlier one."""
+        found: list[tuple[Place, Fixed]] = []
+        for atom in filter(is_positive, rule.body):
+            place = self.role.places[atom.collection]
+            found.append((place, fixed := self._passed(place, rule, names, atom)))
+            adding = [one for one in place.rules if one.op != "<-"]
+            if adding and not (place.arrives or place.facts or place.timed or place in above):
+                each = [
+                    self._implied(one, self._named(place, one, fixed), (*above, place))
+                    for one in adding
+                ]
+                found += (row for row in each[0] if all(row in other for other in each))
+        return found
+
+    def _passed(
+        self, place: Place, rule: ir.Rule, names: Mapping[ir.Var, str], atom: ir.Atom
+    ) -> Fixed:
+        """Return the plain columns in which an atom has a constant or a named variable."""
+        types, fixed = self.role.checker.rule(rule), {}
+        for i, arg in ((i, atom.args[i]) for i in place.plain):
+            if isinstance(arg, ir.Const):
+                fixed[i] = repr(arg)
+            elif isinstance(arg, ir.Var) and arg in names:
+                fixed |= {i: names[arg]} if keeps_apart(types[arg.name], place.types[i]) else {}
+        return fixed
+
+    def _named(self, place: Place, rule: ir.Rule, fixed: Fixed) -> dict[ir.Var, str]:
+        """Return the variables whose values follow from some columns of a rule's head."""
+        types = self.role.checker.rule(rule)
+        return {
+            arg: fixed[i]
+            for i, arg in enumerate(rule.args)
+            if i in fixed and isinstance(arg, ir.Var)
+            if keeps_apart(types[arg.name], place.types[i])
+        }
+
+    # ------------------------------------------------------- what stays as it is
+
+    def _is_done(
+        self, head: Place, rule: ir.Rule, fixed: Fixed, above: Path, last: bool = False
+    ) -> bool:
+        """Return whether a rule derives no new rows with these columns in later ticks.
+
+        The `last` rule may stop deriving a row, as when it sends until it has an answer.
+        """
+        role, names = self.role, self._named(head, rule, fixed)
+        atoms = [(atom, role.places[atom.collection]) for atom in atoms_of(rule)]
+        parts = [(atom, one, self._passed(one, rule, names, atom)) for atom, one in atoms]
+        if rule.op == "<=" and any(not a.negated and self._is_over(p, x) for a, p, x in parts):
+            return True
+        if rule.op != "<=" or is_volatile(rule):
+            self.why = OVERTAKEN
+            return False
+        totals = mentions(rule, ir.Aggregate)
+        for atom, place, columns in parts:
+            if last and atom.negated and place.table and not (place.loses_rows or place.cells):
+                if not totals:
+                    continue
+            if place.passing and (atom.negated or totals or place.cells):
+                return False
+            if not self._is_final(place, columns, above):
+                return False
+        return True
+
+    def _is_over(self, place: Place, fixed: Fixed, depth: int = 6) -> bool:
+        """Return whether a place is empty in later ticks, because its client has ended."""
+        if place.kind == "input" and not place.given:
+            return any(self._is_ended(place, fixed, one) for one in self.role.written.assumptions)
+        if not place.sudden or place.arrives or not depth:
+            return False
+
+        def is_silent(rule: ir.Rule) -> bool:
+            names = self._named(place, rule, fixed)
+            read = ((a, self.role.places[a.collection]) for a in filter(is_positive, rule.body))
+            return any(
+                self._is_over(p, self._passed(p, rule, names, a), depth - 1) for a, p in read
+            )
+
+        return all(map(is_silent, place.rules))
+
+    def _is_ended(self, place: Place, fixed: Fixed, assumed: ir.Assume) -> bool:
+        """Return whether the client has said by this assumption that an input has ended.
+
+        A column of the key means the input's column of that name, or any if it has none.
+        """
+        columns = [column.name for column in place.collection.columns]
+        for end, values in self.ended if assumed.kind == "ends" else ():
+            if end.name == assumed.collection and end is not place:
+                named = {end.collection.columns[i].name: values[i] for i in values}
+                if all(
+                    key in named
+                    and (
+                        fixed.get(columns.index(key)) == named[key]
+                        if key in columns
+                        else named[key] in fixed.values()
+                    )
+                    for key in assumed.key
+                ):
+                    self.promises.add(assumed)
+                    return True
+        return False
+
+    def _is_final(self, place: Place, fixed: Fixed, above: Path) -> bool:
+        """Return whether a place gets no new rows with these columns in later ticks."""
+        if place.constant or place in self._own_rows or self._is_sealed(place, fixed):
+            return True
+        if place.kind == "input" and not place.given:  # its key is a promise: one row for each
+            keys = ((end, [values.get(i) for i in place.key]) for end, values in self.ended)
+            own = [fixed.get(i) for i in place.key]
+            return None not in own and (place, own) in keys
+        if place.arrives or place.opaque:
+            self.why = self.why if place.given else OVERTAKEN
+            return False
+        if (place, fixed) in above:  # within a tick, recursion adds nothing to what has ended
+            return True
+        above = (*above, (place, fixed))
+        return all(self._is_done(place, rule, fixed, above) for rule in place.rules)
+
+    def _is_sealed(self, place: Place, fixed: Fixed) -> bool:
+        """Return whether another seal has completed the rows with these columns."""
+        columns = [column.name for column in place.collection.columns]
+        for rows, complete, guard in self.role.seals:
+            if place in (rows, complete) and not (rows.passing or complete.passing):
+                own = [fixed.get(columns.index(c.name)) for c in complete.collection.columns]
+                if None not in own and (complete, dict(enumerate(own))) in self.ended:
+                    self.promises.add(guard)
+                    return True
+        return False

@@ -1,0 +1,171 @@
+"""Which places follow from one sequence of commands: a log, a cursor, or the shards of a log.
+
+Logs are *shards* if one function of a key decides which of them gets a command, and no rule brings
+the rows of two keys together.  The rows of a key then follow from one log.  To them, a command of
+another log is an empty tick.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.logic.values import carrier
+from bloomish.analysis.proofs.normal import Place, slice_of
+from bloomish.analysis.proofs.promises import SUBMITTED, is_shipped, under
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir import transform
+from bloomish.ir.walk import atoms_of, conjuncts, mentions, walk
+
+
+def is_ordered(place: Place) -> bool:
+    """Return whether a place follows from one sequence and from constants alone."""
+    places = slice_of(place)
+    sources = [one for one in places if one.arrives]
+    sequences = {one.sequence for one in sources}
+    if not sources or "" in sequences or any(one.opaque or one.volatile for one in places):
+        return False
+    return len(sequences) == 1 or _are_shards(places)
+
+
+def follows_a_log(place: Place) -> bool:
+    """Return whether a place is ordered, and a protocol promises the sequence."""
+    sources = (one for one in slice_of(place) if one.arrives)
+    return is_ordered(place) and all(one.promise or one.needs[0].promise for one in sources)
+
+
+class _Route(NamedTuple):
+    """A rule submits commands with a `label` only if `choice` has the value `shard`.
+
+    The variables of `choice` are named 0, 1, and so on.  `items` has their places in the command.
+    """
+
+    label: str
+    choice: str
+    items: tuple[int, ...]
+    shard: int
+
+
+def _are_shards(places: Sequence[Place]) -> bool:
+    """Return whether the logs in a slice are shards.  The slice begins with its place."""
+    logs = [one for one in places if one.arrives and not one.restores]
+    owners: dict[int, str] = {}
+    items: dict[str, tuple[int, ...]] = {}
+    choices = set()
+    for log in logs:
+        for route in _routes(log):
+            if route is None or owners.setdefault(route.shard, log.sequence) != log.sequence:
+                return False
+            if items.setdefault(route.label, route.items) != route.items:
+                return False
+            choices.add(route.choice)
+    if len(choices) != 1:
+        return False
+    parts = range(len(next(iter(items.values()))))
+    return all(_keeps_keys_apart(places, {x: at[i] for x, at in items.items()}) for i in parts)
+
+
+def _routes(log: Place) -> Iterator[_Route | None]:
+    """Yield the route of each rule that submits to a log, and None for what has no route."""
+    if log.promise is None or not is_shipped(log.promise):
+        yield None
+        return
+    for role in log.role.normal.roles.values():
+        boxes = (role.places.get(under(log.promise, name)) for name in SUBMITTED)
+        for box in filter(None, boxes):
+            if box.facts or box.timed or box.arrives:
+                yield None
+            yield from (_route(box, rule) for rule in box.rules)
+
+
+def _route(box: Place, rule: ir.Rule) -> _Route | None:
+    """Return the route of `submit((label, key, ...)) <= ... & (choice(key) == shard)`."""
+    match rule.args:
+        case (ir.TupleExpr((ir.Const(str(label)), *_) as command),):
+            pass
+        case _:
+            return None
+    for test in reversed([*_tests(rule)]):
+        match test:
+            case ir.Binary("==", choice, ir.Const(int(shard))):
+                key = [*dict.fromkeys(x for x in walk(choice) if isinstance(x, ir.Var))]
+                local = is_volatile(rule) or mentions(choice, ir.Here, ir.Size)
+                if key and all(x in command for x in key) and not local:
+                    items = tuple(map(command.index, key))
+                    return _Route(label, _meaning(box, choice, key), items, shard)
+    return None
+
+
+def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
+    """Return a text that two expressions share only if they are one function of their keys."""
+    names: dict[ir.Expr, ir.Expr] = {x: ir.Var(str(i)) for i, x in enumerate(key)}
+    functions = box.role.checker.schema.functions
+    called = [functions[x.function].path for x in walk(choice) if isinstance(x, ir.Call)]
+    return repr((transform.expr(choice, names.get), called))
+
+
+def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:
+    """Yield the conditions that hold in each match of a rule."""
+    return (x for one in rule.body if isinstance(one, ir.Condition) for x in conjuncts(one.test))
+
+
+def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int]) -> bool:
+    """Return whether each place has a key column, in which each rule has one value.
+
+    `items` has the place of the key in the commands with each label.  The first place needs no key
+    column if it only collects events.
+    """
+    role, columns, types = places[0].role, dict[Place, int](), set()
+    pending = [
+        (head, rule)
+        for head in places
+        for rule in head.rules
+        if not head.constant and not any(one.restores for one in role.positives(rule))
+    ]
+    first = places[0]
+    collects = first.passing and not first.cells and {*first.plain} <= {*first.key}
+    collects = collects and not any(first in one.reads() for one in places)
+    while pending:
+        left = []
+        for head, rule in pending:
+            sides: list[tuple[Place, Sequence[ir.HeadArg]]] = [
+                (role.places[atom.collection], atom.args) for atom in atoms_of(rule)
+            ]
+            sides = [side for side in sides if not side[0].constant]
+            if any(one.arrives for one, _ in sides):
+                alone = len(sides) == 1
+                keys, sides = _delivered_keys(rule, sides[0][1], items) if alone else [], []
+            else:
+                both = (*sides, (head, rule.args))
+                keys = [args[columns[one]] for one, args in both if one in columns]
+                keys = [key for key in keys if isinstance(key, ir.Var) or not sides]
+            if not keys:
+                left.append((head, rule))
+                continue
+            by_key = keys[0] in rule.args or not mentions(rule, ir.Aggregate)
+            if not (head is first and collects and by_key):
+                sides.append((head, rule.args))
+            for one, args in sides:
+                at = [i for i in one.key if args[i] == keys[0]]
+                if not at or columns.setdefault(one, at[0]) not in at:
+                    return False
+                types.add(carrier(one.types[columns[one]]))
+        if len(left) == len(pending):
+            return False
+        pending = left
+    return len(types) <= 1  # no column makes one key of two
+
+
+def _delivered_keys(
+    rule: ir.Rule, delivered: Sequence[ir.HeadArg], items: dict[str, int]
+) -> list[ir.HeadArg]:
+    """Return the arguments of a head that are the key of the command in a `delivered` row."""
+    for test in _tests(rule):
+        match test:
+            case ir.Binary("==", ir.Field(ir.Var() as command, 0), ir.Const(str(label))):
+                negates = any(atom.negated for atom in atoms_of(rule))
+                if label in items and delivered[-1] == command and not negates:
+                    fields = (arg for arg in rule.args if isinstance(arg, ir.Field))
+                    return [x for x in fields if (x.of, x.place) == (command, items[label])]
+    return []

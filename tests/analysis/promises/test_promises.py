@@ -1,0 +1,300 @@
+"""A promise gives what it says, and no more.  Each line is an edit of a safe program."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from bloomish import check, coordinate
+from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report import plan, text
+from bloomish.ir.json import from_json, to_json
+from bloomish.notation.printer import program_text
+from tests.analysis.promises.families import START
+
+FLAGGED = "needs coordination"
+
+
+def built(source, *edits):
+    for edit in filter(None, edits):
+        old, _, new = edit.partition(" => ")
+        assert old in source
+        source = source.replace(old, new)
+    names = {"__name__": "edited"}
+    exec(START + source, names)
+    return names.get("cluster") or names["Server"]
+
+
+def word(target, collection):
+    return text.judged(check(target, explore=False).verdict(collection))
+
+
+PROTOCOL = """
+class Tickets(Program):
+    protocol(by="one node numbers all")
+    take, counter = input(who=int), table(k=Key(int), n=int)
+    counter(0, n + 1) <+- counter(0, n) & take(_)
+class Claims(Program):
+    claim, owners, audit = input(k=int, v=int), table(k=Key(int), v=int), table(k=int, v=int)
+    owners(k, v) <= claim(k, v)
+    audit(k, v) <= claim(k, v)
+"""
+BESIDE = {
+    "class Server(Tickets, Claims): pass": False,
+    "class Server(Tickets): s = use(Claims)": False,
+    "class Server(Claims): protocol(by='a base class is another class')": False,
+    "class Server(Program): protocol(by='it embeds the rules'); s = use(Claims)": True,
+    "class Server(Program): protocol(by='it names the path', path='s'); s = use(Claims)": True,
+    "class Server(Program):\n"
+    "    s, claim, audit = use(Tickets), input(k=int, v=int), table(k=int, v=int)\n"
+    "    s.owners = table(k=Key(int), v=int)\n"
+    "    s.owners(k, v) <= claim(k, v); audit(k, v) <= claim(k, v)": False,
+}
+
+
+@pytest.mark.parametrize("server", BESIDE, ids=range(len(BESIDE)))
+def test_a_protocol_answers_for_the_rules_of_its_own_class(server):
+    program = built(PROTOCOL + server).ir
+    for form in (program, from_json(to_json(program))):
+        assert (word(form, "audit") != FLAGGED) == BESIDE[server]
+    assert "protocols" not in to_json(program, spans=False)
+
+
+LOG = """
+@function
+def shard_of(key: int) -> int:
+    return key % 2
+class Client(Program):
+    order_1, order_2 = use(Outbox, replica="server"), use(Outbox, replica="server")
+    want = input(k=int, v=int)
+    order_1.submit(("put", k, v)) <= want(k, v) & (shard_of(k) == 0)
+    order_2.submit(("put", k, v)) <= want(k, v) & (shard_of(k) == 1)
+class Server(Program):
+    order_1, order_2 = use(Sequenced, replica="server"), use(Sequenced, replica="server")
+    put, latest = scratch(at=Address, k=int, v=int), table(k=Key(int), v=int)
+    put(here, field(c, 1, int), field(c, 2, int)) <= order_1.deliver(_, c) & (field(c, 0, str) == "put")
+    put(here, field(c, 1, int), field(c, 2, int)) <= order_2.deliver(_, c) & (field(c, 0, str) == "put")
+    latest(k, max_(v)) <+- put(_, k, v)
+    ban, banned, shown = input(k=int), table(k=int), output(k=int, v=int)
+    banned(k) <= ban(k)
+    shown(k, v) <= latest(k, v)
+cluster = Cluster(server=Server * 3, client=Client)
+"""  # noqa: E501
+ONE_LOG = "order_2.deliver => order_1.deliver"
+LATE = (
+    "latest(k, max_(v)) <+- put(_, k, v) => todo = table(k=int, v=int); todo(k, v) <+ put(_, k, v);"
+    "todo(k, v) <- todo(k, v); latest(k, max_(v)) <+- todo(k, v) & notin(latest(v, _));"
+    "latest(k, v) <- latest(k, v) & put(_, v, _); order_1.busy(True) <= $busy"
+)
+LOGS = {
+    (): "ordered",
+    ("shard_of => home_of", "order_1 => left"): "ordered",
+    ("latest(k, max_ => latest(0, max_",): FLAGGED,
+    ("shard_of(k) => shard_of(v)",): FLAGGED,
+    ("(k) == 1 => (k) == 0",): FLAGGED,
+    ("(k) == 1 => (k + 1) == 1",): FLAGGED,
+    (" & (shard_of(k) == 1) => ",): FLAGGED,
+    ("put(_, k, v) => put(_, k, v) & notin(latest(v, _))",): FLAGGED,
+    ("<= latest(k, v) => <= latest(k, v) & notin(banned(k))",): "ordered, per node",
+    ('put(_, k, v) => put("server-0", k, v)',): "ordered, per node",
+    ('put(_, k, v) => put(to, k, v) & (to < "server-1")',): "ordered, per node",
+    ("put(_, k, v) => put(here, k, v)",): "ordered",
+    ("banned(k) <= ban(k) => order_1.due(k, ('put', k, k)) <= ban(k)",): FLAGGED,
+    (ONE_LOG, LATE, "$busy => todo(_, _)"): "ordered",
+    (ONE_LOG, LATE, "$busy => todo(7, _)"): FLAGGED,
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("edits", LOGS, ids=range(len(LOGS)))
+def test_ordered_is_proved_from_the_rules_and_not_from_their_names(edits):
+    assert word(built(LOG, *edits), "shown") == LOGS[edits]
+
+
+SEAL = """
+class Client(Program):
+    seal, servers = use(Sender), roster("server")
+    cast, finish = input(k=int, v=int), input(k=int)
+    assume("ends", finish, key="k")
+    seal.consumers(to) <= servers(to)
+    seal.send(to, k, v) <= cast(k, v) & servers(to)
+    seal.ends(k) <= finish(k)
+class Server(Program):
+    seal, clients, joined = use(Receiver), roster("client"), table(node=Address)
+    join, result = input(node=Address), output(k=Any, n=int, final=True)
+    listed = const(node=Address)
+    listed <= ["client-0", "client-1"]
+    joined(to) <= join(to)
+    seal.producers(to) <= clients(to)
+    result(k, count()) <= seal.arrived(k, _) & seal.complete(k)
+cluster = Cluster(server=Server, client=Client * 2)
+"""
+SEALS = {
+    "": "",
+    "seal.ends(k) <= => seal.ends(k) <+": "",
+    "<= clients(to) => <= listed(to)": "",
+    "<= clients(to) => <= clients(to) & (to != 'client-1')": "fixed list",
+    "<= clients(to) => <= joined(to)": "fixed list",
+    'assume("ends", finish, key="k") => ': "after its end",
+    "send(to, k, v) => send(to, v, k)": "after its end",
+    "send(to, k, v) <= => send(to, k, v) <+": "overtake",
+    "cast, finish = input( => cast, finish = channel(to=Address, ": "overtake",
+    "joined(to) <= join(to) => seal.kept(to, 0, 0) <= join(to)": "a rule changes",
+}
+
+
+@pytest.mark.parametrize("edit", SEALS, ids=range(len(SEALS)))
+def test_a_seal_needs_all_rows_before_their_end_and_a_fixed_list_of_senders(edit):
+    addressed = "cast(k, v) => cast(_, k, v)" * ("channel" in edit)
+    verdict = check(built(SEAL, edit, addressed), explore=False).verdict("result")
+    assert verdict.word == (FLAGGED if SEALS[edit] else "monotone")
+    assert SEALS[edit] in verdict.proof
+
+
+TYPES = {
+    "put = input(a=int, b=int); left = table(k=Key(int), best=Max(($T, int)));"
+    "left(0, max_((n, m))) <= put(n, m)": ("int", "float"),
+    "put, rows = input(k=Any, v=int), table(k=Any, v=int); rows(k, v) <= put(k, v);"
+    "tops, left = scratch(k=Key(list[$T]), v=int), output(v=int);"
+    "tops(k, max_(v)) <= rows(k, v); left(v) <= tops(_, v)": (None, "Decimal"),
+    "put, cap = input(n=int | None), const(k=Key(int), n=$T(int)); cap <= [(0, 10)];"
+    "best, left = table(k=Key(int), n=Max(int)), table(n=int); best(0, n) <= put(n);"
+    "left(1) <= best(_, m) & cap(_, c) & ((c | (m + 0)) > 5)": ("Max", "Min"),
+    "peers, put, tell = roster('s'), input(v=$T), channel(to=Address, v=Any);"
+    "have, left = table(v=Any), output(v=Any); have(v) <= put(v); have(v) <= tell(_, v);"
+    "tell(to, v) <~ have(v) & peers(to); left(v) <= have(v)": ("int", "Any"),
+}
+
+
+@pytest.mark.parametrize("rules", TYPES, ids=range(len(TYPES)))
+def test_a_conversion_is_no_copy(rules):
+    safe, unsafe = TYPES[rules]
+    source = f"class Server(Program): {rules}"
+    assert safe is None or word(built(source, f"$T => {safe}"), "left") == "monotone"
+    assert word(built(source, f"$T => {unsafe}"), "left") in (FLAGGED, "monotone, per node")
+
+
+ASSUMED = """
+class Server(Program):
+    put, rows, left = input(k=int, v=int), table(k=int, v=int), table(k=Key(int), v=int)
+    assume("fd", rows, key="k", value="v")
+    rows(k, v) <= put(k, v)
+    left(k, v) <= rows(k, v)
+"""
+
+
+@pytest.mark.parametrize(
+    "more",
+    ["rows(k, v + 1) <= put(k, v)", "rows(k, v + 1) <+ put(k, v)", "rows <= [(0, 1), (0, 2)]"],
+)
+def test_an_assumption_that_the_rules_refute_proves_nothing(more):
+    assert word(built(ASSUMED), "left") == "monotone"
+    verdict = check(built(f"{ASSUMED}    {more}"), explore=False).verdict("left")
+    assert verdict.word == FLAGGED and "refutes" in verdict.proof
+
+
+MARKED = """
+class Best(Lattice):
+    carrier, bottom = int, -(2**63)
+    def merge(self, other):
+        return max(self, other)
+    @monotone
+    def is_high(self) -> Bool:
+        return self > 3
+class Server(Program):
+    put, best, left = input(n=Best), table(k=Key(int), n=Best), table(k=int)
+    best(0, n) <= put(n)
+    left(k) <= best(k, n) & n.is_high()
+"""
+
+
+def test_a_mark_on_a_method_is_an_assumption():
+    verdict = check(built(MARKED), explore=False).verdict("left")
+    assert (verdict.word, verdict.evidence) == ("monotone", "assumed")
+    assert "Best" in verdict.assumes[0].text
+
+
+COORDINATED = """
+class Wire(Program):
+    put = channel(to=Address, k=int, v=int)
+class Client(Wire):
+    servers, want = roster("server"), input(k=int, v=int)
+    Wire.put(to, k, v) <~ want(k, v) & servers(to)
+class Server(Wire):
+    left = table(k=Key(int), v=int)
+    {}
+cluster = Cluster(server=Server * 3, client=Client)
+"""
+REFUSED = {
+    "rows = table(k=int, v=int); rows(k, v) <+ Wire.put(_, k, v); left(k, v) <= rows(k, v)": (
+        "a tick after its command"
+    ),
+    "votes = scratch(k=Key(int), all=SetUnion(int)); votes(k, {v}) <= Wire.put(_, k, v);"
+    "left(k, 1) <= votes(k, c) & (size(c) >= 2)": "two rows of votes",
+    "low, high = scratch(k=Key(int), v=Min(int)), scratch(k=Key(int), v=Max(int));"
+    "low(k, v) <= Wire.put(_, k, v); high(k, v) <= Wire.put(_, k, v);"
+    "left(k, 1) <= low(k, n) & high(k, m) & (n < m)": "one tick",
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rules", REFUSED, ids=range(len(REFUSED)))
+def test_no_log_is_inserted_that_stops_or_silences_a_rule(rules):
+    made = coordinate(built(COORDINATED.format(rules)), log="sequencer")
+    assert not made.runs and REFUSED[rules] in made.plan.refusals[0].why
+
+
+WAITING = (
+    "left(k, v) <= Wire.put(_, k, v); left(k, v) <+ Wire.put(_, k, v); left(k, v) <- left(k, v);"
+    "every = table(k=int, v=int); every(k, v) <= Wire.put(_, k, v)",
+    "left(k, argmin(v, by=random())) <+ Wire.put(_, k, v) & notin(left(k, _))",
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rules", WAITING, ids=["skips", "draws"])
+def test_a_log_waits_until_all_replicas_would_do_the_same(rules):
+    made = coordinate(built(COORDINATED.format(rules)))
+    assert made.plan.insertions[0].waits and not made.after.status
+    assert "SAME" in made.after.verdict("left").facts
+
+
+@pytest.mark.slow
+def test_the_wait_is_proved_from_each_of_its_rules():
+    rules = "step = scratch(k=int, v=int); step(k, v) <+ Wire.put(_, k, v);"
+    rules += "left(k, max_(v)) <+- step(k, v) & notin(left(v, _));"
+    rules += (
+        "left(k, v) <- left(k, v) & notin(left(v, _)); left(k, v) <- Wire.put(_, v, k) & left(k, v)"
+    )
+    deployment = coordinate(built(COORDINATED.format(rules)), log="contract").deployed.deployment
+    server, *others = deployment.roles
+    assert word(deployment, "left") == "ordered"
+    waiting = [r for r in server.program.rules if r.head in ("order.changing", "order.busy")]
+    assert len(waiting) > 4
+    for gone in waiting:
+        program = replace(server.program, rules=tuple(r for r in server.program.rules if r != gone))
+        changed = replace(deployment, roles=(replace(server, program=program), *others))
+        assert "a log that waits" not in check(changed, explore=False).verdict("left").proof
+
+
+@pytest.mark.slow
+def test_the_plan_names_what_stays_per_node_and_a_printed_program_keeps_its_verdicts():
+    rules = 'left(k, v) <+- Wire.put(_, k, v) & (here != "server-1") & (now() > 0.0)'
+    made = coordinate(built(COORDINATED.format(rules)))
+    assert "server.left: per node" in plan.render(made)
+    printed = program_text(made.deployed.deployment.roles[0].program)
+    assert 'path="order"' in printed
+    again = built(printed).ir
+    assert again.guards == made.deployed.deployment.roles[0].program.guards
+
+
+def test_explain_prints_each_step_after_its_premises():
+    report = check(built(ASSUMED), explain=True, explore=False)
+    steps = report.verdict("left").steps
+    assert (steps[-1].fact, steps[-1].collections) == ("WORD", ("left",))
+    assert all(one < number for number, step in enumerate(steps, 1) for one in step.premises)
+    assert any(step.questions for step in steps)
+    assert "FUNCTION of left: by `calm`" in text.render(report)
+    assert "step `calm`: Conclude that" in text.render(report)
+    assert len(json.loads(json_report.render(report))["verdicts"][0]["steps"]) == len(steps)
+    assert not check(built(ASSUMED), explore=False).verdict("left").steps
