@@ -1,0 +1,54 @@
+"""Checks a generated program, and lets runs try to contradict its green verdicts."""
+
+import logging
+import warnings
+from typing import NamedTuple
+
+from bloomish.analysis import check
+from bloomish.analysis.coordinate import coordinate, deployed_of
+from bloomish.analysis.replicated import target_of
+from bloomish.ir.errors import ProgramError
+from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.targets.spec import TargetSpec
+from tests.analysis.promises.runs import ALIKE, contradiction
+
+
+class Outcome(NamedTuple):
+    """What became of a program: ill formed, flagged, unusable, confirmed or contradicted."""
+
+    kind: str
+    verdicts: tuple = ()
+    why: str = ""
+
+
+def outcome(trial, seed, **effort):
+    names = {"__name__": "generated"}
+    try:
+        with warnings.catch_warnings(action="error", category=DeprecationWarning):
+            exec(trial.text, names)
+            deployed = deployed_of(names["cluster"])
+        if trial.log:
+            made = coordinate(names["cluster"], log=trial.log, shards=trial.shards)
+            deployed, report = made.deployed, made.after
+        else:
+            report = check(names["cluster"])
+    except (ProgramError, DeprecationWarning) as error:
+        return Outcome("ill formed", why=str(error))
+    roles = deployed.deployment.roles
+    verdicts = tuple(
+        (role.name, name, one.word, one.own)
+        for one in report.verdicts
+        for role in roles
+        if one.word in ALIKE and one.role == role.name
+        for name in [one.collection.removeprefix(f"{role.name}.")]
+    )
+    if not verdicts:
+        return Outcome("flagged")
+    cluster = cluster_of_target(target_of(TargetSpec("generated"), deployed))
+    logging.disable(logging.CRITICAL)
+    try:
+        why = contradiction(cluster, verdicts, seed, **effort)
+    finally:
+        logging.disable(logging.NOTSET)
+    kind = "unusable" if why is None else "contradicted" if why else "confirmed"
+    return Outcome(kind, verdicts, why or "")

@@ -1,0 +1,54 @@
+"""Runs of the simulator confirm the green verdicts of generated programs, and notice wrong ones."""
+
+from itertools import islice
+
+import pytest
+
+from bloomish.analysis.proofs import core, keys, logs, normal, replicas, seals, sequences
+from bloomish.analysis.verdicts import protocols
+from tests.analysis.promises.campaign import outcome
+from tests.analysis.promises.families import FAMILIES, trial
+
+
+@pytest.mark.slow
+@pytest.mark.sample("0")
+@pytest.mark.parametrize("first", range(0, 360, 2 * len(FAMILIES)))
+def test_no_run_contradicts_a_verdict(first):
+    found = {
+        seed: outcome(trial(seed)[1], seed) for seed in range(first, first + 2 * len(FAMILIES))
+    }
+    assert not {seed: one.why for seed, one in found.items() if one.kind == "contradicted"}
+    assert any(one.kind == "confirmed" for one in found.values())
+
+
+def always(*args, **named):
+    return True
+
+
+FAULTS = {
+    "any two logs are shards": ("logs", [(sequences, "_are_shards", always)]),
+    "no rule reads its address": ("logs", [(replicas, "_hides_the_address", always)]),
+    "a protocol covers all": (
+        "protocols",
+        [(normal, "covers", always), (protocols, "covers", always)],
+    ),
+    "no end is early": ("seals", [(seals._End, "_is_done", always)]),
+    "no column merges keys": ("conversions", [(keys, "keeps_apart", always)]),
+    "no column changes an order": ("conversions", [(core, "keeps_order", always)]),
+    "each sender is awaited": ("seals", [(seals, "_lists", always)]),
+    "no log needs to wait": (
+        "coordinated",
+        [(logs, "ordered_rules", lambda place: [])],
+    ),
+}
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("fault", FAULTS)
+def test_runs_contradict_a_prover_that_grants_too_much(fault, monkeypatch):
+    family, planted = FAULTS[fault]
+    for one in planted:
+        monkeypatch.setattr(*one)
+    trials = ((seed, *trial(seed)) for seed in range(10_000))
+    mine = islice(((seed, made) for seed, name, made in trials if name == family), 400)
+    assert any(outcome(made, seed).kind == "contradicted" for seed, made in mine)
