@@ -33,6 +33,7 @@ __all__ = [
     "Address",
     "BloomishError",
     "ChangesMissed",
+    "Claims",
     "Cluster",
     "Default",
     "Failed",
@@ -56,11 +57,13 @@ __all__ = [
     "Watch",
     "__version__",
     "_",
+    "across",
     "argmax",
     "argmin",
     "as_record",
     "asgi",
     "assume",
+    "assumption",
     "at",
     "avg",
     "channel",
@@ -150,6 +153,7 @@ if TYPE_CHECKING:
         tick_number,
         variables,
     )
+    from bloomish.notation.claims import Claims, across, assumption
     from bloomish.notation.cluster import Cluster
     from bloomish.notation.columns import Address, Default, Key, Renamed
     from bloomish.notation.declarations import (
@@ -256,6 +260,7 @@ _WORDS = {
     "bloomish.notation.builtins": (
         "_ as_record at div each field here notin now random size tick_number variables"
     ),
+    "bloomish.notation.claims": "Claims across assumption",
     "bloomish.notation.cluster": "Cluster",
     "bloomish.notation.columns": "Address Default Key Renamed",
     "bloomish.notation.declarations": (

@@ -15,20 +15,24 @@ It is safe if messages are lost, repeated, reordered or delayed, and if nodes cr
 makes progress while a majority is up and connected. It does not survive lost disks, because an
 acceptor that forgets a promise may break it.
 
+Agreement is proved for any number of nodes: `bloomish prove programs/paxos.py`. The proof assumes
+that disks survive. It assumes nothing about inputs.
+
 Source: Lamport, "The Part-Time Parliament" (TOCS 1998) and "Paxos Made Simple" (2001). The comments
 name its properties P1 and P2c.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Lex, Max, Program, SetUnion, _, channel, function, here, input, min_,
-    notin, output, protocol, roster, scratch, size, table, use, variables,
+    Address, Claims, Cluster, Key, Lex, Max, Program, SetUnion, _, across, channel, each, function,
+    here, input, invariant, min_, notin, output, protocol, roster, scratch, size, table, use,
+    variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
 acceptor, acceptors, ballot, best, cast, higher, instance, leader = variables(
     "acceptor acceptors ballot best cast higher instance leader"
 )
-node, sender, value, voters = variables("node sender value voters")
+last, node, other, sender, value, voters = variables("last node other sender value voters")
 
 NEVER = (0, "")
 """The ballot of a vote that nobody cast."""
@@ -206,4 +210,135 @@ class Node(Acceptor, Learner):
     knows(sender, instance) <= Paxos.inform(_, instance, _, sender)
 
 
-cluster = Cluster(node=Node * 3)
+Ballot = (int, Address)
+
+
+class Agreement(Claims):
+    """No two values are ever chosen for one instance."""
+
+    nodes = roster("node")
+    promised = across(Acceptor.promised)
+    vote = across(Acceptor.vote)
+    attempt = across(Node.attempt)
+    promises = across(Node.promises)
+    proposal = across(Node.proposal)
+    tally = across(Learner.tally)
+    decided = across(Learner.decided)
+    chosen = across(Learner.chosen)
+    promise = across(Paxos.promise)
+    accept = across(Paxos.accept)
+    voted = across(Paxos.voted)
+    inform = across(Paxos.inform)
+
+    two_values = invariant(instance=str, one=str, other=str)
+    two_values(instance, value, other) <= (
+        chosen(_, instance, value) & chosen(_, instance, other) & (value < other)
+    )
+
+    # Why it holds, first: a ballot belongs to one node, which proposes one value in it.
+    used = scratch(node=Address, instance=str, ballot=Ballot)
+    carried = scratch(instance=str, ballot=Ballot, value=str)
+    foreign_ballot = invariant(node=Address, instance=str, ballot=Ballot)
+    never_proposed = invariant(instance=str, ballot=Ballot, value=str)
+
+    used(node, instance, ballot) <= attempt(node, instance, ballot)
+    used(node, instance, ballot) <= proposal(node, instance, ballot, _)
+    foreign_ballot(node, instance, ballot) <= used(node, instance, ballot) & (ballot <= NEVER)
+    foreign_ballot(node, instance, (last, other)) <= (
+        used(node, instance, (last, other)) & (other != node)
+    )
+    carried(instance, ballot, value) <= accept(_, instance, ballot, _, value)
+    carried(instance, ballot, value) <= voted(_, instance, ballot, value, _)
+    carried(instance, cast.version(), cast.value()) <= (
+        vote(_, instance, cast) & (cast.version() != NEVER)
+    )
+    carried(instance, ballot, value) <= (
+        promise(_, instance, _, _, (ballot, value)) & (ballot != NEVER)
+    )
+    carried(instance, best.version(), best.value()) <= (
+        promises(_, instance, _, _, best) & (best.version() != NEVER)
+    )
+    never_proposed(instance, ballot, value) <= (
+        carried(instance, ballot, value) & notin(proposal(_, instance, ballot, value))
+    )
+
+    # Second: an acceptor keeps its votes and its promises. A promise says that it has cast no vote
+    # between the ballot `last` and the promised one.
+    pledge = scratch(acceptor=Address, instance=str, ballot=Ballot, last=Ballot)
+    vote_forgotten = invariant(acceptor=Address, instance=str)
+    promise_forgotten = invariant(acceptor=Address, instance=str)
+    promise_broken = invariant(acceptor=Address, instance=str)
+
+    pledge(acceptor, instance, ballot, last) <= promise(_, instance, ballot, acceptor, (last, _))
+    pledge(acceptor, instance, ballot, best.version()) <= (
+        promises(_, instance, ballot, acceptors, best) & each(acceptor, acceptors)
+    )
+    vote_forgotten(acceptor, instance) <= (
+        voted(_, instance, _, _, acceptor) & notin(vote(acceptor, instance, _))
+    )
+    vote_forgotten(acceptor, instance) <= (
+        voted(_, instance, ballot, _, acceptor) & vote(acceptor, instance, cast)
+        & (cast.version() < ballot)
+    )
+    promise_forgotten(acceptor, instance) <= (
+        pledge(acceptor, instance, _, _) & notin(promised(acceptor, instance, _))
+    )
+    promise_forgotten(acceptor, instance) <= (
+        pledge(acceptor, instance, ballot, _) & promised(acceptor, instance, other)
+        & (other < ballot)
+    )
+    promise_broken(acceptor, instance) <= (
+        pledge(acceptor, instance, higher, last) & voted(_, instance, ballot, _, acceptor)
+        & (last < ballot) & (ballot < higher)
+    )
+
+    # Third: every decided value has the votes of a majority in one ballot.
+    backers = scratch(instance=Key(str), ballot=Key(Ballot), value=Key(str), who=SetUnion(Address))
+    elected = scratch(instance=str, value=str)
+    learned = scratch(instance=str, value=str)
+    miscounted = invariant(instance=str, acceptor=Address)
+    no_majority = invariant(instance=str, value=str)
+
+    backers(instance, ballot, value, {acceptor}) <= voted(_, instance, ballot, value, acceptor)
+    elected(instance, value) <= (
+        backers(instance, _, value, voters) & (size(voters) > size(nodes) / 2)
+    )
+    learned(instance, value) <= decided(_, instance, value)
+    learned(instance, value) <= chosen(_, instance, value)
+    learned(instance, value) <= inform(_, instance, value, _)
+    miscounted(instance, acceptor) <= (
+        tally(_, instance, ballot, value, voters) & each(acceptor, voters)
+        & notin(voted(_, instance, ballot, value, acceptor))
+    )
+    no_majority(instance, value) <= learned(instance, value) & notin(elected(instance, value))
+
+    # Last, P2b: if a proposal has a majority or may still get one, no higher one has another value.
+    # For a proposal that comes late, this needs that a majority has passed each proposed ballot.
+    willing = scratch(instance=Key(str), ballot=Key(Ballot), value=Key(str), who=SetUnion(Address))
+    lagging = scratch(instance=Key(str), ballot=Key(Ballot), who=SetUnion(Address))
+    proposed_too_early = invariant(instance=str, ballot=Ballot)
+    overruled = invariant(instance=str, ballot=Ballot)
+
+    willing(instance, ballot, value, {node}) <= voted(_, instance, ballot, value, node)
+    willing(instance, ballot, value, {node}) <= (
+        proposal(_, instance, ballot, value) & nodes(node) & notin(promised(node, instance, _))
+    )
+    willing(instance, ballot, value, {node}) <= (
+        proposal(_, instance, ballot, value) & promised(node, instance, last) & (last <= ballot)
+    )
+    lagging(instance, ballot, {node}) <= (
+        proposal(_, instance, ballot, _) & nodes(node) & notin(promised(node, instance, _))
+    )
+    lagging(instance, ballot, {node}) <= (
+        proposal(_, instance, ballot, _) & promised(node, instance, last) & (last < ballot)
+    )
+    proposed_too_early(instance, ballot) <= (
+        lagging(instance, ballot, voters) & (size(voters) > size(nodes) / 2)
+    )
+    overruled(instance, ballot) <= (
+        willing(instance, ballot, value, voters) & (size(voters) > size(nodes) / 2)
+        & proposal(_, instance, higher, other) & (higher > ballot) & (other != value)
+    )
+
+
+cluster = Cluster(node=Node * 3).claiming(Agreement)

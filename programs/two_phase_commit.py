@@ -13,19 +13,22 @@ A name stands for one transaction. The protocol can block: if the coordinator is
 participant in doubt can only wait, and reports this in `blocked`. The failure detector serves this
 report, and tells the coordinator when to give up. It can never make outcomes differ.
 
+Atomicity is proved for any number of nodes: `bloomish prove programs/two_phase_commit.py`. The
+proof assumes that disks survive, and that all `begin` rows of a name go to one coordinator.
+
 Sources: Gray, "Notes on Data Base Operating Systems" (1978), for the protocol; Mohan, Lindsay,
 Obermarck, "Transaction Management in the R* Distributed Database Management System" (TODS 1986),
 for aborts without acknowledgements.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, SetUnion, _, channel, here, input, notin, output,
-    protocol, roster, scratch, size, table, use, variables,
+    Address, Claims, Cluster, Key, Program, SetUnion, _, across, assumption, channel, each, here,
+    input, invariant, notin, output, protocol, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
-commit, coordinator, participant, tx, voters = variables(
-    "commit coordinator participant tx voters"
+commit, coordinator, other, participant, tx, voters = variables(
+    "commit coordinator other participant tx voters"
 )
 
 
@@ -153,4 +156,68 @@ class Participant(Commit):
     )
 
 
-cluster = Cluster(coordinator=Coordinator, participant=Participant * 3)
+class Atomicity(Claims):
+    """All nodes report the same outcome, and a commit has the yes of every participant."""
+
+    participants = roster("participant")
+    begin = across(Coordinator.begin)
+    result = across(Coordinator.result)
+    open = across(Coordinator.open)
+    yes = across(Coordinator.yes)
+    decided = across(Coordinator.past_decision)
+    committed = across(Coordinator.committed)
+    voted = across(Participant.voted)
+    outcome = across(Participant.outcome)
+    done = across(Participant.done)
+    prepare = across(Commit.prepare)
+    vote = across(Commit.vote)
+    decision = across(Commit.decision)
+
+    reported = scratch(tx=str, commit=bool)
+    two_coordinators = assumption(tx=str)
+    torn = invariant(tx=str)
+    commit_without_yes = invariant(tx=str, participant=Address)
+
+    reported(tx, commit) <= done(_, tx, commit)
+    reported(tx, commit) <= result(_, tx, commit)
+    two_coordinators(tx) <= begin(coordinator, tx) & begin(other, tx) & (coordinator != other)
+    torn(tx) <= reported(tx, True) & reported(tx, False)
+    commit_without_yes(tx, participant) <= (
+        decided(_, tx, True) & participants(participant) & notin(voted(participant, tx, _, True))
+    )
+
+    # Why it holds: one coordinator decides, once. Every outcome is that decision, or follows a no.
+    owner = scratch(tx=str, coordinator=Address)
+    known = scratch(tx=str, commit=bool)
+    never_begun = invariant(tx=str, coordinator=Address)
+    reopened = invariant(tx=str)
+    yes_not_stored = invariant(tx=str, participant=Address)
+    decision_not_stored = invariant(tx=str, commit=bool)
+
+    owner(tx, coordinator) <= open(coordinator, tx)
+    owner(tx, coordinator) <= decided(coordinator, tx, _)
+    owner(tx, coordinator) <= committed(coordinator, tx)
+    owner(tx, coordinator) <= prepare(_, tx, coordinator)
+    owner(tx, coordinator) <= voted(_, tx, coordinator, _)
+    owner(tx, coordinator) <= vote(coordinator, tx, _, _)
+    never_begun(tx, coordinator) <= owner(tx, coordinator) & notin(begin(coordinator, tx))
+    reopened(tx) <= open(_, tx) & decided(_, tx, _)
+
+    yes_not_stored(tx, participant) <= (
+        vote(_, tx, participant, True) & notin(voted(participant, tx, _, True))
+    )
+    yes_not_stored(tx, participant) <= (
+        yes(_, tx, voters) & each(participant, voters) & notin(voted(participant, tx, _, True))
+    )
+
+    known(tx, commit) <= reported(tx, commit)
+    known(tx, commit) <= outcome(_, tx, commit)
+    known(tx, commit) <= decision(_, tx, commit, _)
+    known(tx, True) <= committed(_, tx)
+    decision_not_stored(tx, True) <= known(tx, True) & notin(decided(_, tx, True))
+    decision_not_stored(tx, False) <= (
+        known(tx, False) & notin(decided(_, tx, False)) & notin(voted(_, tx, _, False))
+    )
+
+
+cluster = Cluster(coordinator=Coordinator, participant=Participant * 3).claiming(Atomicity)

@@ -40,7 +40,11 @@ from bloomish.runtime.simulation.explore.witness import OutcomeDifference, diffe
 from bloomish.runtime.simulation.random.runs import SimulationSettings, rules_that_never_rest
 from bloomish.runtime.simulation.restless import busy_rules
 from bloomish.runtime.simulation.world.agreement import replicated, with_converged
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.simulated_cluster import (
+    SimulatedCluster,
+    cluster_of_target,
+    with_claims,
+)
 from bloomish.runtime.simulation.world.workload import (
     Insert,
     inserts_from_feeds,
@@ -159,7 +163,8 @@ def explore(
     there are, and two schedules that end differently.
 
     Several outcomes are fine if the program says what must converge, by `converged(...)` or
-    --converged. Then all replicas must hold the same rows in each outcome.
+    --converged. Then all replicas must hold the same rows in each outcome. They are also fine
+    if the cluster has claims, as for `prove`. Then each state must satisfy those.
 
     A service gets invented calls, --rows for each operation. One machine runs them in each order.
     In each state, each free call must give the same result before and after any other call.
@@ -181,6 +186,7 @@ def explore(
             )
         return explore_services(loaded, rows, seed or 0, states, form)
     cluster = with_converged(cluster_of_target(loaded, nodes, several=2), converged)
+    cluster = with_claims(cluster, evaluator)
     inserts = _inserts(cluster, rows, seed, feeds)
     trusted = _trusted(loaded, cluster) if trust_verdicts else frozenset()
     limits = ExplorationLimits(
@@ -199,8 +205,8 @@ def explore(
     logs = list(by_decided_log(space, ends).values())
     tried = coverage(cluster, fired_rules(space.nodes), True, frozenset(replicas.tested))
     proved = not trust_verdicts and not busy and not tried.untested and len(space.states) <= states
-    # A program that says what must converge allows several outcomes.
-    several = not should_converge and any(len(group) > 1 for group in logs)
+    # A program that says what must converge, or that has claims, allows several outcomes.
+    several = not (should_converge or cluster.judge) and any(len(group) > 1 for group in logs)
     if space.violations or replicas.apart or several:
         status = 1
     else:

@@ -51,7 +51,11 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     format_schedule,
     parse_schedule,
 )
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.simulated_cluster import (
+    SimulatedCluster,
+    cluster_of_target,
+    with_claims,
+)
 from bloomish.runtime.simulation.world.workload import Insert, inserts_from_feeds
 from bloomish.runtime.trace.trace import to_line
 from bloomish.runtime.why.steps import lines
@@ -140,7 +144,7 @@ def sim(
     Exit status: 0 if no run failed, 1 if one did, 3 if some property was never put to the test.
     """
     cluster = cluster_of_target(load_target(target), nodes, several=3)
-    cluster = with_converged(cluster, converged)
+    cluster = with_claims(with_converged(cluster, converged), evaluator)
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
     if any(cluster.member(one.node).program.service for one in inserts or ()):
         raise BloomishError(

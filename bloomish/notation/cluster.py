@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import keyword
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import type_text
+from bloomish.notation.claims import Claims, CompiledClaims, claims_about
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta, Replicated
 from bloomish.notation.source import span_at, user_frame
@@ -18,10 +20,11 @@ from bloomish.notation.source import span_at, user_frame
 
 @dataclass(frozen=True, slots=True)
 class CompiledCluster:
-    """A deployment as data, and the Python behind each role's program."""
+    """A deployment as data, and the Python behind each role's program, and the claims about it."""
 
     deployment: ir.Deployment
     externals: Mapping[str, Externals]
+    claims: CompiledClaims | None = None
 
 
 class Cluster:
@@ -39,6 +42,7 @@ class Cluster:
                 "write `Cluster(server=Server, client=Client * 3)`",
             )
         self.roles = {name: self._role(name, program) for name, program in roles.items()}
+        self.claims: CompiledClaims | None = None
         self._check_rosters()
         self._check_channels()
 
@@ -49,6 +53,15 @@ class Cluster:
         )
         return f"Cluster({inside})"
 
+    def claiming(self, claims: type[Claims]) -> Cluster:
+        """Return this cluster with invariants about all of its nodes, instead of earlier ones.
+
+        `bloomish prove` proves them, and `sim` and `explore` test them.  No node runs their rules.
+        """
+        claimed = copy.copy(self)
+        claimed.claims = claims_about(claims, {name: r.program for name, r in self.roles.items()})
+        return claimed
+
     def compile(self, name: str = "cluster") -> CompiledCluster:
         """Return the deployment as data."""
         programs = {name: compiled(role.program) for name, role in self.roles.items()}
@@ -56,7 +69,7 @@ class Cluster:
             ir.Role(name, programs[name].program, role.size) for name, role in self.roles.items()
         )
         externals = {name: program.externals for name, program in programs.items()}
-        return CompiledCluster(ir.Deployment(name, roles), externals)
+        return CompiledCluster(ir.Deployment(name, roles), externals, self.claims)
 
     def _refuse(self, code: str, what: str, fix: str) -> NoReturn:
         raise ProgramError(self.span, what, fix, code=code)
@@ -64,6 +77,13 @@ class Cluster:
     def _role(self, name: str, program: Any) -> Replicated:
         if keyword.iskeyword(name) or name.startswith("_") or not name.isidentifier():
             self._refuse("NET05", f"`{name}` cannot name a role", "use a plain Python name")
+        run = program.program if isinstance(program, Replicated) else program
+        if isinstance(run, ProgramMeta) and issubclass(run, Claims):
+            self._refuse(
+                "CLA01",
+                f"the role `{name}` is {run.__name__}, but no node runs claims",
+                f"write `Cluster(...).claiming({run.__name__})`",
+            )
         if isinstance(program, ProgramMeta):
             return Replicated(program, 1)  # type: ignore[arg-type]
         if not isinstance(program, Replicated):

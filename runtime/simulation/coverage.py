@@ -108,6 +108,12 @@ def coverage(
     """
     properties = judged_by(cluster)
     untested = [*_untested_invariants(cluster, fired)]
+    if cluster.judge is not None:
+        claims = cluster.judge.claims
+        properties = (*properties, *claims.invariants)
+        judge = _Judge(claims.source.program, cluster.judge.fired())
+        names = (name for name in claims.invariants if not judge.has_tested(name))
+        untested += (UntestedProperty(name, judge.why_untested(name)) for name in names)
     if POST in properties and not kept_promise:
         untested.append(UntestedProperty(POST, f"it never had a row that `{PRE}` had, too"))
     if compared is not None:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import bloomish.programs
 import tests.programs
-from bloomish import Cluster, Program, coordinate
+from bloomish import Claims, Cluster, Program, coordinate
 from bloomish.analysis.checking import loaded
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.deprecated import MODULES
@@ -43,6 +43,7 @@ def targets() -> dict[str, type[Program] | Cluster]:
     for module in modules():
         for name, value in sorted(vars(importlib.import_module(module)).items()):
             own = isinstance(value, type) and value.__module__ == module
+            own = own and not issubclass(value, Claims)
             if isinstance(value, Cluster) or (own and issubclass(value, Program)):
                 found[f"{module.removeprefix('bloomish.')}:{name}"] = value
     return found

@@ -25,6 +25,7 @@ from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import combinations
 
 from bloomish.runtime.input.end_of_input import end_inputs
+from bloomish.runtime.simulation.claims.observing import Crashed, Ticked
 from bloomish.runtime.simulation.explore.footprints import Cause, MessageFootprints, idle_tick
 from bloomish.runtime.simulation.explore.nodes import (
     FAILING,
@@ -157,8 +158,10 @@ class Explorer:
         flying = 0
         locals_ = []
         violated: list[ReachedViolation] = []
+        observed: list[Ticked | Crashed | None] = [None]
         for node in self.space.nodes:
             step = node.boot()
+            observed += step.observed
             locals_.append(step.state)
             violated += step.violated
             for message in step.sent:
@@ -169,7 +172,10 @@ class Explorer:
         idle = self.limits.idle if self.volatile and not actions else 0
         duplicates = 0 if actions else self.limits.duplicates
         losses = 0 if actions else self.limits.losses
-        state = GlobalState(tuple(locals_), flying, duplicates, self.limits.crashes, idle, losses)
+        claimed, claims_violated = self.space.test_claims(None, observed)
+        violated += claims_violated
+        crashes = self.limits.crashes
+        state = GlobalState(tuple(locals_), flying, duplicates, crashes, idle, losses, claimed)
         number = self._number_of(state, None)
         self.space.violations |= {violation: self.space.path(number) for violation in violated}
 
@@ -337,6 +343,8 @@ class Explorer:
         Among several, prefer the one with the fewest messages.
         """
         if self.limits.step == "action" or state.crashes > 0 or state.idle > 0:
+            return None
+        if self.space.cluster.judge is not None:  # claims see the states between two ticks
             return None
         best: int | None = None
         for node, messages in enumerate(available):

@@ -33,6 +33,7 @@ from bloomish.runtime.node.rejected_rows import (
     recover,
     skip_inputs,
 )
+from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 
@@ -114,6 +115,8 @@ class NodeStep:
     state: int
     sent: tuple[int, ...]
     violated: tuple[ReachedViolation, ...] = ()
+    observed: tuple[Ticked | Crashed, ...] = ()
+    """What the claims about the cluster see of it."""
 
 
 @dataclass
@@ -183,7 +186,8 @@ class ExploredNode:
         step = self._steps.get(key)
         if step is None:
             before = self.states[state]
-            step = self._steps[key] = self.boot(before.disk, before.outputs)
+            step = self.boot(before.disk, before.outputs)
+            step = self._steps[key] = replace(step, observed=(Crashed(self.name), *step.observed))
         return step
 
     def _run_ticks(self, before: LocalState, arrivals: list[Arrival]) -> NodeStep:
@@ -191,13 +195,15 @@ class ExploredNode:
         violated: list[ReachedViolation] = []
         outputs = set(before.outputs)
         disk, number, tick = before.disk, before.number, None
+        observed: list[Ticked] = []
         for _ in range(MOST_TICKS if self.settles else 1):
             try:
                 tick, rejected = self.tick(arrivals, EPOCH + number)
             except UnrecoverableTick as failure:
                 violated.append(ReachedViolation(self.name, "", None, str(failure)))
                 stopped = self._number_of_stopped(before, frozenset(outputs))
-                return NodeStep(stopped, tuple(sent), tuple(violated))
+                return NodeStep(stopped, tuple(sent), tuple(violated), tuple(observed))
+            observed += observed_ticks(self.evaluator)
             outputs |= rejected
             arrivals = []
             number = tick.number
@@ -209,7 +215,7 @@ class ExploredNode:
                 break
         assert tick is not None
         state = self._number_of(tick, frozenset(outputs), disk)
-        return NodeStep(state, tuple(sent), tuple(violated))
+        return NodeStep(state, tuple(sent), tuple(violated), tuple(observed))
 
     def tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
         """Run one tick of the evaluator; return it with the rows that it had to reject."""

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from bloomish.runtime.simulation.claims.judge import State
+from bloomish.runtime.simulation.claims.observing import Crashed, Ticked
 from bloomish.runtime.simulation.explore.nodes import (
     ExploredNode,
     MessageRegistry,
@@ -55,6 +58,8 @@ class GlobalState(NamedTuple):
     crashes: int
     idle: int
     losses: int = 0
+    claimed: State | None = None
+    """What the claims about the cluster see, which includes all messages that were ever sent."""
 
 
 class ExplorerMove(NamedTuple):
@@ -91,6 +96,18 @@ class StateSpace:
     bounded: set[str] = field(default_factory=set)
     """The limits that cut the search short, as text."""
     steps: int = 0
+    _claimed: dict[State | None, State | None] = field(default_factory=dict)
+    """Each state of the claims once, to save memory."""
+
+    def test_claims(
+        self, claimed: State | None, steps: Sequence[Ticked | Crashed | None]
+    ) -> tuple[State | None, tuple[ReachedViolation, ...]]:
+        """Return what the claims see after some steps, and what these violate."""
+        if self.cluster.judge is None:
+            return None, ()
+        claimed, found = self.cluster.judge.follow(claimed, steps)
+        violated = tuple(ReachedViolation("the cluster", *one) for one in found)
+        return self._claimed.setdefault(claimed, claimed), violated
 
     def path(self, state: int) -> list[ExplorerMove]:
         """Return the moves from the start to a state."""
@@ -120,6 +137,7 @@ class StateSpace:
         for message in step.sent:
             flying |= 1 << message
         idle = not (move.taken or move.crash or node.states[local].again)
+        claimed, violated = self.test_claims(state.claimed, step.observed)
         after = GlobalState(
             locals_,
             flying,
@@ -127,5 +145,6 @@ class StateSpace:
             state.crashes - move.crash,
             state.idle - idle,
             state.losses,
+            claimed,
         )
-        return after, step.sent, step.violated
+        return after, step.sent, step.violated + violated

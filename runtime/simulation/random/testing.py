@@ -52,6 +52,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
     load_cluster,
+    with_claims,
 )
 from bloomish.runtime.simulation.world.world import Violation, World
 from bloomish.runtime.why.explain import Explainer
@@ -201,7 +202,7 @@ def simulate(
         def run_all_seeds(*args: Any, **kwargs: Any) -> None:
             __tracebackhide__ = True
             simulated = _cluster(target, coordinate, mechanism, shards)
-            simulated = with_converged(simulated, converged)
+            simulated = with_claims(with_converged(simulated, converged), evaluator)
             rates = parse_rates(faults)
 
             def attempt(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
@@ -12,10 +13,13 @@ from bloomish.analysis.load import load_target
 from bloomish.analysis.replicated import replicated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.node.sessions import with_sessions
 from bloomish.runtime.plan.shared import SharedPlans
+from bloomish.runtime.simulation.claims.judge import Judge
+from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
 from bloomish.runtime.simulation.world.constants import Constants
 from bloomish.runtime.simulation.world.dedalus_node import (
     check_nodes,
@@ -28,6 +32,7 @@ from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
 
 DEDALUS_ROLE = "node"
+logger = logging.getLogger("bloomish.simulation")
 
 
 @dataclass(frozen=True)
@@ -50,6 +55,8 @@ class SimulatedCluster:
     database: ir.Program | None = None
     """The Dedalus program of all nodes together."""
     declared: Roles | None = None
+    judge: Judge | None = None
+    """What evaluates the claims about the cluster, if runs test any: see `with_claims`."""
 
     @property
     def synchronous(self) -> bool:
@@ -76,6 +83,10 @@ class SimulatedCluster:
         self, member: ClusterMember, seed: int, evaluator: str = "auto"
     ) -> Evaluator:
         """Return a new evaluator for a member; `evaluator` names the kind."""
+        if self.judge is not None:
+            observed = self.judge.claims.observed
+            source = Compiled(self._probed[id(member.program)], member.externals)
+            return ObservingEvaluator(source, observed, member.node, self.rosters, seed)
         return make_evaluator(
             self._probed[id(member.program)],
             member.externals,
@@ -156,6 +167,23 @@ def cluster_of_target(
         for node in role.nodes
     )
     return SimulatedCluster(str(declared.spec), members, declared.rosters, declared=declared)
+
+
+def with_claims(cluster: SimulatedCluster, evaluator: str = "auto") -> SimulatedCluster:
+    """Return a cluster whose runs test the claims of its target.
+
+    Its nodes then run on the reference evaluator.  So whoever asks for the engine gets a warning.
+    """
+    declared = cluster.declared
+    if declared is None or declared.target.cluster is None:
+        return cluster
+    if (claims := declared.target.cluster.claims) is None:
+        return cluster
+    if evaluator == "engine":
+        logger.warning("the claims are not tested, because they need the reference evaluator")
+        return cluster
+    programs = {one.name: Compiled(one.program, one.externals) for one in declared.roles}
+    return replace(cluster, judge=Judge(claims, programs, cluster.rosters))
 
 
 def _names(program: ir.Program, given: Sequence[str], several: int) -> Sequence[str]:

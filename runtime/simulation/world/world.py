@@ -31,6 +31,8 @@ from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
 from bloomish.runtime.node.sessions import NEW_SESSION, session_tables
 from bloomish.runtime.reference.series import SERIES_TICKS
+from bloomish.runtime.simulation.claims.judge import State
+from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks
 from bloomish.runtime.simulation.world.fault_schedule import (
@@ -132,6 +134,8 @@ class World:
             self.remembered = {at: {} for at in named_ticks(self.cluster.database)}
         if self.recorder is not None:
             self.recorder.begin(self.cluster, self.seed)
+        self._claimed: State | None = None
+        self._test_claims([None])
         for node in self.nodes.values():
             self._boot(node)
         for fault in self.planned:
@@ -284,6 +288,7 @@ class World:
             return False
         self.ticks += 1
         self.rejected_rows += len(rejected)
+        self._test_claims(observed_ticks(node.evaluator))
         if tick.number in self.remembered:
             self._gather(node, self.remembered[tick.number])
         self._digest.update(f"{self.now} {node.name} {tick.number}".encode())
@@ -313,6 +318,14 @@ class World:
                 if name in node.invariants:
                     for row in rows:
                         self._violated("invariant violated:", node, name, row)
+
+    def _test_claims(self, steps: Sequence[Ticked | Crashed | None]) -> None:
+        """Note the claims about the cluster that these steps violate.  None is the start."""
+        if self.cluster.judge is not None:
+            self._claimed, found = self.cluster.judge.follow(self._claimed, steps)
+            violations = [Violation("claim violated:", "", *one, self.now) for one in found]
+            self.violations += violations
+            self.record_violations(violations)
 
     def _violated(
         self, kind: str, node: SimulatedNode, collection: str, row: Row | None, text: str = ""
@@ -391,6 +404,7 @@ class World:
         if not node.up or self.network.healed:
             return
         node.crash()
+        self._test_claims([Crashed(node.name)])
         node.paused = False
         node.never_returns = for_good
         self._last_resent.pop(node.name, None)
@@ -400,6 +414,7 @@ class World:
         if node.up or node.never_returns:
             return
         node.restart(disk_lost)
+        self._test_claims([Crashed(node.name, disk_lost)] if disk_lost else [])
         for name in membership_inputs(node.member.program, NEW_DISK) if disk_lost else ():
             node.evaluator.insert(name, [(f"disk of {self.now}",)])
         if disk_lost and session_tables(node.member.program):

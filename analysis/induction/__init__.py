@@ -1,0 +1,19 @@
+"""Proves that the invariants of a cluster are inductive, for any number of nodes.
+
+A state is the tables of all nodes, and all rows that were ever sent, inserted or shown.  A step is
+the start, one tick of one node, or a crash.  The invariants are inductive if they hold at the
+start, and if each step keeps them.  The method is that of Ivy (Padon et al., PLDI 2016).
+
+From the bottom up:
+
+- `sorts` says which columns hold the same kind of value, and how each column is translated.
+- `theory` has the symbols and axioms of one step, and chooses those that a question needs.
+- `values`, `sizes`, `functions` and `expressions` translate values.
+- `relations`, `matches` and `moment` translate the rules of one program in one tick.
+- `system` and `steps` translate the cluster and its claims.
+- `counterexamples` looks for a small state in which a step breaks an invariant.
+- `prover` asks the questions, and `result`, `report` and `picture` give the answers.
+
+Every axiom must be true of every real step.  What has no translation becomes a symbol without
+axioms, which may stand for any rows.  So a gap loses proofs, and never makes a wrong one.
+"""

@@ -1,0 +1,250 @@
+"""Finds a small state in which a step breaks an invariant.
+
+The step is translated again, with a few values in each sort.  There, sizes are exact, and the
+solver finds a model if there is one.  Then as many rows as possible are taken out of the model.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+from itertools import combinations, count, product
+from string import ascii_lowercase
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.induction.quantifiers import Expansion, every
+from bloomish.analysis.induction.relations import Relation
+from bloomish.analysis.induction.result import Candidate, Row, Tables
+from bloomish.analysis.induction.sorts import NODE, TEXT, Column, sorts_in
+from bloomish.analysis.induction.steps import Transition
+from bloomish.analysis.induction.system import System
+from bloomish.analysis.induction.values import Members, Value, shaped
+from bloomish.analysis.logic.formulas import (
+    TRUE,
+    Sort,
+    Term,
+    all_equal,
+    and_,
+    compare,
+    implies,
+    not_,
+    number,
+    or_,
+)
+from bloomish.analysis.logic.quantified import ModelSearch
+from bloomish.lattices.values import Values as Lattices
+
+Keys = Sequence[Sequence[Term]]
+"""The plain columns of some rows."""
+STRANGER = "stranger"
+"""What an address is called that belongs to no role."""
+SMALL_INT = 9
+DROP_STEPS = 400_000
+"""The step limit for one try to make a model smaller."""
+
+
+class Size(NamedTuple):
+    """The bounds of one search: the nodes, and the values of each sort with an order, or without.
+
+    Further roles and constants raise these numbers.
+    """
+
+    nodes: int
+    ordered: int
+    unordered: int
+
+    def bounds(self, system: System) -> dict[Sort, int]:
+        """Return the number of values of each sort."""
+        sorts = system.sorts
+        bounds = {
+            one: self.ordered + max(sorts.constants(one) - 1, 0)
+            if sorts.is_ordered(one)
+            else self.unordered
+            for one in sorts.all()
+        }
+        return bounds | {NODE: self.nodes + len(system.roles) - 1 + sorts.constants(NODE)}
+
+
+class Search:
+    """The solver for one step with bounds, and for some premises.  Goals come and go."""
+
+    def __init__(self, transition: Transition, premises: Sequence[Term]) -> None:
+        self.transition = transition
+        theory = transition.theory
+        elements = {sort: theory.elements(sort) for sort in (*theory.sorts.all(), "Bool")}
+        self._expansion = Expansion(elements, theory.variable_sorts)
+        formulas = [*(one.formula for one in theory.known), *_named_in_order(transition), *premises]
+        expanded = [self._expansion.commands(one) for one in dict.fromkeys(formulas)]
+        self._commands = [command for commands, _ in expanded for command in commands]
+        self.size = sum(size for _, size in expanded)
+        """How large the formulas are without quantifiers."""
+
+    @cached_property
+    def solver(self) -> ModelSearch:
+        """The solver, which takes long to make."""
+        return ModelSearch("\n".join((self.transition.theory.script(()), *self._commands)))
+
+    def add(self, formula: Term, steps: int = DROP_STEPS) -> bool:
+        """Add a formula if some model satisfies it, too.  Return whether one does."""
+        commands, _ = self._expansion.commands(formula)
+        return self.solver.add("\n".join(commands), steps)
+
+    def find(self, goal: Term, steps: int) -> Candidate | None:
+        """Return a state and a step that satisfy a goal, with few rows and small numbers."""
+        with self.solver.scope():
+            if not self.add(goal, steps):
+                return None
+            self._shrink()
+            return _Reader(self.transition, self.solver).candidate()
+
+    def _shrink(self) -> None:
+        transition, theory = self.transition, self.transition.theory
+        groups = [transition.arrivals, transition.before, transition.local]
+        relations = [relation for group in groups for relation in group.values()]
+        for relation in relations:
+            self.add(self._only(relation, []))
+        for relation in relations:
+            keys = _keys(transition, self.solver, relation)
+            while (fewer := self._fewer(relation, keys)) is not None:
+                keys = fewer
+            self.add(self._only(relation, keys))
+        for role, node in product(transition.system.roles, reversed(theory.elements(NODE))):
+            self.add(not_(theory.role(role)(node)))
+        for sort, rank in theory.ranks.items():
+            if theory.sorts.kind(sort) == "int":
+                ranks = [rank(one) for one in theory.elements(sort)]
+                self.add(compare(">=", ranks[0], number(0, "Int")))
+                self.add(compare("<=", ranks[-1], number(max(SMALL_INT, len(ranks)), "Int")))
+
+    def _fewer(self, relation: Relation, keys: Keys) -> Keys | None:
+        """Narrow the model to some of these rows, and return them; None if all are needed."""
+        lacks_one = not_(and_(*(relation.has(*key) for key in keys)))
+        if not keys or not self.add(and_(self._only(relation, keys), lacks_one)):
+            return None
+        return _keys(self.transition, self.solver, relation)
+
+    def _only(self, relation: Relation, keys: Keys) -> Term:
+        key = self.transition.relations.key_of(relation.layout)
+        return every(key, implies(relation.has(*key), or_(*(all_equal(key, one) for one in keys))))
+
+
+def _named_in_order(transition: Transition) -> Iterator[Term]:
+    """Yield that the order of the nodes is that of their names, which begin with their roles."""
+    theory, roles = transition.theory, transition.system.roles
+
+    def is_a(role: str, node: Term) -> Term:
+        if role in roles:
+            return theory.role(role)(node)
+        return not_(or_(*(theory.role(one)(node) for one in roles)))
+
+    nodes = theory.elements(NODE)
+    if "" in theory.literals.get(NODE, {}):
+        yield is_a("", nodes.pop(0))
+    for early, late in combinations(sorted({*roles, STRANGER}), 2):
+        for low, high in combinations(nodes, 2):
+            yield not_(and_(is_a(late, low), is_a(early, high)))
+
+
+def _keys(transition: Transition, solver: ModelSearch, relation: Relation) -> Keys:
+    """Return the plain columns of the rows that a relation has in the model."""
+    sorts = [one.sort for one in transition.relations.key_of(relation.layout)]
+    possible = product(*map(transition.theory.elements, sorts))
+    return [key for key in possible if solver.value(relation.has(*key)) == TRUE.text]
+
+
+class _Reader:
+    """Turns a model into the rows of a real cluster."""
+
+    def __init__(self, transition: Transition, solver: ModelSearch) -> None:
+        self._transition = transition
+        self._theory = transition.theory
+        self._solver = solver
+        self._rosters: dict[str, list[str]] = {role: [] for role in transition.system.roles}
+        self._values: dict[str, Any] = {"true": True, "false": False}
+        """The value of each element of each sort."""
+        for sort in self._theory.sorts.all():
+            names = (one.text for one in self._theory.elements(sort))
+            self._values |= zip(names, self._named(sort), strict=True)
+
+    def candidate(self) -> Candidate:
+        transition = self._transition
+        return Candidate(
+            transition.step,
+            self._rosters,
+            self._value(transition.here),
+            self.tables(transition.before),
+            self.tables(transition.local),
+            self.tables(transition.arrivals),
+        )
+
+    def tables(self, relations: Mapping[str, Relation]) -> Tables:
+        return {name: list(self._rows(relation)) for name, relation in relations.items()}
+
+    def _rows(self, relation: Relation) -> Iterator[Row]:
+        for key in _keys(self._transition, self._solver, relation):
+            terms = iter(key)
+            yield tuple(
+                self._value(shaped(column.shape, terms))
+                if column.form == "plain"
+                else self._cell(column, relation.cells[place](key))
+                for place, column in enumerate(relation.layout)
+            )
+
+    def _cell(self, column: Column, value: Value) -> Any:
+        if isinstance(value, Members):
+            possible = product(*map(self._theory.elements, sorts_in(value.shape)))
+            elements = (one for one in possible if self._value(value.has(one)))
+            return frozenset(self._value(shaped(value.shape, iter(one))) for one in elements)
+        if column.form == "chain":
+            return self._value(value)
+        system = self._transition.system
+        for part in (*system.roles.values(), system.judge):
+            lattices = Lattices(part.source.program.lattices, part.source.externals.lattices)
+            if any(column.declared in one.columns for one in part.collections.values()):
+                assert isinstance(column.declared.type, ir.Lattice)
+                return lattices.operations(column.declared.type).bottom
+        return None
+
+    def _value(self, value: Value) -> Any:
+        if isinstance(value, list):
+            return tuple(map(self._value, value))
+        assert isinstance(value, Term)
+        return self._values[self._solver.value(value)]
+
+    def _named(self, sort: Sort) -> list[Any]:
+        """Return real values for the elements of a sort, in the same order if that is possible."""
+        theory, solver = self._theory, self._solver
+        kind, elements = theory.sorts.kind(sort), theory.elements(sort)
+        if kind == "int" and sort in theory.ranks:
+            return [int(solver.value(theory.ranks[sort](one))) for one in elements]
+        literals = theory.literals.get(sort, {})
+        written = {solver.value(symbol()): value for value, symbol in literals.items()}
+        values: list[Any] = []
+        for place, element in enumerate(elements):
+            later = [written[one.text] for one in elements[place:] if one.text in written]
+            if sort == NODE:
+                values.append(self._node(element, written, [*values, *literals]))
+            elif element.text in written:
+                values.append(written[element.text])
+            elif kind in (TEXT, "Any"):
+                values.append(_text_between(values[-1] if values else "", later))
+            elif kind == "float":
+                low = values[-1] if values else min([0.0, *later]) - 2
+                values.append((low + later[0]) / 2 if later else low + 1)
+            else:
+                values.append({"int": place, "bytes": bytes([place])}.get(kind))
+        return values
+
+    def _node(self, element: Term, written: Mapping[str, str], taken: Sequence[str]) -> str:
+        holds = (role for role in self._rosters if self._value(self._theory.role(role)(element)))
+        role = next(holds, STRANGER)
+        names = (f"{role}-{place}" for place in count())
+        name = written.get(element.text, next(one for one in names if one not in taken))
+        self._rosters.get(role, []).append(name)
+        return name
+
+
+def _text_between(low: str, later: Sequence[str]) -> str:
+    letters = (one for one in ascii_lowercase if low < one and all(one < high for high in later))
+    return next(letters, f"{low}'")

@@ -1,0 +1,205 @@
+"""The expressions of rules as terms.
+
+The translation need not say when an expression fails, because a tick that fails changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from bloomish import ir
+from bloomish.analysis.induction.functions import body_of
+from bloomish.analysis.induction.quantifiers import every, some
+from bloomish.analysis.induction.sizes import Sizes
+from bloomish.analysis.induction.sorts import Shape, Untranslatable
+from bloomish.analysis.induction.values import (
+    Constant,
+    Hidden,
+    Listed,
+    Members,
+    Value,
+    Values,
+    constant,
+    refusal,
+    shaped,
+    terms_in,
+)
+from bloomish.analysis.logic.formulas import Term, and_, apply, implies, not_, number, or_
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.text import expr_text, type_text
+from bloomish.notation.elaborate import Compiled
+
+Bindings = Mapping[str, Value]
+COMPARING_METHODS = {"gt": ">", "gt_eq": ">=", "lt": "<", "lt_eq": "<="}
+UNCONVERTED = ("int", "str", "Address", "bool", "Any")
+"""The types to which no value of another type is converted."""
+
+
+class Expressions:
+    """Translates the expressions of one rule.  `here` is None in the rules of claims."""
+
+    def __init__(
+        self, values: Values, sizes: Sizes, source: Compiled, rule: ir.Rule, here: Term | None
+    ) -> None:
+        self._values = values
+        self._sizes = sizes
+        self._source = source
+        self._rule = rule
+        self._here = here
+
+    def test(self, expr: ir.Expr, bound: Bindings) -> Term:
+        """Return a condition as a formula."""
+        value = self.value(expr, bound)
+        if not (isinstance(value, Term) and value.sort == "Bool"):
+            raise refusal(value)
+        return value
+
+    def value(self, expr: ir.Expr, bound: Bindings) -> Value:
+        """Return the value of an expression; raise Untranslatable."""
+        match expr:
+            case ir.Var(name):
+                if isinstance(value := bound[name], Hidden):
+                    raise refusal(value)
+                return value
+            case ir.Const(written):
+                return constant(written)
+            case ir.Here() if self._here is not None:
+                return self._here
+            case ir.TupleExpr(items):
+                return [self.value(item, bound) for item in items]
+            case ir.SetExpr(items):
+                return Listed([self.value(item, bound) for item in items])
+            case ir.Field(of, place, type_):
+                whole = self.value(of, bound)
+                if isinstance(whole, list) and 0 <= place < len(whole):
+                    return self._unconverted(whole[place], type_)
+            case ir.Unary("not", operand):
+                return not_(self.test(operand, bound))
+            case ir.Unary(_, operand):
+                return self._binary("-", Constant(0), self.value(operand, bound))
+            case ir.Binary("and" | "or" as op, left, right):
+                connect = and_ if op == "and" else or_
+                return connect(self.test(left, bound), self.test(right, bound))
+            case ir.Binary(op, left, right):
+                return self._binary(op, self.value(left, bound), self.value(right, bound))
+            case ir.When(test, then, otherwise):
+                sides = self.value(then, bound), self.value(otherwise, bound)
+                return self._values.choice(self.test(test, bound), *sides)
+            case ir.Size(str(roster)):
+                collections = self._source.program.collections
+                return self._sizes.of_role(next(c.role for c in collections if c.name == roster))
+            case ir.Size(of) if not isinstance(of, str):
+                return self._size(self.value(of, bound))
+            case ir.Method(_, receiver, args):
+                arguments = [self.value(arg, bound) for arg in args]
+                return self._method(expr, self.value(receiver, bound), arguments)
+            case ir.Call(name, args):
+                return self._call(name, [self.value(arg, bound) for arg in args])
+        raise Untranslatable(f"`{expr_text(expr)}`")
+
+    def _unconverted(self, value: Value, type_: ir.Type) -> Value:
+        """Return a value that is read as a type, unless that may change it, as 1 to 1.0."""
+        if isinstance(type_, ir.TupleOf) and isinstance(value, list):
+            if len(value) == len(type_.items):
+                return [self._unconverted(*pair) for pair in zip(value, type_.items, strict=True)]
+        elif isinstance(type_, ir.Plain):
+            if type_.name in UNCONVERTED or self._values.kind(value) == type_text(type_):
+                return value
+        raise Untranslatable(f"a conversion to {type_text(type_)}")
+
+    def _call(self, name: str, arguments: Sequence[Value]) -> Value:
+        declared = next(one for one in self._source.program.functions if one.name == name)
+        parameters, body = body_of(declared, self._source.externals.functions[name])
+        result = self.value(body, dict(zip(parameters, arguments, strict=True)))
+        return self._unconverted(result, declared.result)
+
+    def _binary(self, op: str, left: Value, right: Value) -> Value:
+        values = self._values
+        if op == "|":
+            return self._combined("union", left, right)
+        if op not in ("==", "!=", "<", "<=", ">", ">="):
+            return self._arithmetic(op, left, right)
+        if all(isinstance(one, Term) and one.sort == "Real" for one in (left, right)):
+            raise Untranslatable("a comparison of two quotients")  # they are rounded
+        if op in ("<", "<="):
+            return values.less(left, right, op == "<=")
+        if op in (">", ">="):
+            return values.less(right, left, op == ">=")
+        if any(isinstance(one, Term) and "Any" in values.kind(one) for one in (left, right)):
+            raise Untranslatable("`==` on values of type Any")  # 1 == 1.0, but they are two values
+        return values.equal(left, right) if op == "==" else not_(values.equal(left, right))
+
+    def _arithmetic(self, op: str, left: Value, right: Value) -> Value:
+        """Return linear arithmetic on ints.  An int may also be added to a quotient."""
+        first, second = self._values.number(left), self._values.number(right)
+        quotients = [one for one in (first, second) if one.sort == "Real"]
+        if op in ("+", "-") and len(quotients) == 1:
+            return apply(op, _real(first), _real(second), sort="Real")
+        if not quotients:
+            if op in ("+", "-") or op == "*" and Constant in (type(left), type(right)):
+                return apply(op, first, second, sort="Int")
+            if isinstance(right, Constant) and right.value > 0:
+                if op == "/":
+                    return apply("/", _real(first), number(right.value), sort="Real")
+                if op in ("//", "%"):
+                    return apply("div" if op == "//" else "mod", first, second, sort="Int")
+        raise Untranslatable(f"`{op}` on these operands")
+
+    def _size(self, of: Value) -> Value:
+        if isinstance(of, Members) and of.size is not None:
+            return of.size()
+        raise Untranslatable("the size of a value that is no column of type SetUnion")
+
+    def _method(self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]) -> Value:
+        checker = RuleChecker(self._source.program)
+        type_ = checker.expr(expr.receiver, checker.rule(self._rule))
+        match type_.name if isinstance(type_, ir.Lattice) else "", expr.name, arguments:
+            case "Max" | "Min" | "Bool", "value" | "when_true", []:
+                return receiver
+            case "Max" | "Min", name, [limit] if name in COMPARING_METHODS:
+                return self._binary(COMPARING_METHODS[name], receiver, limit)
+            case "Max" | "Min", "plus" | "minus" as name, [amount]:
+                return self._binary("+" if name == "plus" else "-", receiver, amount)
+            case "Lex", "version" | "value" as name, [] if isinstance(receiver, list):
+                return receiver[name == "value"]
+            case "SetUnion", "size", []:
+                return self._size(receiver)
+            case "SetUnion", "contains", [element]:
+                return self._values.contains(receiver, element)
+            case "SetUnion", "add", [element]:
+                return self._combined("union", receiver, Listed([element]))
+            case "SetUnion", "union" | "intersect" | "difference" as name, [other]:
+                return self._combined(name, receiver, other)
+            case "SetUnion", "is_empty", []:
+                element = self._values.fresh(_element_shape(receiver))
+                return not_(some(terms_in(element), self._values.contains(receiver, element)))
+            case "SetUnion", "contains_all", [other]:
+                element = self._values.fresh(_element_shape(receiver, other))
+                inside, outside = (self._values.contains(one, element) for one in (other, receiver))
+                return every(terms_in(element), implies(inside, outside))
+        raise Untranslatable(f"the method `{expr.name}`")
+
+    def _combined(self, how: str, left: Value, right: Value) -> Members:
+        """Return the union, the intersection or the difference of two sets."""
+        shape = _element_shape(left, right)
+
+        def has(terms: Sequence[Term]) -> Term:
+            element = shaped(shape, iter(terms))
+            first, second = (self._values.contains(one, element) for one in (left, right))
+            if how == "union":
+                return or_(first, second)
+            return and_(first, second if how == "intersect" else not_(second))
+
+        has(terms_in(self._values.fresh(shape)))  # whatever has no translation must fail now
+        return Members(shape, has)
+
+
+def _element_shape(*sets: Value) -> Shape:
+    for one in sets:
+        if isinstance(one, Members):
+            return one.shape
+    raise refusal(*sets)
+
+
+def _real(term: Term) -> Term:
+    return term if term.sort == "Real" else apply("to_real", term, sort="Real")

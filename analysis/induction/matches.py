@@ -1,0 +1,301 @@
+"""The rows that one rule derives, as a formula.
+
+If a condition has no translation, any part of the other matches may pass it.  If a column of the
+head has none, it may get any value.  In the worst case, the rule may derive any rows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.induction.expressions import Expressions
+from bloomish.analysis.induction.quantifiers import every, some, uses_in
+from bloomish.analysis.induction.relations import Relation, Relations, Rows, hidden
+from bloomish.analysis.induction.result import Gap
+from bloomish.analysis.induction.sorts import Column, Layout, Shape, Untranslatable, sorts_in
+from bloomish.analysis.induction.values import (
+    NUMERIC,
+    Hidden,
+    Listed,
+    Members,
+    Value,
+    shaped,
+    terms_in,
+)
+from bloomish.analysis.logic.formulas import Sort, Term, and_, equal, implies, not_
+from bloomish.ir.binding import assigned, order
+from bloomish.notation.elaborate import Compiled
+
+
+def any_rows(relations: Relations, layout: Layout, gap: Gap) -> Rows:
+    """Return rows of which nothing is known.  Their lattice columns may even hold a bottom."""
+    for column in layout:
+        if _is_chain(column):
+            relations.theory.sorts.hide(column)
+    relation = relations.free(layout)
+    relations.theory.gaps[relation.has().text] = gap
+    return relations.rows(relation)
+
+
+def _is_chain(column: Column) -> bool:
+    return isinstance(column.declared.type, ir.Lattice) and column.form in ("plain", "chain")
+
+
+class Matches:
+    """Translates one rule.  `read` returns the rows of a collection."""
+
+    def __init__(
+        self,
+        relations: Relations,
+        source: Compiled,
+        rule: ir.Rule,
+        read: Callable[[str], Relation],
+        here: Term | None,
+    ) -> None:
+        self._relations = relations
+        self._theory = relations.theory
+        self._values = relations.values
+        self._expressions = Expressions(relations.values, relations.sizes, source, rule, here)
+        self._channels = {c.name for c in source.program.collections if c.kind == "channel"}
+        self._rule = rule
+        self._read = read
+        self._here = here
+        self._bound: dict[str, Value] = {}
+        self._variables: list[Term] = []
+        """Their values tell the matches apart."""
+        self._tests: list[Term] = []
+        self._missing: list[str] = []
+        """The features without a translation that may exclude a match."""
+        self._boxes: list[tuple[Term, Term]] = []
+        """Terms that stand for computed ints, and the formulas that say so."""
+        self._has_hidden_rows = False
+
+    def rows(self, layout: Layout, also: Sequence[ir.Literal] = ()) -> Rows:
+        """Return the rows of the head.  `also` are further literals of the body."""
+        try:
+            body = (*self._rule.body, *also)
+            for place in order(body):
+                self._literal(body[place])
+            if any(isinstance(arg, ir.Aggregate) for arg in self._rule.args):
+                return self._aggregated(layout)
+            return self._done([self._head(*at) for at in zip(self._rule.args, layout, strict=True)])
+        except Untranslatable as missing:
+            return any_rows(self._relations, layout, self._gap(str(missing)))
+
+    def _gap(self, feature: str) -> Gap:
+        return Gap(self._rule.head, self._rule.span, feature)
+
+    def _tolerate(self, missing: Untranslatable) -> None:
+        """Go on without a part of a rule.  Claims are translated exactly, or not at all."""
+        if self._here is None:
+            raise missing
+        self._missing.append(str(missing))
+
+    def _done(self, values: Sequence[Value]) -> Rows:
+        """Return the matches so far with these values, and begin anew."""
+        variables, theory = self._variables, self._theory
+        unknown = [theory.gap(variables, "Bool", self._gap(one)) for one in self._missing]
+        test = and_(*self._tests, *unknown)
+        for box, meaning in self._boxes:
+            symbol = box.text.lstrip("(").split()[0]
+            theory.know(every(variables, implies(test, meaning)), (symbol, True))
+        self._variables, self._tests, self._missing, self._boxes = [], [], [], []
+        return Rows(variables, test, values)
+
+    # ------------------------------------------------------------------ the body
+
+    def _literal(self, literal: ir.Literal) -> None:
+        if (assignment := assigned(literal, self._bound.keys())) is not None:
+            name, expr = assignment
+            try:
+                self._bound[name] = self._expressions.value(expr, self._bound)
+            except Untranslatable as missing:
+                self._bound[name] = Hidden(str(missing))
+        elif isinstance(literal, ir.Condition):
+            self._require(lambda: self._expressions.test(literal.test, self._bound))
+        elif isinstance(literal, ir.Each):
+            self._each(literal)
+        elif literal.negated:
+            self._require(lambda: self._absence(literal))
+        else:
+            has, pairs = self._row(literal, self._variables)
+            self._tests.append(has)
+            self._unify(pairs)
+
+    def _require(self, test: Callable[[], Term]) -> None:
+        try:
+            self._tests.append(test())
+        except Untranslatable as missing:
+            self._tolerate(missing)
+
+    def _same(self, arg: ir.Expr, value: Value) -> Term:
+        return self._values.equal(self._expressions.value(arg, self._bound), value)
+
+    def _unify(self, pairs: Sequence[tuple[ir.Expr, Value]]) -> None:
+        """Bind the arguments that are new variables, and compare the others."""
+        compared = []
+        for arg, value in pairs:
+            if isinstance(arg, ir.Var) and arg.name not in self._bound:
+                self._bound[arg.name] = value
+            elif not isinstance(arg, ir.Wild):
+                compared.append((arg, value))
+        for pair in compared:
+            try:
+                self._tests.append(self._same(*pair))
+            except Untranslatable as missing:
+                self._tolerate(missing)
+
+    def _argument(self, arg: ir.Expr, shape: Shape) -> Value | None:
+        """Return the value of an argument, if it is known and can stand in a predicate."""
+        try:
+            return self._values.fit(self._expressions.value(arg, self._bound), shape)
+        except (Untranslatable, KeyError):  # the second one is for variables without a value
+            return None
+
+    def _row(
+        self, atom: ir.Atom, variables: list[Term]
+    ) -> tuple[Term, list[tuple[ir.Expr, Value]]]:
+        """Return that an atom has a row, and the arguments that must still match its columns."""
+        if atom.at is not None:
+            raise Untranslatable("`at`")
+        relation = self._read(atom.collection)
+        key: list[Term] = []
+        pairs: list[tuple[ir.Expr, Value]] = []
+        for place, (arg, column) in enumerate(zip(atom.args, relation.layout, strict=True)):
+            self._has_hidden_rows |= column.form == "hidden"
+            if column.form != "plain":
+                continue
+            value: Value | None
+            if place == 0 and self._here is not None and atom.collection in self._channels:
+                pairs.append((arg, value := self._here))
+            elif (value := self._argument(arg, column.shape)) is None:
+                pairs.append((arg, value := self._values.fresh(column.shape)))
+                variables += terms_in(value)
+            key += terms_in(value)
+        pairs += [(atom.args[place], cell(key)) for place, cell in relation.cells.items()]
+        return relation.has(*key), pairs
+
+    def _absence(self, atom: ir.Atom) -> Term:
+        variables: list[Term] = []
+        has, pairs = self._row(atom, variables)
+        same = (self._same(*pair) for pair in pairs if not isinstance(pair[0], ir.Wild))
+        return not_(some(variables, and_(has, *same)))
+
+    def _each(self, literal: ir.Each) -> None:
+        source = self._expressions.value(literal.source, self._bound)
+        if not isinstance(source, Members) or len(literal.items) != 1:
+            raise Untranslatable("`each` over a value that is no SetUnion")
+        (item,) = literal.items
+        if (element := self._argument(item, source.shape)) is None:
+            element = self._values.fresh(source.shape)
+            self._variables += terms_in(element)
+            self._unify([(item, element)])
+        self._tests.append(source.has(terms_in(element)))
+
+    # ------------------------------------------------------------------ the head
+
+    def _box(self, computed: Term, sort: Sort) -> Term:
+        """Return the value of a sort that is equal to a computed int, for each match."""
+        used = [one for one in self._variables if (one.text, True) in uses_in(f"(= {computed[0]})")]
+        box = self._theory.over(used, sort)(*used)
+        self._boxes.append((box, equal(self._theory.rank(sort)(box), computed)))
+        return box
+
+    def _stored(self, value: Value, column: Column) -> Value:
+        if column.form != "set":
+            return self._values.fit(value, column.shape, self._box)
+        if isinstance(value, Listed):
+            return Listed([self._values.fit(one, column.shape, self._box) for one in value.items])
+        self._values.contains(value, self._values.fresh(column.shape))  # it must fit
+        return value
+
+    def _head(self, arg: ir.HeadArg, column: Column) -> Value:
+        assert not isinstance(arg, ir.Aggregate)
+        if column.form == "hidden":
+            return hidden(column)
+        try:
+            return self._stored(self._expressions.value(arg, self._bound), column)
+        except Untranslatable as missing:
+            return self._any_value(column, missing)
+
+    def _any_value(self, column: Column, missing: Untranslatable) -> Value:
+        """Return an unknown value for each match.  It may be None, which derives no row."""
+        if column.form == "set":
+            raise missing
+        self._tolerate(missing)
+        if _is_chain(column):
+            self._theory.sorts.hide(column)
+        gap = self._gap(str(missing))
+        terms = (self._theory.gap(self._variables, sort, gap) for sort in sorts_in(column.shape))
+        return shaped(column.shape, terms)
+
+    # ---------------------------------------------------------------- aggregates
+
+    def _aggregated(self, layout: Layout) -> Rows:
+        """Return one row for each group.  An aggregate is a lattice into which matches merge."""
+        heads = list(zip(self._rule.args, layout, strict=True))
+        group: dict[int, Value] = {}
+        for place, (arg, column) in enumerate(heads):
+            if not isinstance(arg, ir.Aggregate):
+                if column.form not in ("plain", "chain"):
+                    raise Untranslatable("a group with a lattice in it")
+                group[place] = self._head(arg, column)
+        key = terms_in(list(group.values()))
+        merging = [
+            self._merging(arg, column, key)
+            if isinstance(arg, ir.Aggregate)
+            else (replace(column, form="plain"), group[place])
+            for place, (arg, column) in enumerate(heads)
+        ]
+        matches = self._done([value for _, value in merging])
+        grouped = self._relations.union(tuple(column for column, _ in merging), [matches])
+        groups = self._relations.rows(grouped)
+        self._variables, self._tests = list(groups.variables), [groups.test]
+        return self._done(
+            [
+                self._result(arg, value, column) if isinstance(arg, ir.Aggregate) else value
+                for (arg, column), value in zip(heads, groups.values, strict=True)
+            ]
+        )
+
+    def _merging(
+        self, arg: ir.Aggregate, column: Column, group: Sequence[Term]
+    ) -> tuple[Column, Value]:
+        """Return the lattice that computes an aggregate, and what a match adds to it."""
+        if arg.name == "index":
+            raise Untranslatable("`index`")
+        if arg.name in ("sum", "avg", "collect") or column.form == "hidden":
+            return replace(column, form="hidden"), hidden(column)
+        value: Value
+        if arg.value is None:
+            if self._has_hidden_rows:
+                raise Untranslatable("`count()` of rows with a lattice")
+            value = [one for one in self._variables if one not in group]
+        else:
+            value = self._expressions.value(arg.value, self._bound)
+        if arg.name == "count":
+            counted = terms_in(value)
+            if any(one.sort in NUMERIC for one in counted):
+                raise Untranslatable("`count` of computed numbers")
+            shape: Shape = [one.sort for one in counted]
+            return replace(column, form="set", shape=shape), Listed([list(counted)])
+        compared = terms_in(self._stored(value, column))
+        if arg.by is not None:
+            compared = [*terms_in(self._expressions.value(arg.by, self._bound)), *compared]
+        if any(one.sort == "Real" for one in compared):
+            raise Untranslatable("an aggregate of quotients")
+        rising = () if arg.name == "choose" else ("max" in arg.name,) * len(compared)
+        sorts: Shape = [one.sort for one in compared]
+        return replace(column, form="chain", shape=sorts, rising=rising), list(compared)
+
+    def _result(self, arg: ir.Aggregate, merged: Value, column: Column) -> Value:
+        if column.form == "hidden":
+            return merged
+        if isinstance(merged, Hidden):
+            return self._any_value(column, Untranslatable(f"`{arg.name}`"))
+        if isinstance(merged, Members) and merged.size is not None:
+            return self._stored(merged.size(), column)
+        terms = terms_in(merged)
+        return shaped(column.shape, iter(terms[len(terms) - len(sorts_in(column.shape)) :]))

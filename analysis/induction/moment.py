@@ -1,0 +1,131 @@
+"""The collections of one program in one tick, and its tables after that tick."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.induction.matches import Matches, any_rows
+from bloomish.analysis.induction.relations import Relation, Relations, Rows
+from bloomish.analysis.induction.result import Gap
+from bloomish.analysis.induction.sorts import Layout
+from bloomish.analysis.induction.system import Part
+from bloomish.analysis.induction.theory import true
+from bloomish.analysis.logic.formulas import TRUE, Term, and_, not_
+
+Given = Callable[[ir.Collection], Relation | None]
+"""Returns the rows that a collection has before any rule runs, if there can be any."""
+
+
+class Moment:
+    """Translates collections when they are asked for.  `here` is None for the claims."""
+
+    def __init__(self, relations: Relations, part: Part, given: Given, here: Term | None) -> None:
+        self._relations = relations
+        self._part = part
+        self._given = given
+        self._here = here
+        self._now: dict[str, Relation] = {}
+        self._next: dict[str, Relation] = {}
+
+    def share(self, other: Moment, names: list[str]) -> None:
+        """Take the collections that are the same in another moment from there."""
+        self._now |= {name: other.now(name) for name in names}
+
+    def now(self, name: str) -> Relation:
+        """Return the rows of a collection when the `<=` rules are done."""
+        if name not in self._now:
+            self._now[name] = self._translated(self._part.collections[name])
+        return self._now[name]
+
+    def _translated(self, collection: ir.Collection) -> Relation:
+        name, relations = collection.name, self._relations
+        if collection.kind == "roster":
+            return Relation(self._part.layout(name), relations.theory.role(collection.role), {})
+        given = self._given(collection)
+        parts = [rows for _, rows in self.contributions(name)]
+        if given is None:
+            return self._union(name, parts)
+        return self._union(name, [relations.rows(given), *parts]) if parts else given
+
+    def contributions(self, name: str) -> Iterator[tuple[ir.Span, Rows]]:
+        """Yield the rows that rules and facts add to a collection in this tick."""
+        part, layout = self._part, self._part.layout(name)
+        is_table = part.collections[name].kind == "table"
+        for rule in part.rules(name, "<="):
+            if rule.name in part.recursive:
+                yield rule.span, self._any(name, rule.span, "recursion")
+            else:
+                yield rule.span, self.derived(rule, layout)
+        for rule in () if is_table else part.rules(name, "<+"):
+            yield rule.span, self._any(name, rule.span, "`<+` into a collection that is no table")
+        for facts in part.source.program.facts:
+            if facts.collection == name and facts.at is not None:
+                yield facts.span, self._any(name, facts.span, "facts with `at`")
+        if not is_table:
+            yield from self._facts(name)
+
+    def _any(self, name: str, span: ir.Span, feature: str) -> Rows:
+        return any_rows(self._relations, self._part.layout(name), Gap(name, span, feature))
+
+    def _facts(self, name: str) -> Iterator[tuple[ir.Span, Rows]]:
+        for facts in self._part.source.program.facts:
+            for row in facts.rows if facts.collection == name and facts.at is None else ():
+                rule = ir.Rule("", name, tuple(map(ir.Const, row)), "<=", (), span=facts.span)
+                yield facts.span, self.derived(rule, self._part.layout(name))
+
+    def derived(self, rule: ir.Rule, layout: Layout, *also: ir.Literal) -> Rows:
+        """Return the rows that a rule derives.  `also` are further literals of its body."""
+        matches = Matches(self._relations, self._part.source, rule, self.now, self._here)
+        return matches.rows(layout, also)
+
+    def initial(self, name: str) -> Relation:
+        """Return the rows with which a table begins."""
+        parts = [rows for _, rows in self._facts(name)]
+        return self._relations.union(self._part.layout(name), parts)
+
+    def next(self, name: str) -> Relation:
+        """Return the rows with which a table begins the next tick."""
+        if name not in self._next:
+            self._next[name] = self._changed(name)
+        return self._next[name]
+
+    def _changed(self, name: str) -> Relation:
+        part, relations, layout = self._part, self._relations, self._part.layout(name)
+        inserted = [self.derived(rule, layout) for rule in part.rules(name, "<+")]
+        replacing = [self.derived(rule, layout) for rule in part.rules(name, "<+-")]
+        deleted = [self._deleted(rule) for rule in part.rules(name, "<-")]
+        if not (inserted or replacing or deleted):
+            return self.now(name)
+        kept = relations.rows(self.now(name))
+        for leaving, is_key in ((deleted, False), (replacing, True)):
+            if leaving:
+                columns = tuple(
+                    one if one.declared.key or not is_key else replace(one, form="hidden")
+                    for one in layout
+                )
+                keys = [rows.case(columns) for rows in leaving]
+                gone = relations.theory.defined(relations.key_of(columns), keys, remote=False)
+                kept = replace(kept, test=and_(kept.test, not_(gone(*kept.key(columns)))))
+        return self._union(name, [kept, *inserted, *replacing])
+
+    def _deleted(self, rule: ir.Rule) -> Rows:
+        """Return the rows that `<-` deletes.  All columns must match, also those with lattices."""
+        layout = self._part.layout(rule.head)
+        keys = tuple(one if one.form == "plain" else replace(one, form="hidden") for one in layout)
+        if all(one.form == "plain" for one in layout):
+            return self.derived(rule, layout)
+        args = tuple(arg for arg in rule.args if not isinstance(arg, ir.Aggregate))
+        if len(args) < len(rule.args):
+            return any_rows(self._relations, keys, Gap(rule.head, rule.span, "this aggregate"))
+        return self.derived(rule, keys, ir.Atom(rule.head, args))
+
+    def _union(self, name: str, parts: list[Rows]) -> Relation:
+        relations, remote = self._relations, name in self._part.remote
+        relation = relations.union(self._part.layout(name), parts, remote)
+        # A tick with a key conflict fails, so it is no step.
+        if self._here is not None and (unique := relations.one_row_per_key(relation)) != TRUE:
+            relations.theory.know(unique, true(relation.has), remote=remote)
+            relations.theory.know(unique, remote=True)
+        return relation

@@ -1,0 +1,253 @@
+"""Asks the solver whether each step keeps each invariant.
+
+A proof of one invariant may use that all invariants held before the step.  So if one is not proved,
+the others are tried again without it, until the remaining ones keep each other.  That is Houdini
+(Flanagan, Leino, FME 2001).  All limits count the solver's steps, and none of them counts time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
+from typing import NamedTuple
+
+from bloomish.analysis.induction.counterexamples import Search, Size
+from bloomish.analysis.induction.quantifiers import some
+from bloomish.analysis.induction.result import Answer, Candidate, Proof, Replay, Step
+from bloomish.analysis.induction.steps import Goal, Transition, infer_sorts, steps_of
+from bloomish.analysis.induction.system import System
+from bloomish.analysis.logic.formulas import FALSE, TRUE, Term, and_, not_
+from bloomish.analysis.logic.quantified import refute
+from bloomish.ir.errors import ProgramError
+from bloomish.notation.claims import CompiledClaims
+from bloomish.notation.cluster import CompiledCluster
+
+
+class Attempt(NamedTuple):
+    """One try to prove a goal.  Several short ones with other seeds beat a long one."""
+
+    focused: bool
+    steps: int
+
+
+class Stage(NamedTuple):
+    """What is tried on each open goal: first proofs, and then counterexamples."""
+
+    attempts: Sequence[Attempt]
+    sizes: Sequence[Size]
+    """The new bounds of this stage."""
+    largest: int
+    """Bounds that make larger formulas wait for a later stage."""
+
+
+class Question(NamedTuple):
+    """A goal of a step, and its number there."""
+
+    step: Step
+    number: int
+    goal: Goal
+
+
+MILLION = 1_000_000
+STAGES = (
+    Stage(
+        [Attempt(True, MILLION // 2), Attempt(False, MILLION // 2)],
+        [Size(1, 1, 1), Size(1, 2, 2), Size(2, 2, 2), Size(1, 3, 2), Size(3, 2, 1), Size(2, 3, 2)],
+        largest=100_000,
+    ),
+    Stage(
+        [Attempt(True, 4 * MILLION)],
+        [Size(2, 2, 1), Size(3, 2, 2), Size(4, 2, 1)],
+        largest=400_000,
+    ),
+    Stage(
+        [Attempt(True, 6 * MILLION), Attempt(False, 4 * MILLION), Attempt(True, 8 * MILLION)],
+        [Size(3, 3, 2), Size(4, 2, 2), Size(5, 2, 2), Size(2, 5, 3), Size(4, 4, 2), Size(7, 2, 1)],
+        largest=3 * MILLION,
+    ),
+)
+SIZES = [size for stage in STAGES for size in stage.sizes]
+ATTEMPTS = [attempt for stage in STAGES for attempt in stage.attempts]
+SEARCH_STEPS = 20 * MILLION
+
+Replayer = Callable[[Candidate], Replay | None]
+"""Runs a candidate on the reference evaluator.  Returns None if that step cannot happen."""
+
+
+class Prover:
+    """Proves the claims about one cluster.  `show` is told what the prover is working on."""
+
+    def __init__(
+        self,
+        cluster: CompiledCluster,
+        claims: CompiledClaims,
+        replay: Replayer,
+        seed: int = 0,
+        show: Callable[[str], None] = lambda text: None,
+    ) -> None:
+        self._claims = claims
+        self._system = System(cluster, claims)
+        self._gaps = infer_sorts(self._system)
+        self._replay = replay
+        self._seed = seed
+        self._show = show
+        self._transition = cache(self._translated)
+        self._search = cache(self._searched)
+        self._tried: set[tuple[Question, Size]] = set()
+        self._stages: dict[Question, int] = {}
+        """The stage in which each question was answered, when all invariants were assumed."""
+        self._satisfiable: set[str] = set()
+
+    def _translated(self, step: Step, size: Size | None = None) -> Transition:
+        system, version = self._system, self._system.sorts.version
+        transition = Transition(system, step, size.bounds(system) if size else None)
+        assert system.sorts.version == version, "the sorts were not settled"
+        return transition
+
+    def prove(self) -> Proof:
+        """Return the answers for all invariants."""
+        self._check_assumptions()
+        invariants = self._claims.invariants
+        failed = {answer.invariant: answer for answer in self.failures()}
+        causes, before = list(failed), 0
+        while len(failed) > before:
+            before = len(failed)
+            held = [name for name in invariants if name not in failed]
+            implied: set[str] = set()
+            for question in self._shown(self._questions(held), "without them, does"):
+                step, _, (name, rule, _) = question
+                stages = STAGES[: self._stages.get(question, 0) + 1]
+                if name not in failed and not any(
+                    self._is_kept(question, held, stage, implied) for stage in stages
+                ):
+                    failed[name] = Answer(name, "unknown", step, rule, needs=causes)
+        return Proof([failed.get(name, Answer(name, "proved")) for name in invariants], self._gaps)
+
+    def failures(self) -> Iterator[Answer]:
+        """Yield the invariants that a step may break, even if all of them held before it."""
+        invariants = self._claims.invariants
+        broken: set[str] = set()
+        implied: set[str] = set()
+        left = self._questions(invariants)
+        for number, stage in enumerate(STAGES):
+            asked, left = left, []
+            for question in self._shown(asked, "trying harder: does" if number else "does"):
+                if question.goal.invariant in broken:
+                    continue
+                if self._is_kept(question, invariants, stage, implied):
+                    self._stages[question] = number
+                elif (answer := self._broken(question, number)) is None:
+                    left.append(question)
+                else:
+                    broken.add(answer.invariant)
+                    yield answer
+        for name, (step, _, goal) in {one.goal.invariant: one for one in reversed(left)}.items():
+            if name not in broken and name not in implied:
+                gaps = self._transition(step).theory.gaps_behind(goal.violated)
+                yield Answer(name, "unknown", step, goal.rule, gaps=gaps)
+
+    def _questions(self, invariants: Sequence[str]) -> list[Question]:
+        return [
+            Question(step, number, goal)
+            for step in steps_of(self._system)
+            for number, goal in enumerate(self._transition(step).goals)
+            if goal.invariant in invariants and goal.violated != FALSE
+        ]
+
+    def _shown(self, questions: Sequence[Question], words: str) -> Iterator[Question]:
+        for done, one in enumerate(questions, 1):
+            self._show(
+                f"{words} {one.step} keep {one.goal.invariant}? ({done} of {len(questions)})"
+            )
+            yield one
+
+    def _is_kept(
+        self, question: Question, held: Sequence[str], stage: Stage, implied: set[str]
+    ) -> bool:
+        """Return whether it is proved that a step keeps an invariant, if it keeps all of `held`.
+
+        An invariant needs no proof for steps if the others imply it in every state.  It then joins
+        `implied`, and no later one may follow from it in this way, because that could be a circle.
+        """
+        name, transition = question.goal.invariant, self._transition(question.step)
+        if name in implied:
+            return True
+        if self._refutes(transition, question.goal.violated, transition.premises(held), stage):
+            return True
+        state = self._transition(Step("start"))  # its state "before" is any state
+        others = [one for one in held if one != name and one not in implied]
+        premises = [
+            *state.given,
+            *(state.holds[one] for one in (*others, *self._claims.assumptions)),
+        ]
+        if self._refutes(state, and_(not_(state.holds[name]), *premises), (), STAGES[0]):
+            implied.add(name)
+        return name in implied
+
+    def _refutes(
+        self, transition: Transition, goal: Term, premises: Sequence[Term], stage: Stage
+    ) -> bool:
+        theory = transition.theory
+        for attempt in stage.attempts:
+            script = theory.script(dict.fromkeys(theory.question(goal, premises, attempt.focused)))
+            if script not in self._satisfiable:
+                seed = self._seed * len(ATTEMPTS) + ATTEMPTS.index(attempt)
+                if (result := refute(script, attempt.steps, seed)) == "unsat":
+                    return True
+                if result == "sat":
+                    self._satisfiable.add(script)
+        return False
+
+    def _searched(self, step: Step, size: Size) -> Search:
+        transition = self._transition(step, size)
+        return Search(transition, transition.premises(self._claims.invariants))
+
+    def _broken(self, question: Question, stage: int) -> Answer | None:
+        """Return a counterexample to a goal that the reference evaluator confirms, or None."""
+        step, number, _ = question
+        for size in (size for one in STAGES[: stage + 1] for size in one.sizes):
+            if (question, size) in self._tried:
+                continue
+            if (search := self._search(step, size)).size > STAGES[stage].largest:
+                continue
+            self._tried.add((question, size))
+            goal = search.transition.goals[number]
+            self._show(f"looking for a state in which {step} breaks {goal.invariant}")
+            if (candidate := search.find(goal.violated, SEARCH_STEPS)) is None:
+                continue
+            replay = self._replay(candidate)
+            if replay is None or replay.violated_before or goal.invariant not in replay.violated:
+                continue
+            if replay.violated.keys().isdisjoint(self._claims.assumptions):
+                return Answer(goal.invariant, "broken", step, goal.rule, (candidate, replay))
+        return None
+
+    def _check_assumptions(self) -> None:
+        """Refuse assumptions that exclude every start, or every row of an input."""
+        claims = self._claims
+        if not claims.assumptions:
+            return
+        read = self._system.judge.behind(claims.assumptions)
+        inputs = [one.name for one in claims.inputs if one.name in read and not one.repeated]
+        for name in ("", *inputs):
+            if not any(self._is_possible(name, size) for size in SIZES):
+                names = ", ".join(f"`{one}`" for one in claims.assumptions)
+                what = f"with a row of `{name}`" if name else "at its start"
+                raise ProgramError(
+                    self._system.judge.collections[claims.assumptions[0]].span,
+                    f"no small cluster {what} satisfies the assumptions {names}, so a proof would "
+                    "say nothing",
+                    "an assumption lists what must not happen: each of its rows excludes a run",
+                    code="CLA06",
+                )
+
+    def _is_possible(self, input_: str, size: Size) -> bool:
+        """Return whether the assumptions allow a start, and a state with a row of an input."""
+        transition = self._transition(Step("start"), size)
+        formulas: list[Term] = transition.premises(())
+        if input_:
+            rows = transition.relations.rows(transition.before[input_])
+            formulas.append(some(rows.variables, rows.test))
+            formulas += [transition.holds[name] for name in self._claims.assumptions]
+        search = Search(transition, formulas)
+        return search.size <= STAGES[-1].largest and search.add(TRUE, SEARCH_STEPS)

@@ -1,0 +1,175 @@
+"""Quantified formulas: their triggers, the signs of their symbols, and their expansion."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import TypeAlias, cast
+
+from bloomish.analysis.logic.formulas import FALSE, TRUE, Sort, Term, and_, exists, forall, let, or_
+
+Use = tuple[str, bool]
+"""A symbol, and whether a formula may need it to be true (or else to be false)."""
+Tree: TypeAlias = "str | list[Tree]"
+"""A parsed term."""
+
+
+def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> Term:
+    """Return a universal formula, in which both cases of each bool are spelled out.
+
+    The solver instantiates it where it has all rows of the premise, as a rule fires.  Left to
+    itself, it also works backwards, and invents ever more rows.  It also waits until it has met
+    the terms `asked`.
+    """
+    others = [one for one in variables if one.sort != "Bool"]
+    premises = [*_premises(_parsed(body.text)), *(_parsed(one.text) for one in asked)]
+    trigger = [Term(text) for text in dict.fromkeys(map(_text, filter(_is_pattern, premises)))]
+    wanted = {(one.text, True) for one in others}
+    trigger = [one for one in trigger if wanted & uses_in(one.text)]
+    is_complete = wanted <= {use for one in trigger for use in uses_in(one.text)}
+    formula = forall(others, body, trigger if is_complete else ())
+    for one in (one for one in variables if one.sort == "Bool"):
+        formula = and_(let([(one, TRUE)], formula), let([(one, FALSE)], formula))
+    return formula
+
+
+def _premises(tree: Tree, holds: bool = False) -> Iterator[Tree]:
+    """Yield the parts of a formula that must all hold for it to have this truth value."""
+    match tree:
+        case ["not", part]:
+            yield from _premises(part, not holds)
+        case [connective, *parts] if connective == ("and" if holds else "or"):
+            for part in parts:
+                yield from _premises(part, holds)
+        case _ if holds:
+            yield tree
+
+
+def _is_pattern(tree: Tree) -> bool:
+    """Return whether a term has only variables and the symbols of a theory."""
+    if isinstance(tree, list):
+        return all(map(_is_pattern, tree))
+    return bool(re.fullmatch(r"[fv]\d+|true|false", tree))
+
+
+def _text(tree: Tree) -> str:
+    return f"({' '.join(map(_text, tree))})" if isinstance(tree, list) else tree
+
+
+def some(variables: Sequence[Term], body: Term) -> Term:
+    """Return an existential formula, in which both cases of each bool are spelled out."""
+    for one in (one for one in variables if one.sort == "Bool"):
+        body = or_(let([(one, TRUE)], body), let([(one, FALSE)], body))
+    return exists([one for one in variables if one.sort != "Bool"], body)
+
+
+@lru_cache(1 << 14)
+def uses_in(text: str) -> frozenset[Use]:
+    """Return how a formula uses its symbols and variables."""
+    return frozenset(_uses(_parsed(text), (True,)))
+
+
+def _parsed(text: str) -> Tree:
+    stack: list[list[Tree]] = [[]]
+    for token in re.findall(r"[()]|[^\s()]+", text):
+        if token == "(":
+            stack.append([])
+        else:
+            done = stack.pop() if token == ")" else token
+            stack[-1].append(done)
+    return stack[0][0]
+
+
+def with_demanded(formula: Term, holds: bool, names: Mapping[str, str]) -> Term:
+    """Return a formula that must have this truth value, with other names for what it demands."""
+    return Term(_text(_renamed(_parsed(formula.text), holds, names)))
+
+
+def _renamed(tree: Tree, holds: bool, names: Mapping[str, str]) -> Tree:
+    match tree:
+        case ["not", part]:
+            return ["not", _renamed(part, not holds, names)]
+        case ["forall" | "exists" | "let" as binder, bindings, body]:
+            return [binder, bindings, _renamed(body, holds, names)]
+        case ["!", body, *trigger]:
+            return ["!", _renamed(body, holds, names), *trigger]
+        case ["and" | "or" as connective, *parts]:
+            return [connective, *(_renamed(part, holds, names) for part in parts)]
+        case [str(symbol), *arguments] if holds:
+            return [names.get(symbol, symbol), *arguments]
+    return names.get(tree, tree) if holds and isinstance(tree, str) else tree
+
+
+def _uses(tree: Tree, signs: tuple[bool, ...]) -> Iterator[Use]:
+    match tree:
+        case str():
+            yield from ((tree, sign) for sign in signs)
+        case ["not", part]:
+            yield from _uses(part, tuple(not sign for sign in signs))
+        case ["forall" | "exists", _, body] | ["!", body, *_]:
+            yield from _uses(body, signs)
+        case ["let", bindings, body]:
+            yield from _uses(bindings, (True, False))
+            yield from _uses(body, signs)
+        case ["and" | "or", *parts]:
+            for part in parts:
+                yield from _uses(part, signs)
+        case [symbol, *arguments]:
+            yield from _uses(symbol, signs)
+            for part in arguments:
+                yield from _uses(part, (True, False))
+
+
+class Expansion:
+    """Spells out the quantifiers of formulas over finite sorts.
+
+    Each variable becomes the parameter of a definition.  So the text stays short, and the solver
+    does the copying.
+    """
+
+    def __init__(self, elements: Mapping[Sort, Sequence[Term]], sorts: Mapping[str, Sort]) -> None:
+        self._elements = elements
+        self._sorts = sorts
+        """The sort of each variable."""
+        self._defined = 0
+
+    def commands(self, formula: Term) -> tuple[list[str], int]:
+        """Return the commands that assert a formula, and the size of what they expand to."""
+        commands: list[str] = []
+        tree, size = self._expanded(_parsed(formula.text), commands)
+        return [*commands, f"(assert {_text(tree)})"], size
+
+    def _expanded(self, tree: Tree, commands: list[str]) -> tuple[Tree, int]:
+        match tree:
+            case str():
+                return tree, 0
+            case ["!", body, *_]:
+                return self._expanded(body, commands)
+            case ["forall" | "exists" as quantifier, list(binders), body]:
+                body, size = self._expanded(body, commands)
+                for name in (cast(str, binder[0]) for binder in reversed(binders)):
+                    if name not in (free := list(dict.fromkeys(self._free(body)))):
+                        continue
+                    symbol, self._defined = f"q{self._defined}", self._defined + 1
+                    parameters = " ".join(f"({one} {self._sorts[one]})" for one in free)
+                    commands.append(f"(define-fun {symbol} ({parameters}) Bool {_text(body)})")
+                    elements = self._elements[self._sorts[name]]
+                    body = ["and" if quantifier == "forall" else "or"]
+                    for element in elements:
+                        body.append([symbol, *(element.text if x == name else x for x in free)])
+                    size *= len(elements)
+                return body, size
+        parts = [self._expanded(part, commands) for part in tree]
+        return [part for part, _ in parts], 1 + sum(size for _, size in parts)
+
+    def _free(self, tree: Tree) -> Iterator[str]:
+        """Yield the variables that a term without quantifiers does not bind."""
+        match tree:
+            case str():
+                yield from [tree] if tree in self._sorts else []
+            case ["let", list(pairs), body]:
+                yield from (name for pair in pairs for name in self._free(pair[1]))
+                yield from (name for name in self._free(body) if all(name != p[0] for p in pairs))
+            case _:
+                yield from (name for part in tree for name in self._free(part))

@@ -1,0 +1,225 @@
+"""Collections as predicates: those that may hold any rows, and those that rules define.
+
+A derived collection gets a name, and each half of its definition is an axiom of its own.  The
+solver does much better with that than with definitions that are written out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.analysis.induction.quantifiers import every
+from bloomish.analysis.induction.sizes import Sizes
+from bloomish.analysis.induction.sorts import NODE_COLUMN, Column, Layout, Shape, sorts_in
+from bloomish.analysis.induction.theory import Case, StepTheory, true
+from bloomish.analysis.induction.values import (
+    Hidden,
+    Listed,
+    Members,
+    Value,
+    Values,
+    constant,
+    shaped,
+    terms_in,
+)
+from bloomish.analysis.logic.formulas import (
+    Function,
+    Term,
+    all_equal,
+    and_,
+    implies,
+    or_,
+)
+from bloomish.ir.text import type_text
+
+Cell = Callable[[Sequence[Term]], Value]
+"""Returns the value of a lattice column, given the terms of the plain columns."""
+
+
+@dataclass(frozen=True)
+class Relation:
+    """The rows of a collection.  `has` takes the terms of the plain columns, which are its key."""
+
+    layout: Layout
+    has: Function
+    cells: Mapping[int, Cell]
+
+    def at(self, node: Term) -> Relation:
+        """Return the rows of one node, if the first column is the node."""
+
+        def cell(place: int) -> Cell:
+            return lambda key: self.cells[place]([node, *key])
+
+        cells = {place - 1: cell(place) for place in self.cells}
+        return Relation(self.layout[1:], lambda *key: self.has(node, *key), cells)
+
+
+@dataclass(frozen=True)
+class Rows:
+    """Rows as a rule derives them: these values, for all variables that pass a test."""
+
+    variables: Sequence[Term]
+    test: Term
+    values: Sequence[Value]
+
+    def key(self, layout: Layout) -> list[Term]:
+        """Return the terms of the plain columns."""
+        pairs = zip(self.values, layout, strict=True)
+        return terms_in([value for value, column in pairs if column.form == "plain"])
+
+    def case(self, layout: Layout) -> Case:
+        """Return the plain columns of the rows."""
+        return Case(self.variables, self.test, self.key(layout))
+
+
+def hidden(column: Column) -> Hidden:
+    """Return the value of a hidden column."""
+    name, type_ = column.declared.name, type_text(column.declared.type)
+    return Hidden(f"the column `{name}` of type {type_}")
+
+
+class Relations:
+    """Makes the relations of one step."""
+
+    def __init__(self, theory: StepTheory) -> None:
+        self.theory = theory
+        self.values = Values(theory)
+        self.sizes = Sizes(theory)
+
+    def key_of(self, layout: Layout) -> list[Term]:
+        """Return new variables for the plain columns."""
+        return self.theory.variables(sorts_in([c.shape for c in layout if c.form == "plain"]))
+
+    def rows(self, relation: Relation) -> Rows:
+        """Return the rows of a relation, as if a rule copied them."""
+        key = self.key_of(relation.layout)
+        terms = iter(key)
+        values = [
+            relation.cells[place](key) if place in relation.cells else shaped(column.shape, terms)
+            for place, column in enumerate(relation.layout)
+        ]
+        return Rows(key, relation.has(*key), values)
+
+    def free(self, layout: Layout) -> Relation:
+        """Return a relation that may hold any rows of its types."""
+        theory, key = self.theory, self.key_of(layout)
+        cells: dict[int, Cell] = {}
+        for place, column in enumerate(layout):
+            if column.form == "chain":
+                symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
+                cells[place] = _chain_cell(column.shape, symbols)
+            elif column.form == "set":
+                element = theory.variables(sorts_in(column.shape))
+                cells[place] = self._set_cell(column.shape, theory.over([*key, *element]))
+            elif column.form == "hidden":
+                cells[place] = _hidden_cell(column)
+        relation = Relation(layout, theory.over(key), cells)
+        rows = self.rows(relation)
+        for value, column in zip(rows.values, layout, strict=True):
+            typed = and_(*self._among_choices(value, column.declared.type))
+            theory.know(every(rows.variables, implies(rows.test, typed)), true(relation.has))
+        return relation
+
+    def _among_choices(self, value: Value, type_: ir.Type) -> Iterator[Term]:
+        if isinstance(type_, ir.TupleOf) and isinstance(value, list):
+            for pair in zip(value, type_.items, strict=True):
+                yield from self._among_choices(*pair)
+        elif isinstance(type_, ir.Plain) and type_.choices:
+            yield self.values.contains(constant(frozenset(type_.choices)), value)
+
+    def free_at_nodes(self, layout: Layout, roles: Sequence[str]) -> Relation:
+        """Return a relation that may hold any rows at the nodes of some roles."""
+        relation = self.free((NODE_COLUMN, *layout))
+        key = self.key_of(relation.layout)
+        is_node = or_(*(self.theory.role(role)(key[0]) for role in roles))
+        self.theory.know(every(key, implies(relation.has(*key), is_node)), true(relation.has))
+        return relation
+
+    def one_row_per_key(self, relation: Relation) -> Term:
+        """Return the formula that no two rows conflict."""
+        plain = [column for column in relation.layout if column.form == "plain"]
+        keyed = any(one.declared.key for one in plain if one is not NODE_COLUMN)
+        merged = any(isinstance(one.declared.type, ir.Lattice) for one in plain)
+        others = tuple(one for one in plain if (keyed or merged) and not one.declared.key)
+        key = self.key_of(tuple(plain[: len(plain) - len(others)]))
+        first, second = self.key_of(others), self.key_of(others)
+        both = and_(relation.has(*key, *first), relation.has(*key, *second))
+        return every([*key, *first, *second], implies(both, all_equal(first, second)))
+
+    def union(self, layout: Layout, parts: Sequence[Rows], remote: bool = False) -> Relation:
+        """Return the relation of all these rows, in which lattice columns have merged."""
+        keys = [part.case(layout) for part in parts]
+        has = self.theory.defined(self.key_of(layout), keys, remote)
+        cells: dict[int, Cell] = {}
+        for place, column in enumerate(layout):
+            given = [(key, part.values[place]) for key, part in zip(keys, parts, strict=True)]
+            if column.form == "chain":
+                cells[place] = self._best(layout, has, column, given, remote)
+            elif column.form == "set":
+                elements = [rows for one in given for rows in self._elements(column.shape, *one)]
+                like = [*self.key_of(layout), *self.theory.variables(sorts_in(column.shape))]
+                member = self.theory.defined(like, elements, remote, lazy=True)
+                cells[place] = self._set_cell(column.shape, member)
+            elif column.form == "hidden":
+                cells[place] = _hidden_cell(column)
+        return Relation(layout, has, cells)
+
+    def _best(
+        self,
+        layout: Layout,
+        has: Function,
+        column: Column,
+        given: Sequence[tuple[Case, Value]],
+        remote: bool,
+    ) -> Cell:
+        """Return the merge of a chain: it is one of the given values, and none of them is better.
+
+        A chain without directions is just one of the values.
+        """
+        theory, key = self.theory, self.key_of(layout)
+        symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
+        cell = _chain_cell(column.shape, symbols)
+        best = [*key, *terms_in(cell(key))]
+        sources = (_extended(rows, one).gives(best) for rows, one in given)
+        laws = [every(key, implies(has(*key), or_(*sources)))]
+        for rows, value in given if column.rising else ():
+            top = terms_in(cell(rows.terms))
+            pairs: list[tuple[Value, Value]] = [
+                (mine, theirs) if up else (theirs, mine)
+                for mine, theirs, up in zip(terms_in(value), top, column.rising, strict=True)
+            ]
+            bounded = self.values.in_order(pairs, or_equal=True)
+            laws.append(every(rows.variables, implies(rows.test, bounded)))
+        for symbol in symbols:
+            theory.know(and_(*laws), true(symbol), remote=remote)
+        return cell
+
+    def _elements(self, shape: Shape, key: Case, set_: Value) -> Iterator[Case]:
+        """Yield the elements of a set as rows, each with the key before it."""
+        if isinstance(set_, Listed):
+            yield from (_extended(key, item) for item in set_.items)
+        else:
+            element = self.values.fresh(shape)
+            test = and_(key.test, self.values.contains(set_, element))
+            yield _extended(Case([*key.variables, *terms_in(element)], test, key.terms), element)
+
+    def _set_cell(self, shape: Shape, member: Function) -> Cell:
+        return lambda key: Members(
+            shape,
+            lambda element: member(*key, *element),
+            lambda: self.sizes.of(member, key, sorts_in(shape)),
+        )
+
+
+def _extended(case: Case, value: Value) -> Case:
+    return replace(case, terms=[*case.terms, *terms_in(value)])
+
+
+def _chain_cell(shape: Shape, symbols: Sequence[Function]) -> Cell:
+    return lambda key: shaped(shape, (symbol(*key) for symbol in symbols))
+
+
+def _hidden_cell(column: Column) -> Cell:
+    return lambda key: hidden(column)

@@ -1,0 +1,219 @@
+"""The answers of the prover as text and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from bloomish import ir
+from bloomish.analysis.induction.result import Answer, Candidate, Proof, Replay, Row, Tables
+from bloomish.ir.errors import counted, where
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text
+from bloomish.notation.claims import CompiledClaims
+from bloomish.notation.cluster import CompiledCluster
+
+ALWAYS_ASSUMED = (
+    "each role has at least one node, and the rosters do not change",
+    "no disk is lost; a crash takes the other tables back to their facts",
+    "messages may be lost, late or repeated, but nobody forges one",
+    "a tick that fails changes nothing, and no rule is suspended",
+    "ints that are divided with `/` are below 2**50",
+)
+ADVICE = (
+    "This state satisfies all invariants, but it may be unreachable.",
+    "If no run can reach it, add an invariant that says why not.",
+    "If only a client or an operator can prevent it, add an assumption.",
+    "Otherwise the protocol is wrong: `bloomish explore` or `bloomish sim` may find the run.",
+)
+
+
+@dataclass(frozen=True)
+class Scene:
+    """A counterexample as lines of text: for the report, and for the picture."""
+
+    node: str
+    """The node that takes the step; "" at the start."""
+    step: str
+    roles: Mapping[str, Sequence[str]]
+    before: Mapping[str, Sequence[str]]
+    """The rows of each node.  Those of no node are under `SENT` and `REMEMBERED`."""
+    arrives: Sequence[str]
+    removed: Mapping[str, Sequence[str]]
+    added: Mapping[str, Sequence[str]]
+    violated: Sequence[str]
+
+
+SENT, REMEMBERED = "sent so far", "tables of the claims"
+
+
+def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, replay: Replay) -> Scene:
+    """Return what a counterexample shows."""
+    kind = candidate.step.kind
+    before = _by_place(claims, {} if kind == "start" else candidate.state)
+    after = _by_place(claims, replay.state)
+    removed, added = _without(before, after), _without(after, before)
+    if local := _lines(candidate.local):
+        before.setdefault(candidate.node, []).extend(local)
+    steps = {"start": "the cluster starts", "crash": "{} crashes", "tick": "{} takes a tick"}
+    return Scene(
+        "" if kind == "start" else candidate.node,
+        steps[kind].format(candidate.node),
+        candidate.rosters,
+        dict(sorted(before.items(), key=lambda one: (one[0] in (SENT, REMEMBERED), one[0]))),
+        _lines(candidate.arrivals),
+        removed,
+        added,
+        _lines({invariant: replay.violated[invariant]}),
+    )
+
+
+def _sorted(rows: Sequence[Row]) -> list[Row]:
+    return sorted(rows, key=order_key)
+
+
+def _lines(tables: Tables) -> list[str]:
+    return [row_text(name, row) for name, rows in tables.items() for row in _sorted(rows)]
+
+
+def _by_place(claims: CompiledClaims, state: Tables) -> dict[str, list[str]]:
+    kinds = {one.name: one.kind for one in claims.observed}
+    places: dict[str, list[str]] = {}
+    for name, rows in state.items():
+        for row in _sorted(rows):
+            if kinds.get(name, "channel") == "channel":
+                place, text = SENT if name in kinds else REMEMBERED, row_text(name, row)
+            else:
+                place, text = row[0], row_text(name, row[1:])
+                text += "" if kinds[name] == "table" else f" as {kinds[name]}"
+            places.setdefault(place, []).append(text)
+    return places
+
+
+def _without(
+    places: Mapping[str, Sequence[str]], others: Mapping[str, Sequence[str]]
+) -> dict[str, list[str]]:
+    left = {
+        at: [one for one in rows if one not in others.get(at, ())] for at, rows in places.items()
+    }
+    return {place: rows for place, rows in left.items() if rows}
+
+
+def assumed(claims: CompiledClaims) -> list[str]:
+    """Return all that the proofs assume."""
+    program = claims.source.program
+    own = [
+        f"no run has a row of `{one.name}` ({where(one.span)})"
+        for one in program.collections
+        if one.name in claims.assumptions
+    ]
+    return [*own, *ALWAYS_ASSUMED]
+
+
+def left_out(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
+    """Return the invariants of single nodes that the claims do not look at."""
+    observed = {pair for one in claims.observed for pair in one.sources.items()}
+    names = (
+        one.name
+        for role in cluster.deployment.roles
+        for one in role.program.collections
+        if one.kind == "invariant" and (role.name, one.name) not in observed
+    )
+    return list(dict.fromkeys(names))
+
+
+def why(answer: Answer) -> str:
+    """Return in a few words why an invariant is not proved."""
+    if answer.word == "broken":
+        return f"by {answer.step}"
+    if answer.needs:
+        return f"no proof without {', '.join(answer.needs)}"
+    return f"no proof and no small counterexample for {answer.step}" if answer.step else ""
+
+
+def text_lines(
+    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: Proof
+) -> Iterator[str]:
+    """Yield the report for people."""
+    width = max(len(one.invariant) for one in proof.answers)
+    for answer in proof.answers:
+        yield f"{answer.word:<8} {answer.invariant:<{width}}  {why(answer)}".rstrip()
+    for answer in proof.answers:
+        if answer.counterexample is not None:
+            yield from ("", f"BROKEN: {answer.invariant}", *_rule(answer.rule))
+            yield from _scene_lines(scene_of(claims, answer.invariant, *answer.counterexample))
+        elif answer.word == "unknown" and not answer.needs:
+            yield from (
+                "",
+                f"UNKNOWN: {answer.invariant}, after {answer.step}",
+                *_rule(answer.rule),
+            )
+            yield from _unknown_lines(answer)
+    if proof.status == 1:
+        yield from ("", f"help: {ADVICE[0]}", *(f"      {line}" for line in ADVICE[1:]))
+    proved = sum(one.word == "proved" for one in proof.answers)
+    total = counted(len(proof.answers), "invariant")
+    yield from ("", f"{target}: {proved} of {total} proved for any number of nodes")
+    if proved:
+        yield from ("assumed:", *(f"  {line}" for line in assumed(claims)))
+    if names := left_out(cluster, claims):
+        yield f"not looked at, because they are invariants of single nodes: {', '.join(names)}"
+
+
+def _rule(span: ir.Span) -> Iterator[str]:
+    yield f"  {where(span)}"
+    yield from (f"      {line}" for line in span.text.splitlines())
+
+
+def _unknown_lines(answer: Answer) -> Iterator[str]:
+    if answer.gaps:
+        yield "  It depends on what the prover cannot translate, and takes for arbitrary:"
+        yield from (f"    {gap}" for gap in answer.gaps)
+        yield "  help: rewrite these rules, or state invariants that hold whatever they derive"
+    else:
+        yield "  The solver reached its step limit, or only a large state breaks this rule."
+        yield "  help: split the rule, or add an invariant that states a step of the argument"
+
+
+def _scene_lines(scene: Scene) -> Iterator[str]:
+    yield f"  in a cluster of {', '.join(node for nodes in scene.roles.values() for node in nodes)}"
+    if scene.node:
+        yield "  before:" + ("" if scene.before else " no rows")
+        yield from _placed(scene.before)
+    yield f"  {scene.step}" + (", with:" if scene.arrives else "")
+    yield from (f"    {row}" for row in scene.arrives)
+    if scene.removed or scene.added:
+        yield "  which changes:"
+        yield from _placed(scene.removed, "- ")
+        yield from _placed(scene.added, "+ ")
+    yield f"  then the reference evaluator derives {', '.join(scene.violated)}"
+
+
+def _placed(places: Mapping[str, Sequence[str]], mark: str = "") -> Iterator[str]:
+    for place, rows in places.items():
+        yield from (f"    {mark}{place}: {row}" for row in rows)
+
+
+def report_data(
+    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: Proof
+) -> dict[str, Any]:
+    """Return the report for `--format json`."""
+    return {
+        "target": target,
+        "status": proof.status,
+        "invariants": [_answer_data(claims, one) for one in proof.answers],
+        "assumed": assumed(claims),
+        "untranslated": [str(gap) for gap in proof.gaps],
+        "not_looked_at": left_out(cluster, claims),
+    }
+
+
+def _answer_data(claims: CompiledClaims, answer: Answer) -> dict[str, Any]:
+    data: dict[str, Any] = {"name": answer.invariant, "answer": answer.word}
+    if answer.step is not None:
+        data |= {"why": why(answer), "rule": where(answer.rule), "needs": list(answer.needs)}
+        data |= {"untranslated": [str(gap) for gap in answer.gaps]}
+    if answer.counterexample is not None:
+        data["counterexample"] = vars(scene_of(claims, answer.invariant, *answer.counterexample))
+    return data

@@ -1,0 +1,93 @@
+"""What the prover finds out, as data."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from bloomish import ir
+from bloomish.ir.errors import where
+
+Row = tuple[Any, ...]
+Tables = Mapping[str, Sequence[Row]]
+Word = Literal["proved", "broken", "unknown"]
+
+
+@dataclass(frozen=True)
+class Gap:
+    """A part of a rule for `head` that has no translation."""
+
+    head: str
+    span: ir.Span
+    feature: str
+
+    def __str__(self) -> str:
+        return f"{where(self.span)}: a rule for `{self.head}` has {self.feature}"
+
+
+@dataclass(frozen=True)
+class Step:
+    """A kind of step: the start of the cluster, or a tick or a crash of some node of a role."""
+
+    kind: Literal["start", "crash", "tick"]
+    role: str = ""
+
+    def __str__(self) -> str:
+        article = "an" if self.role.startswith(tuple("aeio")) else "a"
+        return f"a {self.kind} of {article} {self.role}" if self.role else "the start"
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A state and a step that the solver has found."""
+
+    step: Step
+    rosters: Mapping[str, Sequence[str]]
+    node: str
+    """The node that takes the step."""
+    state: Tables
+    """What the claims observe before the step, and their own tables, by their names there."""
+    local: Tables
+    """The other tables of the node."""
+    arrivals: Tables
+
+
+@dataclass(frozen=True)
+class Replay:
+    """What the reference evaluator makes of a candidate."""
+
+    state: Tables
+    """The state after the step."""
+    violated_before: Tables
+    violated: Tables
+    """The rows of invariants and assumptions after the step."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """The answer for one invariant.  Unless it is proved, `step` and `rule` are to blame."""
+
+    invariant: str
+    word: Word
+    step: Step | None = None
+    rule: ir.Span = field(default_factory=ir.Span)
+    counterexample: tuple[Candidate, Replay] | None = None
+    gaps: Sequence[Gap] = ()
+    needs: Sequence[str] = ()
+    """The invariants without which it could not be proved."""
+
+
+@dataclass(frozen=True)
+class Proof:
+    """The answers for all invariants of a cluster."""
+
+    answers: Sequence[Answer]
+    gaps: Sequence[Gap]
+    """All parts of rules without a translation.  The proofs hold whatever these do."""
+
+    @property
+    def status(self) -> int:
+        """The exit status: 0 if all is proved, 1 if something is broken, else 3."""
+        words = {one.word for one in self.answers}
+        return 1 if "broken" in words else 0 if words == {"proved"} else 3

@@ -1,0 +1,163 @@
+"""The sizes of sets and rosters.
+
+First-order logic cannot count.  So a size is an unknown int, and laws of finite sets connect it to
+the elements.  The most important one is that two majorities have a node in common.  In a theory
+with bounds, sizes are counted exactly.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import product
+
+from bloomish.analysis.induction.quantifiers import every, some
+from bloomish.analysis.induction.sorts import NODE
+from bloomish.analysis.induction.theory import StepTheory, true
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    Function,
+    Sort,
+    Term,
+    all_equal,
+    and_,
+    apply,
+    compare,
+    forall,
+    if_,
+    implies,
+    not_,
+    number,
+    or_,
+)
+
+Test = Callable[[Sequence[Term]], Term]
+"""Says whether these terms are an element of a set."""
+ZERO, ONE = number(0, "Int"), number(1, "Int")
+
+
+@dataclass(frozen=True)
+class Family:
+    """One set for each key.  `member` takes the terms of a key, and then those of an element."""
+
+    keys: Sequence[Sort]
+    elements: Sequence[Sort]
+    member: Function
+    size: Function
+    is_roster: bool
+
+
+@dataclass(frozen=True)
+class _Set:
+    """Any set of a family: the variables of its key, its elements, and its size."""
+
+    key: Sequence[Term]
+    has: Test
+    size: Term
+
+
+class Sizes:
+    """The sizes that the rules of one step ask for."""
+
+    def __init__(self, theory: StepTheory) -> None:
+        self._theory = theory
+        self._families: dict[str, Family] = {}
+
+    def of(self, member: Function, key: Sequence[Term], elements: Sequence[Sort]) -> Term:
+        """Return the size of the set that a predicate has for a key."""
+        return self._size(member, key, elements, is_roster=False)
+
+    def of_role(self, role: str) -> Term:
+        """Return the number of nodes of a role."""
+        return self._size(self._theory.role(role), (), [NODE], is_roster=True)
+
+    def _size(
+        self, member: Function, key: Sequence[Term], elements: Sequence[Sort], is_roster: bool
+    ) -> Term:
+        theory, name = self._theory, member().text
+        if theory.bounds is not None:
+            possible = product(*map(theory.elements, elements))
+            ones = (if_(member(*key, *element), ONE, ZERO) for element in possible)
+            return apply("+", ZERO, *ones, sort="Int")
+        if name not in self._families:
+            keys = [one.sort for one in key]
+            size = theory.function(keys, "Int")
+            self._families[name] = Family(keys, elements, member, size, is_roster)
+        return self._families[name].size(*key)
+
+    def state_laws(self) -> None:
+        """Add the laws about all sizes to the theory.  Call this after the last translation."""
+        families = list(self._families.values())
+        for place, family in enumerate(families):
+            self._about_one(family)
+            for other_place, other in enumerate(families):
+                if list(family.elements) != list(other.elements):
+                    continue
+                if family.keys or other is not family:
+                    self._about_two(family, other)
+                if place <= other_place and not (family.is_roster or other.is_roster):
+                    for roster in families:
+                        if roster.is_roster and list(family.elements) == [NODE]:
+                            self._intersection(family, other, roster)
+
+    def _any_of(self, family: Family) -> _Set:
+        key = self._theory.variables(family.keys)
+        return _Set(key, lambda element: family.member(*key, *element), family.size(*key))
+
+    def _state(
+        self, law: Term, sets: Sequence[_Set], families: Sequence[Family], remote: bool = False
+    ) -> None:
+        variables = [term for one in sets for term in one.key]
+        formula = forall(variables, law, [one.size for one in sets if one.key])
+        about = [true(family.size) for family in families if not family.is_roster]
+        self._theory.know(
+            formula, *(true(one.size) for one in families), remote=remote, about=about
+        )
+
+    def _about_one(self, family: Family) -> None:
+        one = self._any_of(family)
+        least = ONE if family.is_roster else ZERO
+        law = forall(one.key, compare(">=", one.size, least), [one.size])
+        self._theory.know(law, true(family.size))
+        empty = _Set((), lambda element: FALSE, ZERO)
+        first, second = (self._theory.variables(family.elements) for _ in range(2))
+        two = and_(one.has(first), one.has(second), not_(all_equal(first, second)))
+        for law in (
+            *self._differences(one, empty, family.elements),
+            implies(some(first, one.has(first)), compare(">", one.size, ZERO)),
+            implies(some([*first, *second], two), compare(">", one.size, ONE)),
+        ):
+            self._state(law, [one], [family], remote=True)
+
+    def _about_two(self, family: Family, other_family: Family) -> None:
+        one, other, both = self._any_of(family), self._any_of(other_family), [family, other_family]
+        by_one, by_two = self._differences(one, other, family.elements)
+        self._state(by_one, [one, other], both, remote=family.is_roster)
+        self._state(by_two, [one, other], both, remote=True)
+        # A subset that is not smaller is the whole set.
+        element = self._theory.variables(family.elements)
+        inside = every(element, implies(one.has(element), other.has(element)))
+        covers = every(element, implies(other.has(element), one.has(element)))
+        law = implies(and_(inside, compare(">=", one.size, other.size)), covers)
+        self._state(law, [one, other], both, remote=not other_family.is_roster)
+
+    def _differences(self, one: _Set, other: _Set, sorts: Sequence[Sort]) -> Iterator[Term]:
+        """Yield that a larger set has an element of its own, and two if it is larger by two."""
+        first, second = self._theory.variables(sorts), self._theory.variables(sorts)
+
+        def own(element: Sequence[Term]) -> Term:
+            return and_(one.has(element), not_(other.has(element)))
+
+        yield implies(compare(">", one.size, other.size), some(first, own(first)))
+        two = some([*first, *second], and_(own(first), own(second), not_(all_equal(first, second))))
+        yield implies(compare(">", one.size, apply("+", other.size, ONE, sort="Int")), two)
+
+    def _intersection(self, family: Family, other_family: Family, roster: Family) -> None:
+        """State that two sets meet if they are too large for a roster, or else have a stranger."""
+        one, other = self._any_of(family), self._any_of(other_family)
+        node = self._theory.variables([NODE])
+        stranger = and_(or_(one.has(node), other.has(node)), not_(roster.member(*node)))
+        together = apply("+", one.size, other.size, sort="Int")
+        witness = some(node, or_(and_(one.has(node), other.has(node)), stranger))
+        law = implies(compare(">", together, roster.size()), witness)
+        self._state(law, [one, other], [family, other_family, roster])

@@ -1,0 +1,274 @@
+"""One step of a cluster as formulas: the state before it, the state after it, and the claims."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import combinations
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.induction.matches import any_rows
+from bloomish.analysis.induction.moment import Moment
+from bloomish.analysis.induction.quantifiers import every, some
+from bloomish.analysis.induction.relations import Cell, Relation, Relations, Rows, hidden
+from bloomish.analysis.induction.result import Gap, Step
+from bloomish.analysis.induction.sorts import NODE, Layout
+from bloomish.analysis.induction.system import System
+from bloomish.analysis.induction.theory import Case, StepTheory, true
+from bloomish.analysis.induction.values import Hidden, Members, Value
+from bloomish.analysis.logic.formulas import Sort, Term, and_, equal, if_, implies, not_, or_
+from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.regained import regained_tables
+from bloomish.notation.claims import Observed
+
+
+class Goal(NamedTuple):
+    """The formula that one rule of an invariant derives a row after the step."""
+
+    invariant: str
+    rule: ir.Span
+    violated: Term
+
+
+def steps_of(system: System) -> list[Step]:
+    """Return all kinds of steps, the simple ones first."""
+    return [
+        Step("start"),
+        *(Step("crash", role) for role in system.roles),
+        *(Step("tick", role) for role in system.roles),
+    ]
+
+
+def infer_sorts(system: System) -> list[Gap]:
+    """Translate all rules until the sorts are settled, and return what has no translation."""
+    while True:
+        version = system.sorts.version
+        transitions = [Transition(system, step, whole=True) for step in steps_of(system)]
+        if version == system.sorts.version:
+            return list(dict.fromkeys(g for one in transitions for g in one.theory.gaps.values()))
+
+
+class Transition:
+    """The formulas of a step.  With `whole`, also the rules on which no claim depends are read."""
+
+    def __init__(
+        self,
+        system: System,
+        step: Step,
+        bounds: Mapping[Sort, int] | None = None,
+        whole: bool = False,
+    ) -> None:
+        self.system = system
+        self.step = step
+        self.theory = StepTheory(system.sorts, bounds)
+        self.relations = Relations(self.theory)
+        self.here = self.theory.constant(NODE)
+        self.local: dict[str, Relation] = {}
+        """The tables of the node `here` that the claims do not mention."""
+        self.arrivals: dict[str, Relation] = {}
+        self.before = {one.name: self._any_state(one) for one in system.claims.observed}
+        """What the claims observe, and their own tables."""
+        judge = system.judge
+        tables = [name for name, one in judge.collections.items() if one.kind == "table"]
+        self.before |= {name: self.relations.free(judge.layout(name)) for name in tables}
+        earlier = Moment(self.relations, judge, lambda one: self.before.get(one.name), None)
+        later = Moment(self.relations, judge, lambda one: self.after.get(one.name), None)
+        self.after = self.before | dict(self._observed_after(whole))
+        for name in tables:
+            self.after[name] = earlier.initial(name) if step.kind == "start" else earlier.next(name)
+        changed = {name for name in self.before if self.before[name] is not self.after[name]}
+        same = [name for name in judge.collections if changed.isdisjoint(judge.behind([name]))]
+        later.share(earlier, same)
+
+        self.holds = {name: _none(earlier, name) for name in system.claims.statements}
+        """For each invariant and assumption: that it has no row before the step."""
+        self.given = [*self._roles(), *(_none(later, name) for name in system.claims.assumptions)]
+        """What is true of the step, whichever invariants hold."""
+        if step.kind != "start":
+            self.given += [self.holds[name] for name in system.claims.assumptions]
+        self.goals = [
+            Goal(name, rule, some(rows.variables, rows.test))
+            for name in system.claims.invariants
+            if name not in same or step.kind == "start"
+            for rule, rows in later.contributions(name)
+        ]
+        self.relations.sizes.state_laws()
+
+    def premises(self, invariants: Sequence[str]) -> list[Term]:
+        """Return what is true of the step if these invariants held before it."""
+        held = () if self.step.kind == "start" else invariants
+        return [*self.given, *(self.holds[name] for name in held)]
+
+    def _roles(self) -> Iterator[Term]:
+        """Yield that each role has a node, and that no node has two roles."""
+        theory, node = self.theory, self.theory.variable(NODE)
+        for role in self.system.roles:
+            yield theory.role(role)(self.here if role == self.step.role else theory.constant(NODE))
+        for one, other in combinations(map(theory.role, self.system.roles), 2):
+            yield every([node], not_(and_(one(node), other(node))))
+
+    # ------------------------------------------------------------ before the step
+
+    def _any_state(self, observed: Observed) -> Relation:
+        relations = self.relations
+        role, name = next(iter(observed.sources.items()))
+        part = self.system.roles[role]
+        if observed.kind == "channel":
+            return relations.free(part.event_layout(name))
+        if observed.kind != "table":
+            return relations.free_at_nodes(part.event_layout(name), list(observed.sources))
+        return self._keyed(relations.free_at_nodes(part.layout(name), list(observed.sources)))
+
+    def _keyed(self, relation: Relation) -> Relation:
+        self.theory.know(self.relations.one_row_per_key(relation), true(relation.has))
+        return relation
+
+    def _at_tick_start(self, collection: ir.Collection) -> Relation | None:
+        """Return the rows of a table, or the rows that arrive."""
+        part, name = self.system.roles[self.step.role], collection.name
+        observed = part.observed.get(name)
+        if collection.kind == "table":
+            if observed is not None:
+                return self.before[observed.name].at(self.here)
+            self.local[name] = self._keyed(self.relations.free(part.layout(name)))
+            return self.local[name]
+        if collection.kind not in ("channel", "input", "periodic"):
+            return None
+        batch = self.arrivals[name] = self._keyed(self.relations.free(part.event_layout(name)))
+        if collection.kind == "channel":
+            key = self.relations.key_of(batch.layout)
+            possible = [equal(key[0], self.here)]
+            if observed is not None and not self.system.is_input(part, name):
+                possible.append(self.before[observed.name].has(*key))
+            self.theory.know(every(key, implies(batch.has(*key), and_(*possible))), true(batch.has))
+        return batch
+
+    # ------------------------------------------------------------- after the step
+
+    def _observed_after(self, whole: bool) -> Iterator[tuple[str, Relation]]:
+        """Yield the observed collections that the step may change."""
+        if self.step.kind == "start":
+            yield from ((one.name, self._at_start(one)) for one in self.system.claims.observed)
+            return
+        part = self.system.roles[self.step.role]
+        tick = Moment(self.relations, part, self._at_tick_start, self.here)
+        for observed in self.system.claims.observed:
+            name = observed.sources.get(self.step.role)
+            if name is None:
+                continue
+            if observed.kind == "table":
+                rows = self._table_after(tick, name)
+                if rows is not None:
+                    yield observed.name, self._changed_here(self.before[observed.name], rows)
+            elif self.step.kind == "tick" and (events := self._events(tick, observed, name)):
+                old = self.before[observed.name]
+                parts = [self.relations.rows(old), *events]
+                yield observed.name, self.relations.union(old.layout, parts)
+        for name, collection in part.collections.items() if whole else ():
+            tick.now(name)
+            self._sent(tick, name)
+            if collection.kind == "table":
+                tick.next(name)
+                tick.initial(name)
+
+    def _at_start(self, observed: Observed) -> Relation:
+        parts = []
+        for role, name in observed.sources.items() if observed.kind == "table" else ():
+            node = self.theory.variable(NODE)
+            moment = Moment(self.relations, self.system.roles[role], lambda one: None, node)
+            rows = self.relations.rows(moment.initial(name))
+            test = and_(self.theory.role(role)(node), rows.test)
+            parts.append(Rows([node, *rows.variables], test, [node, *rows.values]))
+        return self.relations.union(self.before[observed.name].layout, parts)
+
+    def _table_after(self, tick: Moment, name: str) -> Relation | None:
+        """Return a table of the node `here` after the step, or None if it stays as it is."""
+        part = self.system.roles[self.step.role]
+        collection = part.collections[name]
+        if self.step.kind == "tick":
+            return tick.next(name) if part.is_derived(name) else None
+        if name in regained_tables(part.source.program):
+            gap = Gap(name, collection.span, "a table that a crash may cut short")
+            rows = any_rows(self.relations, part.layout(name), gap)
+            return self.relations.union(part.layout(name), [rows])
+        return None if collection.durable else tick.initial(name)
+
+    def _changed_here(self, old: Relation, new: Relation) -> Relation:
+        """Return the table of all nodes, in which the node `here` has new rows."""
+
+        own, others = self.relations.key_of(new.layout), self.relations.key_of(old.layout)
+        parts = [
+            Case(own, new.has(*own), [self.here, *own]),
+            Case(others, and_(old.has(*others), not_(equal(others[0], self.here))), others),
+        ]
+        has = self.theory.defined(self.relations.key_of(old.layout), parts, remote=False)
+
+        def cell(place: int) -> Cell:
+            return lambda key: self._either(
+                equal(key[0], self.here), new.cells[place - 1](key[1:]), old.cells[place](key)
+            )
+
+        return Relation(old.layout, has, {place: cell(place) for place in old.cells})
+
+    def _either(self, test: Term, new: Value, old: Value) -> Value:
+        if isinstance(new, Hidden) or isinstance(old, Hidden):
+            return new if isinstance(new, Hidden) else old
+        if not (isinstance(new, Members) and isinstance(old, Members)):
+            return self.relations.values.choice(test, new, old)
+        new_size, old_size = new.size, old.size
+        assert new_size is not None and old_size is not None
+        return Members(
+            old.shape,
+            lambda one: or_(and_(test, new.has(one)), and_(not_(test), old.has(one))),
+            lambda: if_(test, new_size(), old_size()),
+        )
+
+    def _events(self, tick: Moment, observed: Observed, name: str) -> list[Rows]:
+        """Return the rows that the tick adds to a history."""
+        part, layout = self.system.roles[self.step.role], self.before[observed.name].layout
+        if observed.kind == "channel" and not self.system.is_input(part, name):
+            return [_as_events(rows, layout) for rows in self._sent(tick, name)]
+        rows = self.relations.rows(tick.now(name))
+        if observed.kind != "channel":
+            rows = replace(rows, values=[self.here, *rows.values])
+        rows = _as_events(rows, layout)
+        if observed.repeated:
+            earlier = self.before[part.observed[name].name]
+            if any(column.form == "hidden" for column in layout):
+                gap = Gap(name, part.collections[name].span, "a repeated row with a lattice")
+                return [any_rows(self.relations, layout, gap)]
+            rows = replace(rows, test=and_(rows.test, earlier.has(*rows.key(layout))))
+        return [rows]
+
+    def _sent(self, tick: Moment, name: str) -> list[Rows]:
+        """Return the rows that the tick sends on a channel."""
+        part = self.system.roles[self.step.role]
+        rules, program = part.rules(name, "<~"), part.source.program
+        layout: Layout = part.event_layout(name)
+        parts = [tick.derived(rule, layout) for rule in rules]
+        if not rules or not any(
+            one.form == "plain" and merged.form == "chain"
+            for one, merged in zip(layout, part.layout(name), strict=True)
+        ):
+            return parts
+        # Rows with one key merge before they leave, but events and standing sends do so apart.
+        merged_rows = [self.relations.rows(self.relations.union(part.layout(name), parts))]
+        ephemeral = ephemeral_collections(program)
+        if len({is_ephemeral(program, rule, ephemeral) for rule in rules}) == 1:
+            return merged_rows
+        for rule, rows in zip(rules, parts, strict=True):
+            gap = Gap(name, rule.span, "events and standing sends that merge")
+            leaves = self.theory.gap(rows.variables, "Bool", gap)
+            merged_rows.append(replace(rows, test=and_(rows.test, leaves)))
+        return merged_rows
+
+
+def _as_events(rows: Rows, layout: Layout) -> Rows:
+    pairs = zip(rows.values, layout, strict=True)
+    return replace(rows, values=[hidden(c) if c.form == "hidden" else one for one, c in pairs])
+
+
+def _none(moment: Moment, name: str) -> Term:
+    """Return the formula that an invariant has no row."""
+    return and_(*(every(rows.variables, not_(rows.test)) for _, rows in moment.contributions(name)))

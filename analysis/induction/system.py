@@ -1,0 +1,126 @@
+"""A cluster and its claims, before any formula: who has which collection, and what reads it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.induction.sorts import Form, Layout, Sorts
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.claims import CompiledClaims, Observed
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.elaborate import Compiled
+
+
+class Part:
+    """The program of one role, or that of the claims.
+
+    `observed` has the collections of a role that the claims look at.
+    """
+
+    def __init__(
+        self, name: str, source: Compiled, sorts: Sorts, observed: Mapping[str, Observed]
+    ) -> None:
+        self.name = name
+        self.source = source
+        self.observed = observed
+        self.collections = {one.name: one for one in source.program.collections}
+        self._sorts = sorts
+        self._reads = nx.DiGraph()
+        """An edge leads from a collection to each one that its `<=` rules read."""
+        self._reads.add_nodes_from(self.collections)
+        now = [rule for rule in source.program.rules if rule.op == "<="]
+        self._reads.add_edges_from((r.head, atom.collection) for r in now for atom in atoms_of(r))
+        self.recursive = {
+            rule.name
+            for rule in now
+            if rule.head in self.behind(atom.collection for atom in atoms_of(rule))
+        }
+        """The rules that read what they derive."""
+        self.remote = {name for name in self.collections if self._is_remote(name)}
+        """The views of tables that the claims do not mention, such as a failure detector."""
+
+    def behind(self, names: Iterable[str]) -> set[str]:
+        """Return these collections, and those from which they are derived within one tick."""
+        return {one for name in names for one in (name, *nx.descendants(self._reads, name))}
+
+    def _is_remote(self, name: str) -> bool:
+        sources = self.behind([name])
+        has_table = any(self.collections[one].kind == "table" for one in sources)
+        return bool(self.observed) and has_table and sources.isdisjoint(self.observed)
+
+    def rules(self, head: str, *operators: ir.Operator) -> list[ir.Rule]:
+        """Return the rules for a collection that have one of these operators."""
+        rules = self.source.program.rules
+        return [rule for rule in rules if rule.head == head and rule.op in operators]
+
+    def is_derived(self, name: str) -> bool:
+        """Return whether a tick can change a table."""
+        program = self.source.program
+        timed = (facts.collection for facts in program.facts if facts.at is not None)
+        return name in timed or any(rule.head == name for rule in program.rules)
+
+    def layout(self, name: str) -> Layout:
+        """Return the columns of a collection.  Roles agree on those that they share."""
+        collection = self.collections[name]
+        owner = (self.name, name)
+        if collection.kind == "channel":
+            owner = ("channel", collection.wire)
+        elif name in self.observed:
+            owner = ("observed", self.observed[name].name)
+        return tuple(self._sorts.column((*owner, one.name), one) for one in collection.columns)
+
+    def event_layout(self, name: str) -> Layout:
+        """Return the columns of a collection, for a history in which rows do not merge.
+
+        Messages may merge on their way.  Only with a single chain, the result is one of them.
+        """
+        layout = self.layout(name)
+        lattices = [one.form for one in layout if one.form != "plain"]
+        form: Form = "plain" if lattices == ["chain"] else "hidden"
+        return tuple(one if one.form == "plain" else replace(one, form=form) for one in layout)
+
+
+class System:
+    """The roles of a cluster, and the claims about them."""
+
+    def __init__(self, cluster: CompiledCluster, claims: CompiledClaims) -> None:
+        self.claims = claims
+        self.sorts = Sorts()
+        self.judge = Part("", claims.source, self.sorts, {})
+        """The program of the claims."""
+        self.roles = {
+            role.name: Part(
+                f"role {role.name}",
+                Compiled(role.program, cluster.externals[role.name]),
+                self.sorts,
+                {
+                    one.sources[role.name]: one
+                    for one in claims.observed
+                    if role.name in one.sources and not one.repeated
+                },
+            )
+            for role in cluster.deployment.roles
+        }
+        self.wires = {
+            part.collections[rule.head].wire
+            for part in self.roles.values()
+            for rule in part.source.program.rules
+            if rule.op == "<~"
+        }
+        """The channels on which nodes send.  The rows of any other one come from outside."""
+        for part in self.roles.values():
+            for name in filter(lambda name: self.is_input(part, name), part.collections):
+                for column in part.layout(name):
+                    if column.form == "chain":
+                        self.sorts.hide(column)
+
+    def is_input(self, part: Part, name: str) -> bool:
+        """Return whether the rows of a collection come from outside the cluster."""
+        collection = part.collections[name]
+        if collection.kind == "channel":
+            return collection.wire not in self.wires
+        return collection.kind in ("input", "periodic")

@@ -1,0 +1,238 @@
+"""The symbols and axioms of one step, and the choice of those that a question needs.
+
+All quantifiers range over uninterpreted sorts, where the solver does best.  A sort gets its order,
+and its arithmetic, from a one-to-one function into the integers: its *rank*.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Any
+
+from bloomish.analysis.induction.quantifiers import Use, every, some, uses_in, with_demanded
+from bloomish.analysis.induction.result import Gap
+from bloomish.analysis.induction.sorts import NODE, Sorts
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    TRUE,
+    Function,
+    Sort,
+    Term,
+    Theory,
+    and_,
+    compare,
+    equal,
+    forall,
+    implies,
+    let,
+    not_,
+    number,
+    or_,
+)
+
+
+@dataclass(frozen=True)
+class Axiom:
+    """A true formula, which a question gets if it has all of these uses."""
+
+    formula: Term
+    uses: frozenset[Use]
+    remote: bool = False
+    """Is it seldom needed?  Then a focused question does without it."""
+    about: frozenset[Use] = frozenset()
+    """If there are any: a focused question gets the axiom only if its goal has one of these."""
+
+
+@dataclass(frozen=True)
+class Case:
+    """These terms, for all values of the variables that pass a test."""
+
+    variables: Sequence[Term]
+    test: Term
+    terms: Sequence[Term]
+
+    def gives(self, wanted: Sequence[Term]) -> Term:
+        """Return the formula that the terms are these, for some values of the variables."""
+        given: dict[Term, Term] = {}
+        tests = [self.test]
+        for term, other in zip(self.terms, wanted, strict=True):
+            if term in self.variables and term not in given:
+                given[term] = other
+            else:
+                tests.append(equal(term, other))
+        rest = [one for one in self.variables if one not in given]
+        return let(list(given.items()), some(rest, and_(*tests)))
+
+
+def true(symbol: Function) -> Use:
+    """Return the use of a predicate that may have to hold, or any use of a function."""
+    return symbol().text, True
+
+
+def false(symbol: Function) -> Use:
+    """Return the use of a predicate that may have to fail."""
+    return symbol().text, False
+
+
+class StepTheory(Theory):
+    """The theory of one step.  With `bounds`, each sort has just so many values."""
+
+    def __init__(self, sorts: Sorts, bounds: Mapping[Sort, int] | None = None) -> None:
+        super().__init__()
+        self.sorts = sorts
+        self.bounds = bounds
+        self.known: list[Axiom] = []
+        self.gaps: dict[str, Gap] = {}
+        """The symbols that stand for something without a translation."""
+        self.literals: dict[Sort, dict[Any, Function]] = {}
+        self.ranks: dict[Sort, Function] = {}
+        self.variable_sorts: dict[str, Sort] = {}
+        self._demanded: dict[str, str] = {}
+        """For a defined predicate, the one that stands for it where a formula demands it."""
+
+    def variable(self, sort: Sort = "Real") -> Term:
+        """Return a new variable, and remember its sort."""
+        new = super().variable(sort)
+        self.variable_sorts[new.text] = sort
+        return new
+
+    def know(
+        self, formula: Term, *uses: Use, remote: bool = False, about: Iterable[Use] = ()
+    ) -> None:
+        """Add an axiom for the questions that have all of these uses."""
+        if formula != TRUE:
+            formula = self._demanding(formula, True)
+            self.known.append(Axiom(formula, frozenset(uses), remote, frozenset(about)))
+
+    def defined(
+        self, like: Sequence[Term], cases: Sequence[Case], remote: bool, lazy: bool = False
+    ) -> Function:
+        """Return a new predicate that holds in exactly these cases.  `like` are new variables.
+
+        Each case implies the predicate.  The converse makes the solver invent a row for each `_`.
+        That is useless for what it has just derived, and may never end.  So a second predicate with
+        the same meaning gets the converse, and stands wherever a formula demands the first.
+
+        A focused question derives a `lazy` predicate only for the terms that it asks about.
+        """
+        has = demanded = self.over(like)
+        uses = frozenset([false(has)])
+        for case in cases:
+            head = has(*case.terms)
+            derived = implies(self._demanding(case.test, False), head)
+            self.known.append(Axiom(every(case.variables, derived), uses, remote or lazy))
+            if lazy and self.bounds is None:
+                self.known.append(Axiom(every(case.variables, derived, [head]), uses, remote))
+        if self.bounds is None:
+            demanded = self.over(like)
+            self._demanded[has().text] = demanded().text
+            same = every(like, implies(demanded(*like), has(*like)))
+            self.known.append(Axiom(same, frozenset([true(demanded)])))
+        some_case = or_(*(case.gives(like) for case in cases))
+        self.know(every(like, implies(demanded(*like), some_case)), true(demanded), remote=remote)
+        return has
+
+    def _demanding(self, formula: Term, holds: bool) -> Term:
+        """Return a formula that must have this truth value, with the predicates that it demands."""
+        return with_demanded(formula, holds, self._demanded)
+
+    def over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
+        """Return a new symbol that takes arguments like these."""
+        return self.function((one.sort for one in arguments), result)
+
+    def gap(self, arguments: Sequence[Term], result: Sort, gap: Gap) -> Term:
+        """Return a new symbol of which nothing is known, applied to arguments."""
+        symbol = self.over(arguments, result)
+        self.gaps[symbol().text] = gap
+        return symbol(*arguments)
+
+    def role(self, name: str) -> Function:
+        """Return the predicate that holds of the nodes of a role."""
+        return self.function([NODE], "Bool", key=("role", name))
+
+    def elements(self, sort: Sort) -> list[Term]:
+        """Return all values of a sort, in ascending order.  The theory must have bounds."""
+        assert self.bounds is not None
+        if sort == "Bool":
+            return [FALSE, TRUE]
+        return [Term(f"{sort}_{place}", sort) for place in range(self.bounds[sort])]
+
+    def rank(self, sort: Sort) -> Function:
+        """Return the function that numbers the values of a sort.  An int is its own number."""
+        if sort not in self.ranks:
+            self.sorts.note_ordered(sort)
+            rank = self.ranks[sort] = self.function([sort], "Int")
+            if self.bounds is None:
+                one, inverse = self.variable(sort), self.function(["Int"], sort)
+                self.know(forall([one], equal(inverse(rank(one)), one), [rank(one)]), true(rank))
+            elif self.sorts.kind(sort) == "int":
+                for low, high in pairwise(self.elements(sort)):
+                    self.know(compare("<", rank(low), rank(high)))
+            else:
+                for place, element in enumerate(self.elements(sort)):
+                    self.know(equal(rank(element), number(place, "Int")))
+        return self.ranks[sort]
+
+    def literal(self, value: Any, sort: Sort) -> Term:
+        """Return the constant of a sort that a rule writes as this value."""
+        self.sorts.note_constant(sort, value)
+        others = self.literals.setdefault(sort, {})
+        if value not in others:
+            new, rank = self.function((), sort), self.rank(sort)
+            if isinstance(value, int):
+                self.know(equal(rank(new()), number(value, "Int")), true(new), true(rank))
+            elif value == "":
+                one = self.variable(sort)
+                least = forall([one], compare("<=", rank(new()), rank(one)))
+                self.know(least, true(new), true(rank))
+            for other, old in others.items():
+                low, high = (new(), old()) if value < other else (old(), new())
+                self.know(not_(equal(low, high)), true(new), true(old))
+                self.know(compare("<", rank(low), rank(high)), true(new), true(old), true(rank))
+            others[value] = new
+        return others[value]()
+
+    def script(self, formulas: Iterable[Term]) -> str:
+        """Return SMT-LIB text that declares all sorts and symbols, and asserts these formulas."""
+        return "\n".join((*map(self._declaration, self.sorts.all()), super().script(formulas)))
+
+    def _declaration(self, sort: Sort) -> str:
+        if self.bounds is None:
+            return f"(declare-sort {sort} 0)"
+        values = " ".join(f"({one.text})" for one in self.elements(sort))
+        return f"(declare-datatype {sort} ({values}))"
+
+    def question(self, goal: Term, premises: Sequence[Term], focused: bool) -> list[Term]:
+        """Return a goal and its premises, with the axioms that they may need.
+
+        To leave out an axiom only loses proofs.  Most definitions are needed in one direction.
+        """
+        goal, *premises = (self._demanding(one, True) for one in (goal, *premises))
+        axioms = self.known
+        if focused:
+            axioms = [one for one in axioms if not one.remote]
+            near, _ = _closure([goal], [one for one in axioms if not one.about])
+            axioms = [one for one in axioms if not one.about or one.about & near]
+        _, needed = _closure([goal, *premises], axioms)
+        return [*needed, *premises, goal]
+
+    def gaps_behind(self, goal: Term) -> list[Gap]:
+        """Return the parts without a translation on which a formula depends."""
+        goal = self._demanding(goal, True)
+        uses, _ = _closure([goal], [one for one in self.known if one.uses and not one.about])
+        symbols = {symbol for symbol, _ in uses}
+        return list(dict.fromkeys(gap for name, gap in self.gaps.items() if name in symbols))
+
+
+def _closure(formulas: Sequence[Term], axioms: Sequence[Axiom]) -> tuple[set[Use], list[Term]]:
+    """Return the uses of formulas and of the axioms that they call for, and those axioms."""
+    uses: set[Use] = set()
+    needed: list[Term] = []
+    while formulas:
+        uses.update(*(uses_in(one.text) for one in formulas))
+        formulas = [one.formula for one in axioms if one.uses <= uses]
+        axioms = [one for one in axioms if not one.uses <= uses]
+        needed += formulas
+    return uses, needed

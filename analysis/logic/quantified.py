@@ -1,0 +1,101 @@
+"""The calls of z3 for inductive invariants, whose questions have sorts of their own.
+
+Each question gets a new context, a given seed, and a limit on the solver's steps.  So the answer is
+the same in every process, and on a busy machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import cache
+from hashlib import blake2b
+from pathlib import Path
+from typing import Any
+
+from bloomish.analysis.cache_folder import cache_folder
+from bloomish.analysis.logic.formulas import Term
+from bloomish.analysis.logic.solver import CACHE_BYTES, solver_version
+from bloomish.analysis.logic.watch import watched
+from bloomish.ir.errors import BloomishError
+
+RESULTS = ("unsat", "sat", "unknown")
+
+
+def refute(script: str, steps: int, seed: int) -> str:
+    """Return "unsat" if the formulas of a script contradict each other, or "sat" or "unknown"."""
+    digest = blake2b(f"{steps} {seed}\n{script}".encode(), digest_size=16).hexdigest()
+    known = _remembered(file := cache_folder() / f"inductions-{solver_version()}.txt")
+    if digest not in known:
+        solver, _ = _solver(script, seed)
+        known[digest] = _check(solver, steps)
+        with suppress(OSError):
+            file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with file.open("a") as lines:
+                lines.write(f"{digest} {known[digest]}\n")
+    return known[digest]
+
+
+@cache
+def _remembered(file: Path) -> dict[str, str]:
+    """Return the results in a cache file.  A damaged line is left out."""
+    with suppress(OSError):
+        if file.stat().st_size > CACHE_BYTES:
+            file.unlink()
+        pairs = (line.partition(" ") for line in file.read_text("ascii", "replace").splitlines())
+        return {digest: result for digest, _, result in pairs if result in RESULTS}
+    return {}
+
+
+def _solver(script: str, seed: int) -> tuple[Any, Any]:
+    """Return a solver with the formulas of a script, and a parser that knows its symbols."""
+    if not solver_version():
+        raise BloomishError("a proof needs the solver z3\n  help: install the package z3-solver")
+    import z3  # late: it takes a tenth of a second, and the cache may know all answers
+
+    solver = z3.SimpleSolver(ctx=z3.Context())
+    # A solver that first guesses "false" invents fewer rows.
+    solver.set(random_seed=seed, phase_selection=0)
+    parser = z3.ParserContext(solver.ctx)
+    solver.add(parser.from_string(script))
+    return solver, parser
+
+
+def _check(solver: Any, steps: int) -> str:
+    solver.set(rlimit=steps)
+    with watched(solver.ctx.interrupt, steps):
+        result = str(solver.check())
+    if result == "unknown" and "keyboard" in solver.reason_unknown():
+        raise KeyboardInterrupt
+    return result
+
+
+class ModelSearch:
+    """Finds models of a script whose sorts are finite, and narrows them step by step."""
+
+    def __init__(self, script: str) -> None:
+        self._solver, self._parser = _solver(script, 0)
+        self._model: Any = None
+
+    @contextmanager
+    def scope(self) -> Iterator[None]:
+        """Take back what a block has added."""
+        before = self._solver.num_scopes()
+        yield
+        self._solver.pop(self._solver.num_scopes() - before)
+
+    def add(self, script: str, steps: int) -> bool:
+        """Add the formulas of a script if some model satisfies them, too.  Return whether so."""
+        self._solver.push()
+        self._solver.add(self._parser.from_string(script))
+        if _check(self._solver, steps) != "sat":
+            self._solver.pop()
+            return False
+        self._model = self._solver.model()
+        return True
+
+    def value(self, term: Term) -> str:
+        """Return the value of a term in the last model: a numeral, or the name of a constant."""
+        (equation,) = self._parser.from_string(f"(assert (= {term.text} {term.text}))")
+        value = self._model.eval(equation.arg(0), model_completion=True)
+        return str(value.as_string() if term.sort == "Int" else value.sexpr())

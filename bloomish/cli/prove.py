@@ -1,0 +1,64 @@
+"""`bloomish prove`: are the invariants of a cluster inductive, for any number of nodes?"""
+
+from __future__ import annotations
+
+import json
+
+import click
+
+from bloomish.analysis.induction.picture import page
+from bloomish.analysis.induction.report import report_data, text_lines
+from bloomish.cli.options import TARGET, Number
+from bloomish.cli.progress import ProgressLine
+from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.targets.load import load
+
+
+@click.command()
+@TARGET
+@click.option(
+    "--format",
+    "form",
+    type=click.Choice(["text", "json", "html"]),
+    default="text",
+    show_default=True,
+    help="Format of the report; html draws each counterexample.",
+)
+@click.option(
+    "--seed",
+    type=Number(0),
+    default=0,
+    show_default=True,
+    help="Seed of the solver. Another one may turn `unknown` into an answer.",
+)
+def prove(target: str, form: str, seed: int) -> int:
+    """Prove the invariants of a cluster for any number of nodes.
+
+    \b
+    Examples:
+        bloomish prove programs/lock_server.py
+        bloomish prove programs/paxos.py --format html > paxos.html
+
+    The cluster names its invariants with `Cluster(...).claiming(Safety)`. They must hold at the
+    start. Each crash must keep them, and so must each tick of any node, with any batch of inputs
+    and of the messages that were ever sent to it.
+
+    An invariant is `proved`, `broken` or `unknown`. For a broken one, the command shows a small
+    state and the step that breaks it. That state may be unreachable. Then add an invariant that
+    excludes it.
+
+    Exit status: 0 if all invariants are proved, 1 if one is broken, 3 if one is unknown.
+    """
+    loaded = load(target)
+    with ProgressLine() as progress:
+        proof = prover_of(loaded, seed, progress).prove()
+    cluster = loaded.cluster
+    assert cluster is not None and cluster.claims is not None
+    if form == "html":
+        click.echo(page(target, cluster.claims, proof), nl=False)
+    elif form == "json":
+        data = report_data(target, cluster, cluster.claims, proof)
+        click.echo(json.dumps(data, ensure_ascii=False, indent=2))
+    else:
+        click.echo("\n".join(text_lines(target, cluster, cluster.claims, proof)))
+    return proof.status

@@ -1,0 +1,159 @@
+"""Follows a cluster from step to step, and says which claims each state violates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import lru_cache
+from typing import NamedTuple
+
+from bloomish.analysis.induction.result import Tables
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.order import order_key
+from bloomish.lattices.values import Values
+from bloomish.notation.claims import CompiledClaims, Observed
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.reference.relation import CollectionSchema, Relation
+from bloomish.runtime.simulation.claims.observing import Crashed, ObservingEvaluator, Rows, Ticked
+from bloomish.runtime.simulation.world.probes import with_probes
+
+State = tuple[tuple[str, Rows], ...]
+"""What the claims observe, and their own tables."""
+REMEMBERED = 4_096
+"""How many states keep their verdict."""
+
+
+class Verdict(NamedTuple):
+    """The rows of the invariants and assumptions that have any, and the next tables of claims."""
+
+    violated: Tables
+    tables: Mapping[str, Rows]
+
+
+def loadable(source: Compiled) -> Compiled:
+    """Return a program all of whose tables can be loaded, because they are durable."""
+    collections = source.program.collections
+    durable = tuple(replace(one, durable=one.durable or one.kind == "table") for one in collections)
+    return replace(source, program=replace(source.program, collections=durable))
+
+
+def first_rows(source: Compiled, table: str) -> Rows:
+    """Return the rows with which a table begins: its facts, merged."""
+    program = source.program
+    collection = next(one for one in program.collections if one.name == table)
+    schema = CollectionSchema(collection, Values(program.lattices, source.externals.lattices))
+    facts = (one for one in program.facts if one.collection == table and one.at is None)
+    return frozenset(Relation(schema, (schema.row(row) for one in facts for row in one.rows)))
+
+
+class Judge:
+    """Evaluates the claims about a cluster whose roles run these programs on these nodes."""
+
+    def __init__(
+        self,
+        claims: CompiledClaims,
+        programs: Mapping[str, Compiled],
+        rosters: Mapping[str, Sequence[str]],
+    ) -> None:
+        self.claims = claims
+        self._programs = programs
+        self._rosters = rosters
+        self._observed = {one.name: one for one in claims.observed}
+        program = claims.source.program
+        self._own = [one.name for one in program.collections if one.kind == "table"]
+        probed = loadable(replace(claims.source, program=with_probes(program)))
+        self._evaluator = ObservingEvaluator(probed, (), "", rosters)
+        self._fresh = self._evaluator.snapshot()
+        self.verdict = lru_cache(REMEMBERED)(self._verdict)
+        """Returns the verdict on a state."""
+
+    def fired(self) -> frozenset[tuple[str, str]]:
+        """Return the rules and probes of the claims that have ever derived a row."""
+        name = self.claims.source.program.name
+        return frozenset((name, rule) for rule in self._evaluator.fired())
+
+    def start(self) -> State:
+        """Return the state in which the cluster starts."""
+        rows: dict[str, Rows] = {name: frozenset() for name in self._observed}
+        for observed in self._observed.values():
+            for role in observed.sources if observed.kind == "table" else ():
+                for node in self._rosters[role]:
+                    rows[observed.name] |= _at(node, self._first_rows(observed, role))
+        return (*rows.items(), *((one, first_rows(self.claims.source, one)) for one in self._own))
+
+    def _first_rows(self, observed: Observed, role: str) -> Rows:
+        return first_rows(self._programs[role], observed.sources[role])
+
+    def after(self, state: State, step: Ticked | Crashed) -> State:
+        """Return the state after a step."""
+        before = dict(state)
+        rows = before | dict(self.verdict(state).tables)
+        for name, new in step.rows if isinstance(step, Ticked) else self._lost(step):
+            observed = self._observed[name]
+            new = new if observed.kind == "channel" else _at(step.node, new)
+            if observed.kind == "table":
+                rows[name] = new.union(row for row in before[name] if row[0] != step.node)
+                continue
+            if observed.repeated:
+                twins = (one for one in self.claims.observed if one.sources == observed.sources)
+                new &= before[next(one.name for one in twins if not one.repeated)]
+            if not new <= before[name]:
+                rows[name] = before[name] | new
+        return tuple(rows.items())
+
+    def _lost(self, crash: Crashed) -> Iterable[tuple[str, Rows]]:
+        """Yield the tables that a crash takes back to their first rows."""
+        role = next(role for role, nodes in self._rosters.items() if crash.node in nodes)
+        durable = {one.name for one in self._programs[role].program.collections if one.durable}
+        for observed in self._observed.values():
+            name = observed.sources.get(role)
+            if name and observed.kind == "table" and (crash.disk_lost or name not in durable):
+                yield observed.name, self._first_rows(observed, role)
+
+    def _verdict(self, state: State) -> Verdict:
+        evaluator, rows = self._evaluator, dict(state)
+        evaluator.restore(self._fresh)
+        evaluator.load({name: rows[name] for name in self._own})
+        for name in self._observed:
+            evaluator.insert(name, sorted(rows[name], key=order_key))
+        try:
+            evaluator.tick()
+        except TickFailed as failure:
+            raise ProgramError(
+                failure.span,
+                f"a rule of the claims cannot be evaluated: {failure.message}",
+                "claims must have a value in every state; give their collections no `Key`",
+            ) from None
+        evaluator.ticks.clear()
+        violated = {name: evaluator.contents(name) for name in self.claims.statements}
+        tables = {name: frozenset(evaluator.next_rows(name)) for name in self._own}
+        return Verdict({name: rows for name, rows in violated.items() if rows}, tables)
+
+    def follow(
+        self, state: State | None, steps: Iterable[Ticked | Crashed | None]
+    ) -> tuple[State | None, list[tuple[str, Row]]]:
+        """Return the state after some steps, and the rows of invariants that are new in them.
+
+        The step None is the start.  The state None is that of a run which has broken an assumption.
+        The claims say nothing about such a run.
+        """
+        found: list[tuple[str, Row]] = []
+        for step in steps:
+            known: Tables = {}
+            if step is None:
+                state = self.start()
+            elif state is None:
+                break
+            else:
+                known, state = self.verdict(state).violated, self.after(state, step)
+            violated = self.verdict(state).violated
+            if not violated.keys().isdisjoint(self.claims.assumptions):
+                return None, found
+            for name, rows in violated.items():
+                found += [(name, row) for row in rows if row not in known.get(name, ())]
+        return state, found
+
+
+def _at(node: str, rows: Iterable[Row]) -> Rows:
+    return frozenset((node, *row) for row in rows)

@@ -1,0 +1,82 @@
+"""An evaluator that notes what each tick shows to the claims."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from bloomish.notation.claims import Observed
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+
+Rows = frozenset[Row]
+
+
+class Ticked(NamedTuple):
+    """A tick of a node, by the names that the claims use.
+
+    A table has the rows with which it begins the next tick.  Others have the rows of this tick.
+    """
+
+    node: str
+    rows: tuple[tuple[str, Rows], ...]
+
+
+class Crashed(NamedTuple):
+    """A crash of a node."""
+
+    node: str
+    disk_lost: bool = False
+
+
+class ObservingEvaluator(ReferenceEvaluator):
+    """The reference evaluator of a node of a role.  The engine does not show its next tables."""
+
+    def __init__(
+        self,
+        source: Compiled,
+        observed: Sequence[Observed],
+        node: str,
+        rosters: Mapping[str, Sequence[str]],
+        seed: int = 0,
+    ) -> None:
+        super().__init__(source.program, source.externals, node=node, rosters=rosters, seed=seed)
+        self._observed = [
+            (one, name)
+            for one in observed
+            for role, name in one.sources.items()
+            if node in rosters[role]
+        ]
+        self._leaving: list[tuple[str, Row]] = []
+        self.ticks: list[Ticked] = []
+
+    def tick(self, now: float = 0.0) -> Tick:
+        tick = super().tick(now)
+        rows = tuple((one.name, frozenset(self._rows(one, name))) for one, name in self._observed)
+        self.ticks.append(Ticked(self.node, rows))
+        return tick
+
+    def _send(self, rows: Iterable[tuple[str, Row]]) -> int:
+        self._leaving = list(rows)
+        return super()._send(self._leaving)
+
+    def _rows(self, observed: Observed, name: str) -> Iterable[Row]:
+        if observed.kind == "table":
+            return self.next_rows(name)
+        if observed.kind != "channel" or observed.is_input:
+            return self.contents(name)
+        left = (row for channel, row in self._leaving if channel == name)
+        return (*left, *self._state.standing.get(name, ()))
+
+    def next_rows(self, table: str) -> Iterable[Row]:
+        """Return the rows with which a table begins the next tick."""
+        return self._state.tables[table]
+
+
+def observed_ticks(evaluator: Evaluator) -> list[Ticked]:
+    """Return the ticks of an evaluator since the last call; none if it observes nothing."""
+    if not isinstance(evaluator, ObservingEvaluator):
+        return []
+    ticks, evaluator.ticks = evaluator.ticks, []
+    return ticks

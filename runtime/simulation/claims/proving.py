@@ -1,0 +1,69 @@
+"""The prover, with the reference evaluator to replay its counterexamples."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from bloomish.analysis.induction.prover import Prover
+from bloomish.analysis.induction.result import Candidate, Replay
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.order import order_key
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluator import RowRefused, TickFailed
+from bloomish.runtime.simulation.claims.judge import Judge, State, loadable
+from bloomish.runtime.simulation.claims.observing import Crashed, ObservingEvaluator
+from bloomish.targets.load import Target
+
+
+def prover_of(
+    target: Target, seed: int = 0, show: Callable[[str], None] = lambda text: None
+) -> Prover:
+    """Return the prover for the claims of a target."""
+    cluster = target.cluster
+    if cluster is None or cluster.claims is None:
+        raise BloomishError(
+            f"{target.spec} has no cluster with claims, so there is nothing to prove\n"
+            "  help: write invariants in `class Safety(Claims):`, and then "
+            "`cluster = Cluster(...).claiming(Safety)`"
+        )
+    return Prover(cluster, cluster.claims, partial(replay, cluster), seed, show)
+
+
+def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
+    """Take the step of a candidate from its state.  Return None if that step cannot happen."""
+    assert cluster.claims is not None
+    programs = {
+        role.name: Compiled(role.program, cluster.externals[role.name])
+        for role in cluster.deployment.roles
+    }
+    judge, step = Judge(cluster.claims, programs, candidate.rosters), candidate.step
+    before: State = tuple((name, frozenset(rows)) for name, rows in candidate.state.items())
+    try:
+        if step.kind == "start":
+            after = judge.start()
+        elif step.kind == "crash":
+            after = judge.after(before, Crashed(candidate.node))
+        else:
+            after = _ticked(judge, programs[step.role], candidate, before)
+        earlier = {} if step.kind == "start" else judge.verdict(before).violated
+        state = {name: sorted(rows, key=order_key) for name, rows in after}
+        return Replay(state, earlier, judge.verdict(after).violated)
+    except (RowRefused, TickFailed, BloomishError):
+        return None
+
+
+def _ticked(judge: Judge, source: Compiled, candidate: Candidate, before: State) -> State:
+    observed, node, role = judge.claims.observed, candidate.node, candidate.step.role
+    evaluator = ObservingEvaluator(loadable(source), observed, node, candidate.rosters)
+    tables = {
+        one.sources[role]: [row[1:] for row in candidate.state[one.name] if row[0] == node]
+        for one in observed
+        if one.kind == "table" and role in one.sources
+    }
+    evaluator.load({**candidate.local, **tables})
+    for name, rows in candidate.arrivals.items():
+        evaluator.insert(name, rows)
+    evaluator.tick()
+    return judge.after(before, evaluator.ticks[0])

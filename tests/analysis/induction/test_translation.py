@@ -1,0 +1,119 @@
+"""The formulas of a step allow what the reference evaluator does, and mostly nothing else."""
+
+from __future__ import annotations
+
+import random
+from pathlib import Path
+
+import pytest
+
+from bloomish import ProgramError
+from bloomish.analysis.induction.counterexamples import Search
+from bloomish.analysis.induction.quantifiers import every
+from bloomish.analysis.induction.relations import Relation
+from bloomish.analysis.induction.result import Candidate, Step
+from bloomish.analysis.induction.sorts import NODE
+from bloomish.analysis.induction.steps import Transition, infer_sorts
+from bloomish.analysis.induction.system import System
+from bloomish.analysis.induction.values import constant
+from bloomish.analysis.logic.formulas import Term, and_, equal, implies, not_, number, or_
+from bloomish.analysis.logic.quantified import refute
+from bloomish.runtime.simulation.claims.proving import replay
+from bloomish.targets.load import load
+from tests.analysis.induction import generated
+from tests.analysis.induction.generated import NODES
+
+STEPS = 3_000_000
+INTS = 8
+
+
+def exactly(transition: Transition, relation: Relation, rows) -> Term:
+    """Return the formula that a relation has these rows, in all columns that are translated."""
+    values, found = transition.relations.values, transition.relations.rows(relation)
+    places = [place for place, column in enumerate(relation.layout) if column.form != "hidden"]
+    plain = [place for place in places if relation.layout[place].form == "plain"]
+
+    def is_row(row, places) -> Term:
+        return and_(*(values.equal(found.values[at], constant(row[at])) for at in places))
+
+    only = implies(found.test, or_(*(is_row(row, places) for row in rows)))
+    each = (every(found.variables, implies(is_row(row, plain), found.test)) for row in rows)
+    return and_(every(found.variables, only), *each)
+
+
+def pinned(transition: Transition, candidate: Candidate, after) -> tuple[list[Term], Term]:
+    """Return the formulas of the state and the arrivals, and that of the evaluator's result."""
+    theory = transition.theory
+    nodes = [theory.literal(name, NODE) for name in NODES]
+    node = theory.variable(NODE)
+    roster = every([node], equal(theory.role("node")(node), or_(*(equal(node, n) for n in nodes))))
+    size = equal(transition.relations.sizes.of_role("node"), number(len(NODES), "Int"))
+    given = [*transition.given, roster, size, equal(transition.here, nodes[0])]
+    for relations, rows in (
+        (transition.before, candidate.state),
+        (transition.arrivals, candidate.arrivals),
+    ):
+        given += [exactly(transition, relation, rows[name]) for name, relation in relations.items()]
+    result = and_(
+        *(exactly(transition, one, after[name]) for name, one in transition.after.items())
+    )
+    return given, result
+
+
+def example(seed: int, exact: bool, folder: Path):
+    """Return a program's system and its gaps, and a step that does not fail, with its result."""
+    chance = random.Random(seed)
+    for _ in range(30):
+        path = folder / f"generated_{seed}_{chance.randrange(10**9)}.py"
+        path.write_text(generated.program(chance, exact))
+        try:
+            cluster = load(str(path)).cluster
+        except ProgramError as error:
+            print(error)
+            continue
+        state, arrivals = generated.state(chance)
+        step = Step(chance.choice(["tick"] * 10 + ["crash", "start"]), "node")
+        candidate = Candidate(step, {"node": NODES}, NODES[0], state, {}, arrivals)
+        system = System(cluster, cluster.claims)
+        gaps = infer_sorts(system)
+        if not (exact and gaps) and (replayed := replay(cluster, candidate)) is not None:
+            print(path.read_text(), candidate, replayed, sep="\n")
+            return system, candidate, replayed.state
+    raise AssertionError("the generator makes no program that runs")
+
+
+def compare(seed: int, folder: Path) -> None:
+    exact = seed % 3 > 0
+    system, candidate, after = example(seed, exact, folder)
+
+    # The formulas of proofs, with all of their axioms, must not exclude the real step.
+    transition = Transition(system, candidate.step)
+    given, result = pinned(transition, candidate, after)
+    question = transition.theory.question(result, given, focused=False)
+    assert refute(transition.theory.script(question), STEPS // 6, 0) != "unsat"
+
+    # With bounds, the solver always decides.
+    sorts = system.sorts
+    bounds = {
+        one: INTS if sorts.kind(one) == "int" else max(3, sorts.constants(one))
+        for one in sorts.all()
+    }
+    transition = Transition(system, candidate.step, bounds)
+    given, result = pinned(transition, candidate, after)
+    search = Search(transition, given)
+    with search.solver.scope():
+        assert search.add(result, 10 * STEPS)
+    if exact:
+        assert not search.add(not_(result), 10 * STEPS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(12))
+def test_a_generated_step(seed: int, tmp_path: Path) -> None:
+    compare(seed, tmp_path)
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("seed", range(12, 200))
+def test_many_generated_steps(seed: int, tmp_path: Path) -> None:
+    compare(seed, tmp_path)
