@@ -24,7 +24,7 @@ from bloomish.analysis.induction.values import (
     shaped,
     terms_in,
 )
-from bloomish.analysis.logic.formulas import Term, and_, apply, implies, not_, number, or_
+from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.text import expr_text, type_text
 from bloomish.notation.elaborate import Compiled
@@ -119,8 +119,10 @@ class Expressions:
             return self._combined("union", left, right)
         if op not in ("==", "!=", "<", "<=", ">", ">="):
             return self._arithmetic(op, left, right)
-        if all(isinstance(one, Term) and one.sort == "Real" for one in (left, right)):
-            raise Untranslatable("a comparison of two quotients")  # they are rounded
+        quotients = sum(isinstance(one, Term) and one.sort == "Real" for one in (left, right))
+        if quotients == 1:  # rounding could change how two of them compare
+            symbol = {"==": "=", "!=": "distinct"}.get(op, op)
+            return compare(symbol, values.number(left), values.number(right))
         if op in ("<", "<="):
             return values.less(left, right, op == "<=")
         if op in (">", ">="):

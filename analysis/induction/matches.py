@@ -198,7 +198,7 @@ class Matches:
 
     def _box(self, computed: Term, sort: Sort) -> Term:
         """Return the value of a sort that is equal to a computed int, for each match."""
-        used = [one for one in self._variables if (one.text, True) in uses_in(f"(= {computed[0]})")]
+        used = [one for one in self._variables if (one.text, True) in uses_in(computed.text)]
         box = self._theory.over(used, sort)(*used)
         self._boxes.append((box, equal(self._theory.rank(sort)(box), computed)))
         return box

@@ -17,7 +17,7 @@ from bloomish.analysis.induction.result import Answer, Candidate, Proof, Replay,
 from bloomish.analysis.induction.steps import Goal, Transition, infer_sorts, steps_of
 from bloomish.analysis.induction.system import System
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Term, and_, not_
-from bloomish.analysis.logic.quantified import refute
+from bloomish.analysis.logic.quantified import recall, refute
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
@@ -136,6 +136,8 @@ class Prover:
                     continue
                 if self._is_kept(question, invariants, stage, implied):
                     self._stages[question] = number
+                elif self._was_proved(question, STAGES[number + 1 :]):
+                    left.append(question)
                 elif (answer := self._broken(question, number)) is None:
                     left.append(question)
                 else:
@@ -184,15 +186,26 @@ class Prover:
             implied.add(name)
         return name in implied
 
+    def _was_proved(self, question: Question, stages: Sequence[Stage]) -> bool:
+        """Return whether the cache has a proof from a later stage.  Then a search would be vain."""
+        transition = self._transition(question.step)
+        goal, premises = question.goal.violated, transition.premises(self._claims.invariants)
+        return any(self._refutes(transition, goal, premises, one, recall) for one in stages)
+
     def _refutes(
-        self, transition: Transition, goal: Term, premises: Sequence[Term], stage: Stage
+        self,
+        transition: Transition,
+        goal: Term,
+        premises: Sequence[Term],
+        stage: Stage,
+        solve: Callable[[str, int, int], str] = refute,
     ) -> bool:
         theory = transition.theory
         for attempt in stage.attempts:
             script = theory.script(dict.fromkeys(theory.question(goal, premises, attempt.focused)))
             if script not in self._satisfiable:
                 seed = self._seed * len(ATTEMPTS) + ATTEMPTS.index(attempt)
-                if (result := refute(script, attempt.steps, seed)) == "unsat":
+                if (result := solve(script, attempt.steps, seed)) == "unsat":
                     return True
                 if result == "sat":
                     self._satisfiable.add(script)

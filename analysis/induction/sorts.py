@@ -13,6 +13,7 @@ from typing import Literal, TypeAlias, cast
 from bloomish import ir
 from bloomish.analysis.logic.formulas import Sort
 from bloomish.ir.text import type_text
+from bloomish.lattices.structure import has_any
 from bloomish.notation.claims import chain_carrier
 
 NODE = cast(Sort, "Node")
@@ -134,7 +135,7 @@ class Sorts:
         type_ = declared.type
         if not isinstance(type_, ir.Lattice):
             return Column("plain", self.shape(place, type_), declared, place)
-        if type_.name == "SetUnion":
+        if type_.name == "SetUnion" and not has_any(type_):  # its methods take 1 for True
             return Column("set", self.shape(place, type_.args[0]), declared, place)
         carrier = chain_carrier(type_)
         if carrier is not None and place not in self._hidden:

@@ -151,7 +151,9 @@ class Values:
     def _alike(self, left: Value, right: Value) -> tuple[Term, Term]:
         """Return two values without parts as terms that can be compared."""
         terms = [one for one in (left, right) if isinstance(one, Term)]
-        if any(one.sort in NUMERIC for one in terms) or not terms and self.kind(left) == "int":
+        if any(one.sort == "Real" for one in terms):
+            raise Untranslatable("a quotient outside of a comparison")  # 2.0 is not the value 2
+        if any(one.sort == "Int" for one in terms) or not terms and self.kind(left) == "int":
             return self.number(left), self.number(right)
         shape = terms[0].sort if terms else self.sorts.shape(repr(left), ir.Plain(self.kind(left)))
         first, second = terms_in([self.fit(left, shape), self.fit(right, shape)])
@@ -175,10 +177,10 @@ class Values:
         if isinstance(left, list) or isinstance(right, list):
             return self.in_order(list(_pairs(left, right)), or_equal)
         kind, symbol = self.kind(left), "<=" if or_equal else "<"
-        if kind not in ORDERED and kind != "ratio":
+        if kind not in ORDERED:
             raise Untranslatable(f"the order of {kind}")
         if isinstance(left, Constant) or isinstance(right, Constant):
-            if kind in ("int", "ratio"):
+            if kind == "int" == self.kind(right):
                 return compare(symbol, self.number(left), self.number(right))
         first, second = self._alike(left, right)
         if kind == "bool":
@@ -200,10 +202,7 @@ class Values:
         """Return one of two values, as a test decides."""
         if isinstance(then, list) or isinstance(otherwise, list):
             return [self.choice(test, *pair) for pair in _pairs(then, otherwise)]
-        first, second = self._alike(then, otherwise)
-        if "Real" in (first.sort, second.sort):
-            raise Untranslatable("`when` on a quotient")
-        return if_(test, first, second)
+        return if_(test, *self._alike(then, otherwise))
 
     def contains(self, set_: Value, element: Value) -> Term:
         """Return the formula that a set has an element."""

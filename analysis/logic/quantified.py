@@ -24,8 +24,7 @@ RESULTS = ("unsat", "sat", "unknown")
 
 def refute(script: str, steps: int, seed: int) -> str:
     """Return "unsat" if the formulas of a script contradict each other, or "sat" or "unknown"."""
-    digest = blake2b(f"{steps} {seed}\n{script}".encode(), digest_size=16).hexdigest()
-    known = _remembered(file := cache_folder() / f"inductions-{solver_version()}.txt")
+    digest, known = _digest(script, steps, seed), _remembered(file := _cache_file())
     if digest not in known:
         solver, _ = _solver(script, seed)
         known[digest] = _check(solver, steps)
@@ -34,6 +33,19 @@ def refute(script: str, steps: int, seed: int) -> str:
             with file.open("a") as lines:
                 lines.write(f"{digest} {known[digest]}\n")
     return known[digest]
+
+
+def recall(script: str, steps: int, seed: int) -> str:
+    """Return the result of `refute` if it is in the cache, else "unknown"."""
+    return _remembered(_cache_file()).get(_digest(script, steps, seed), "unknown")
+
+
+def _digest(script: str, steps: int, seed: int) -> str:
+    return blake2b(f"{steps} {seed}\n{script}".encode(), digest_size=16).hexdigest()
+
+
+def _cache_file() -> Path:
+    return cache_folder() / f"inductions-{solver_version()}.txt"
 
 
 @cache

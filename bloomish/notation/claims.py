@@ -24,6 +24,7 @@ from bloomish.notation.source import comment_at, fail, span_at, user_frame
 OBSERVABLE = ("table", "channel", "input", "output", "invariant")
 OWN = ("table", "scratch", "const", "roster", "invariant")
 """The kinds of collections that claims may declare themselves."""
+ONLY_TABLES = "claims count no ticks, and only their tables outlast a step"
 
 
 class Claims(Program):
@@ -215,6 +216,12 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
             what = "claims run on no node, so they have no `here`, no clock and no `random()`"
             fix = "bind the node in the first column of what `across` shows"
             yield ProgramError(rule.span, what, fix, code="CLA04")
+        is_staged = rule.op == "<+" and collections[rule.head].kind != "table"
+        if is_staged or any(atom.at is not None for atom in atoms_of(rule)):
+            yield ProgramError(rule.span, ONLY_TABLES, "use a table", code="CLA04")
+    for facts in program.facts:
+        if facts.at is not None:
+            yield ProgramError(facts.span, ONLY_TABLES, "leave out `at`", code="CLA04")
     for name in claims.statements:
         if all(rule.head != name for rule in program.rules):
             what = f"no rule derives `{name}`, so it says nothing"

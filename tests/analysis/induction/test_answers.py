@@ -67,6 +67,7 @@ def test_the_answer(rules: str, word: str, tmp_path: Path) -> None:
         "kept(tick_number()) <+ put(_)",
         "got = input(m=Max(int)); kept(9) <= got(m) & not_(m < 1) & not_(m >= 1)",
         "top = table(m=Max(int)); top(None) <= put(_); kept(9) <= top(m) & not_(m >= m)",
+        "kept(9) <= put(n) & (n == 2) & notin(put(n / 1))",
         "two = input(a=Any, b=Any); kept(9) <= two(a, b) & (a == b) & notin(two(a, a))",
     ],
 )
@@ -107,6 +108,11 @@ def test_an_assumption_on_inputs_is_used_and_listed(tmp_path: Path, capsys) -> N
 def test_assumptions_that_nothing_satisfies_are_an_error(excluded: str, tmp_path: Path) -> None:
     with pytest.raises(ProgramError, match="a proof would say nothing"):
         words(keeps(tmp_path, "kept(n) <= put(n)", ASSUMES + excluded))
+
+
+def test_claims_remember_only_in_tables(tmp_path: Path) -> None:
+    with pytest.raises(ProgramError, match="CLA04"):
+        load(keeps(tmp_path, "", "old = scratch(n=int); old(n) <+ kept(_, n)"))
 
 
 def test_a_target_without_claims_is_no_success(capsys) -> None:
