@@ -105,6 +105,9 @@ DERIVATION_LINES = 40
     "FILE may also name a story of the book, such as `raft/story.txt`.",
 )
 @click.option(
+    "--strict", is_flag=True, help="Also fail if a node rejects a row, as after a key conflict."
+)
+@click.option(
     "--trace", type=click.Path(path_type=Path), help="Write a trace of the last run to this file."
 )
 @EVALUATOR
@@ -122,6 +125,7 @@ def sim(
     converged: tuple[str, ...],
     schedule: str | None,
     story: str | None,
+    strict: bool,
     trace: Path | None,
     evaluator: str,
     form: str,
@@ -151,7 +155,9 @@ def sim(
             "--feed cannot give rows to a service, which takes calls\n"
             "  help: leave it out for invented calls, or make your own in a test with `@simulate`"
         )
-    settings = SimulationSettings(cluster, parse_rates(faults), ticks, rows, inserts, evaluator)
+    settings = SimulationSettings(
+        cluster, parse_rates(faults), ticks, rows, inserts, evaluator, strict=strict
+    )
     if story is not None:
         settings = with_story(settings, read_story(_story_file(story), cluster))
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)

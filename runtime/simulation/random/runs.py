@@ -47,6 +47,8 @@ class SimulationSettings:
     """Faults that happen in every run, besides the random ones."""
     faulty_time: int = FAULTY_TIME
     """When all faults end."""
+    strict: bool = False
+    """Is it a violation if a node rejects a row?"""
     first: SimulationSettings | None = None
     """The settings of seed 0, if it plays a story."""
 
@@ -99,6 +101,14 @@ def run_seed(
     promised = promised_rows(world)
     unmet = unmet_at_end(world, promised)
     replicas = compare_replicas(world, settings.ticks)
+    rejected = [
+        (node.name, row) for node in world.nodes.values() for row in node.rejected_rows.rows
+    ]
+    if settings.strict:
+        unmet += [
+            Violation("rejected", node, "a row", None, world.now, row.reason)
+            for node, row in rejected[:1]
+        ]
     world.record_violations([*unmet, *replicas.violations])
     return SimulationResult(
         seed=seed,
@@ -109,9 +119,7 @@ def run_seed(
         messages=world.messages,
         lost=world.lost,
         rejected_rows=world.rejected_rows,
-        why_rejected=next(
-            (row.reason for node in world.nodes.values() for row in node.rejected_rows.rows), ""
-        ),
+        why_rejected=next((row.reason for _, row in rejected), ""),
         time=world.now,
         quiet=quiet,
         fired=fired_rules(world.nodes.values()),

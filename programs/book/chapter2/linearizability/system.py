@@ -13,7 +13,7 @@ from bloomish import (
 from bloomish.programs.book.chapter4.zab.system import Zab
 from bloomish.programs.book.lib.fresh import Fresh
 
-last, n, node, number, value = variables("last n node number value")
+last, n, node, number, other, value = variables("last n node number other value")
 
 
 class Call(NamedTuple):
@@ -66,6 +66,14 @@ class Replica(Zab):
     pre("read", number) <= read(number)
     post("write", number) <= done(number)
     post("read", number) <= got(number, _)
+
+    # A read has one answer.
+    answers = table(number=int, value=str, durable=True)
+    two_answers = invariant(number=int)
+    ghost(answers, two_answers)
+
+    answers <= got
+    two_answers(number) <= got(number, value) & answers(number, other) & (value != other)
 
 
 cluster = Cluster(node=Replica * 3)

@@ -7,8 +7,8 @@ Source: Schneider, "Implementing Fault-Tolerant Services Using the State Machine
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Cluster, _, argmin, converged, count, ghost, here, input, invariant, max_, min_, notin,
-    now, output, scratch, size, table, variables,
+    Address, Cluster, _, argmax, argmin, converged, count, either, ghost, here, input, invariant,
+    max_, min_, notin, now, output, scratch, size, table, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
 
@@ -65,12 +65,17 @@ class Member(Zab):
 
     # Each wish has its effect, and nothing is concluded against the wishes of this node.
     asked = table(what=str, name=str, durable=True)
+    last_wish = scratch(name=str, what=str)
     unwanted = invariant(name=str)
     pre = scratch(what=str, name=str)
     post = scratch(what=str, name=str)
-    ghost(asked, unwanted, pre, post)
+    ghost(asked, last_wish, unwanted, pre, post)
 
     asked <= ask
+    last_wish(name, argmax(what, by=n)) <= (
+        log(n, what, name, here) & either(what == "lock", what == "unlock")
+    )
+    unwanted(name) <= holds(name, here) & last_wish(name, "unlock")
     unwanted(name) <= leads(name, here) & notin(asked("lead", name))
     unwanted(name) <= holds(name, here) & notin(asked("lock", name))
     unwanted(name) <= commits(name) & notin(asked("yes", name))

@@ -4,8 +4,8 @@ Source: Corbett et al., "Spanner: Google's Globally-Distributed Database" (OSDI 
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, here, input, invariant, notin, now, periodic,
-    protocol, table, variables,
+    Address, Cluster, Key, Program, _, channel, ghost, here, input, invariant, notin, now, periodic,
+    protocol, roster, scratch, table, variables,
 )
 
 client, later, number, server, stamp = variables("client later number server stamp")
@@ -52,6 +52,15 @@ class Client(Messages):
     out_of_order(number, stamp, later) <= (
         done(number, stamp) & done(number + 1, later) & (later <= stamp)
     )
+
+    # Each transaction that has its turn is done in the end.
+    servers = roster("server")
+    pre = scratch(number=int)
+    post = scratch(number=int)
+    ghost(pre, post)
+
+    pre(number) <= wanted(number, server) & servers(server) & done(number - 1, _)
+    post(number) <= done(number, _)
 
 
 cluster = Cluster(server=Server * 2, client=Client)

@@ -5,12 +5,12 @@ figure 3: from weak to strong completeness.
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, ghost, here, index, notin, output, roster,
-    scratch, size, table, use, variables,
+    Address, Cluster, Key, Max, Program, _, channel, converged, ghost, here, index, notin, now,
+    output, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
-next, peer, place, sender = variables("next peer place sender")
+last, next, peer, place, sender, time = variables("last next peer place sender time")
 
 
 class Member(Program):
@@ -41,13 +41,17 @@ class Member(Program):
 
     trusted(peer) <= members(peer) & notin(suspected(peer))
 
-    # No node that lives stays suspected.
-    pre = scratch(peer=Address)
-    post = scratch(peer=Address)
-    ghost(pre, post)
+    # No node that lives stays suspected, and one that has long been silent is.
+    heard = table(peer=Key(Address), time=Max(float))
+    pre = scratch(peer=Address, lives=bool)
+    post = scratch(peer=Address, lives=bool)
+    ghost(heard, pre, post)
 
-    pre(here) <= members(here)
-    post <= trusted
+    heard(peer, now()) <= alive(_, peer)
+    pre(here, True) <= members(here)
+    pre(peer, False) <= heard(peer, last) & heard(here, time) & (time - last > 4)
+    post(peer, True) <= trusted(peer)
+    post(peer, False) <= suspected(peer)
 
 
 cluster = Cluster(member=Member * 4)

@@ -4,8 +4,8 @@ Source: Takada, "Distributed systems for fun and profit" (2013), chapter 3.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Max, Program, SetUnion, _, channel, ghost, here, input, invariant, notin,
-    output, roster, scratch, size, table, variables,
+    Address, Cluster, Key, Max, Program, SetUnion, _, channel, each, ghost, here, input, invariant,
+    notin, output, roster, scratch, size, table, variables,
 )
 
 answered, asker, follower, followers, n, name, node = variables(
@@ -28,6 +28,14 @@ class Part(Messages):
     asked(asker, name) <= Messages.ask(_, asker, name)
     follows(name, set()) <= asked(_, name)      # "none" is an answer, too
     Messages.answer(asker, here, name, followers) <~ asked(asker, name) & follows(name, followers)
+
+    # For the claim: a part keeps each follower.
+    pre = table(name=str, follower=str)
+    post = scratch(name=str, follower=str)
+    ghost(pre, post)
+
+    pre <= follow
+    post(name, follower) <= follows(name, followers) & each(follower, followers)
 
 
 class Asker(Messages):

@@ -92,6 +92,7 @@ class Node(Program):
     converged(executed)
 
     two_commands(n, command, other) <= executed(n, command) & logged(n, other) & (command != other)
+    two_commands(n, command, command) <= executed(n, command) & logged(last, command) & (last != n)
 
     # Each command is executed in the end.
     pre = table(command=str)

@@ -5,12 +5,12 @@ Lattices for Distributed Programming" (SoCC 2012).
 """
 
 from bloomish import (
-    Address, Bool, Cluster, Key, MapUnion, Max, Program, SetUnion, _, channel, ghost, input, output,
-    roster, scratch, size, table, use, variables,
+    Address, Bool, Cluster, Key, MapUnion, Max, Program, SetUnion, _, channel, count, ghost, input,
+    invariant, notin, output, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.book.lib.diary import Diary
 
-end, ends, start, station, stop = variables("end ends start station stop")
+end, ends, n, start, station, stop = variables("end ends n start station stop")
 
 
 class Station(Program):
@@ -50,6 +50,15 @@ class Station(Program):
     pre <= way
     pre <= routes
     post(start, end) <= way(start, end) & routes(start, end)
+
+    # The lattices sum up these routes.
+    total = scratch(start=str, ends=int)
+    left_out = invariant(start=str)
+    ghost(total, left_out)
+
+    total(start, count()) <= routes(start, _)
+    left_out(start) <= routes(start, start) & notin(circular(True))
+    left_out(start) <= total(start, n) & counts(ends) & (ends.at(start) != n)
 
 
 cluster = Cluster(station=Station * 3)

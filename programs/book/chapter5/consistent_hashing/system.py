@@ -4,8 +4,8 @@ Source: Karger et al., "Consistent Hashing and Random Trees" (STOC 1997).
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, ghost, here, input, invariant, output, roster, table,
-    use, variables,
+    Address, Cluster, Program, _, channel, converged, ghost, here, input, invariant, output, roster,
+    scratch, table, use, variables,
 )
 from bloomish.programs.book.lib.ring import Ring
 
@@ -46,6 +46,13 @@ class Node(Program):
 
     spared(key, node) <+ serves(key) & members(node) & (node != here)
     needless_move(key, node) <= spared(key, node) & ring.home(key, 0, node)
+
+    # All nodes end with the same ring, so they agree on the home of each key.
+    on_ring = scratch(node=Address)
+    ghost(on_ring)
+    converged(on_ring)
+
+    on_ring <= ring.member
 
 
 cluster = Cluster(node=Node * 4)

@@ -5,7 +5,7 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 
 from bloomish import (
     Address, Cluster, Key, MVRegister, Max, Program, SetUnion, _, channel, each, ghost, here, input,
-    notin, now, output, periodic, roster, scratch, size, table, use, variables,
+    invariant, notin, now, output, periodic, roster, scratch, size, table, use, variables,
 )
 from bloomish.programs.book.lib.ring import Ring
 
@@ -82,6 +82,16 @@ class Node(Program):
 
     pre(request) <= new(request, _, _)
     post <= done
+
+    # And it is confirmed only when two nodes have it.
+    has = table(request=int, node=Address)
+    twice = scratch(request=int)
+    one_copy = invariant(request=int)
+    ghost(has, twice, one_copy)
+
+    has(request, node) <= written(_, node, request)
+    twice(request) <= has(request, node) & has(request, sender) & (node < sender)
+    one_copy(request) <= done(request) & notin(twice(request))
 
 
 cluster = Cluster(node=Node * 5)

@@ -4,8 +4,8 @@ Source: O'Neil, "The Escrow Transactional Method" (TODS 1986).
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, converged, here, input, invariant, min_, output, roster,
-    scratch, sum_, table, variables,
+    Address, Cluster, Program, _, channel, converged, ghost, here, input, invariant, min_, now,
+    output, roster, scratch, sum_, table, variables,
 )
 
 amount, branch, number, place, request, rest = variables("amount branch number place request rest")
@@ -36,6 +36,20 @@ class Branch(Program):
     tell(branch, place, number, amount) <~ changes(place, number, amount) & branches(branch)
     balance(sum_(amount)) <= changes(_, _, amount)
     overdrawn(amount) <= balance(amount) & (amount < 0)
+
+    # The claim has a second half: a branch pays all that its own share covers.
+    asked = table(number=int, amount=int)
+    ever = table(time=float, number=int, amount=int, durable=True)
+    wanted = scratch(amount=int)
+    pre = scratch(number=int, amount=int)
+    post = scratch(number=int, amount=int)
+    ghost(asked, ever, wanted, pre, post)
+
+    asked(number, amount) <= pay_out(number, amount) & (amount > 0)
+    ever(now(), number, amount) <= pay_out(number, amount) & (amount > 0)
+    wanted(sum_(amount)) <= ever(_, _, amount)
+    pre(number, amount) <= asked(number, amount) & wanted(rest) & (rest <= 50)
+    post(number, 0 - amount) <= changes(here, number, amount)
 
 
 cluster = Cluster(branch=Branch * 2)

@@ -4,8 +4,8 @@ Source: Terry et al., "Session Guarantees for Weakly Consistent Replicated Data"
 """
 
 from bloomish import (
-    Address, Cluster, Key, Lex, Max, Program, _, channel, ghost, here, input, invariant, output,
-    roster, table, variables,
+    Address, Cluster, Key, Lex, Max, Program, _, channel, converged, ghost, here, input, invariant,
+    output, roster, scratch, table, variables,
 )
 
 client, node, number, page, replica, text, version = variables(
@@ -31,6 +31,17 @@ class Replica(Messages):
     Messages.write(node, page) <~ pages(1, page) & replicas(node)
     questions(client, number) <= Messages.read(_, client, number)
     Messages.answer(client, number, page) <~ questions(client, number) & pages(1, page)
+
+    # For the claim: the replicas keep what they are given, and end with the same page.
+    given = table(version=Max(int), durable=True)
+    held = scratch(version=int)
+    lost = invariant(version=int)
+    ghost(given, held, lost)
+    converged(held)
+
+    given(page.version()) <= Messages.write(_, page)
+    held(page.version()) <= pages(1, page)
+    lost(version) <= given(version) & held(number) & (number < version)
 
 
 class Client(Messages):

@@ -5,7 +5,7 @@ Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SO
 
 from bloomish import (
     Address, Cluster, Key, MVRegister, Program, _, channel, converged, each, ghost, here, input,
-    notin, output, roster, scratch, table, variables,
+    invariant, notin, output, roster, scratch, table, variables,
 )
 
 key, node, seen, value = variables("key node seen value")
@@ -39,6 +39,16 @@ class Node(Program):
     pre <= put
     post <= current
     post <= replaced
+
+    # And a value that a writer had seen is gone at once.
+    wrote = scratch(key=str, value=str)
+    kept = invariant(key=str, value=str)
+    ghost(wrote, kept)
+
+    wrote <+ put
+    kept(key, value) <= (
+        wrote(key, _) & current(key, value) & notin(wrote(key, value)) & notin(tell(_, key, _))
+    )
 
 
 cluster = Cluster(node=Node * 2)

@@ -56,6 +56,7 @@ class Replica(Messages):
     converged(certainly)
 
     double_booked(room) <= certainly(room, who) & certainly(room, other) & (who < other)
+    double_booked(room) <= certainly(room, _) & probably(room, _)
 
     # Each room that somebody wants is given to somebody in the end.
     pre = table(room=str)
