@@ -1,6 +1,7 @@
 """The replicated log: it puts commands into one order for all replicas.
 
 - `interface.py`: what a runtime may know of the log. Nothing else here is read by its name.
+- `functions.py`: the Python functions that the rules call.
 - `paxos.py`: decides the slots, and applies them.
 - `membership.py`: which nodes are the replicas.
 - `snapshots.py`: brings the state of one replica to another.

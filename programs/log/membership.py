@@ -18,11 +18,12 @@ steps.
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, function, here, input,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, here, input,
     max_, min_, notin, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.notation.collections import named
 from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.log.functions import majority, step
 from bloomish.programs.log.interface import Configuration, Member
 
 beats, least, times, what = variables("beats least times what")
@@ -41,27 +42,6 @@ class Wish(NamedTuple):
     joins: bool
     replica: Address
     disk: str
-
-
-@function
-def step(replicas: Any, wish: Any) -> Any:
-    """Return the replicas after one step towards a wish.
-
-    If a node has another disk than it should have, it leaves first. The last replica stays.
-    """
-    joins, node, disk = wish
-    others = tuple(one for one in replicas if one[0] != node)
-    if joins and (node, disk) in replicas:
-        return replicas
-    if joins and len(others) == len(replicas):
-        return (*replicas, (node, disk))
-    return others or replicas
-
-
-@function
-def majority(replicas: Any) -> int:
-    """Return how many replicas are a majority."""
-    return len(replicas) // 2 + 1
 
 
 class Members(Program):

@@ -10,7 +10,7 @@ is any tuple.
   the runtime writes its name into `disk_session`. Without that, the session is the node's name.
 - Each command carries a number below which all commands are in the log, or given up. So the memory
   that replicas need to recognise repetitions does not grow with the log.
-- A session expires when the log has `SESSIONS` later ones of the same node. Replicas then forget
+- A session expires when the log has 16 later ones of the same node. Replicas then forget
   it, and take no command of it again. A session's name begins with the time at which it began. So
   a wrong clock can keep a new session out, but cannot let a command count twice.
 - No number is used twice, even after a crash, because numbers are reserved on disk in blocks. If a
@@ -33,11 +33,11 @@ and Practice" (2014), section 6.3, for sessions.
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, as_record, channel, collect, count, each, function, here,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, count, each, here,
     index, min_, notin, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.notation.collections import named
-from bloomish.programs.log.interface import DATED
+from bloomish.programs.log.functions import node_of, oldest_kept
 from bloomish.programs.log.membership import Watching
 from bloomish.programs.log.paxos import Log
 from bloomish.programs.log.rounds import Arranged, InRounds, Round, Waiting, batched
@@ -61,8 +61,6 @@ SEEN, LOWS = "ordering: seen", "ordering: lows"
 """The names of this module's own rows in a snapshot."""
 SHOWN = 64
 """How many delivered commands stay in the log for inspection."""
-SESSIONS = 16
-"""How many sessions of one node the replicas remember."""
 
 
 class Numbered(NamedTuple):
@@ -88,19 +86,6 @@ class Saved(NamedTuple):
     table: str
     session: Address
     number: int
-
-
-@function
-def node_of(session: Address) -> Address:
-    """Return the node of a session."""
-    return session.partition("#")[0]  # type: ignore[return-value]
-
-
-@function
-def oldest_kept(sessions: Any) -> list[str]:
-    """Return the least session that stays, given those of a node in order; none if all stay."""
-    dated = [session for session in sessions if DATED in session]
-    return [dated[-SESSIONS]] if len(dated) >= SESSIONS else []
 
 
 class Ordering(Program):

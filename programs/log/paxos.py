@@ -33,10 +33,11 @@ Moderately Complex" (Computing Surveys 2015).
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Lex, MapUnion, Max, Program, SetUnion, _, as_record, channel, collect, each,
-    either, function, here, min_, notin, protocol, scratch, size, table, variables,
+    Address, Any, Key, Max, Program, SetUnion, _, as_record, channel, collect, each,
+    either, here, min_, notin, protocol, scratch, size, table, variables,
 )
 from bloomish.notation.collections import named
+from bloomish.programs.log.functions import Ballot, Batch, Vote, Votes, above, after, gaps
 from bloomish.programs.log.interface import Configuration, Reached
 from bloomish.programs.log.membership import Epochs
 from bloomish.programs.log.packing import as_log_receives, end_of_vote_page
@@ -56,21 +57,6 @@ change, epoch, keys, least, next_, now, one, other, replicas, times = variables(
 number, question, value, version, votes = variables("number question value version votes")
 
 
-class Ballot(NamedTuple):
-    """One attempt of a replica to lead an epoch."""
-
-    epoch: int
-    attempt: int
-    leader: Address
-
-
-class Batch(NamedTuple):
-    """What a slot holds: `size` many `Round`s. Without any, its content may be a `Change`."""
-
-    size: int
-    content: Any
-
-
 class Change(NamedTuple):
     """The members of the next epoch, and the version of the program that they run."""
 
@@ -88,36 +74,12 @@ class Named(NamedTuple):
 NEVER = (0, 0, "")
 """The ballot of a vote that nobody cast."""
 NO_OP = (0, ())
-Vote = Lex(Max(Ballot), Max(Batch))
-Votes = MapUnion(int, Vote)
 WINDOW = 2
 """How many slots may be open, counted from the one that is being applied."""
 AT_ONCE = 100
 """How many entries a replica gets for one request when it catches up."""
 IDENTITY = "log: identity"
 """The name of the row of a snapshot that has the identity of the log."""
-
-
-@function
-def above(ballot: tuple[int, int, Address], node: Address) -> tuple[int, int, Address]:
-    """Return the smallest ballot of a node with a later attempt."""
-    return (ballot[0], ballot[1] + 1, node)
-
-
-@function
-def gaps(
-    votes: Votes, first: int
-) -> SetUnion(int):
-    """Return the empty slots, from the first one on, that lie below a voted slot."""
-    voted: dict[int, Any] = dict(votes)
-    return frozenset(slot for slot in range(first, max(voted)) if slot not in voted)
-
-
-@function
-def after(votes: Votes, first: int) -> int:
-    """Return the first slot above all voted ones."""
-    known: dict[int, Any] = dict(votes)
-    return max(first, max(known) + 1)
 
 
 class MultiPaxos(Program):

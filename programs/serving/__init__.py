@@ -7,6 +7,7 @@ rules that run the operations.
 | file | what it does |
 |---|---|
 | `records.py` | the calls, commands and tokens |
+| `functions.py` | the Python functions that the rules call |
 | `evaluation.py` | turns what the rules of an operation derive into one result |
 | `base.py` | the state that is a function of the log, and how commands change it |
 | `clocks.py` | keeps a wrong clock out of the log |

@@ -20,7 +20,7 @@ from bloomish import (
     or_zero, scratch, sum_, table, variables,
 )
 from bloomish.programs.log.interface import Member
-from bloomish.programs.log.ordering import node_of
+from bloomish.programs.log.functions import node_of
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
 from bloomish.programs.serving.pending import Bundles

@@ -7,12 +7,13 @@ A replica numbers such calls, and keeps them on its disk. It sends the oldest on
 from typing import Any
 
 from bloomish import (
-    Address, Key, Max, _, collect, each, function, here, min_, notin, now, scratch, table,
+    Address, Key, Max, _, collect, each, here, min_, notin, now, scratch, table,
     variables,
 )
 from bloomish.programs.log.interface import Member
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
+from bloomish.programs.serving.functions import fitting
 from bloomish.programs.serving.records import BUNDLE, Bundle, Command, Pending
 
 call, calls, command, covered, disk, floor, given, last, least, lifetime, me, member = variables(
@@ -23,19 +24,6 @@ name, number, offset, pinned, position, replica, saw, sender, sequence, size_, s
 )
 id_, time, write = variables("id_ time write")
 
-LARGEST = 1 << 20
-"""About how many bytes a bundle may have, and so a call that is answered early."""
-
-
-@function
-def fitting(sizes: Any, last: int) -> int:
-    """Return the last number that a bundle covers, given sorted pairs (number, size)."""
-    total = 0
-    for number, size in sizes:
-        total += size
-        if total > LARGEST:
-            return int(number) - 1
-    return last
 
 
 class Bundles(Clocks):

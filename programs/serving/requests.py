@@ -13,14 +13,15 @@ runs on the view is independent of what the log runs, so it cannot make the log 
 from typing import Any
 
 from bloomish import (
-    Address, Key, _, as_record, collect, const, count, each, either, function, index, input, max_,
+    Address, Key, _, as_record, collect, const, count, each, either, index, input, max_,
     min_, notin, now, output, scratch, table, use, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
 from bloomish.programs.serving.draining import Draining
 from bloomish.programs.serving.evaluation import Evaluation
-from bloomish.programs.serving.pending import LARGEST, Bundles
+from bloomish.programs.serving.functions import LARGEST, weight
+from bloomish.programs.serving.pending import Bundles
 from bloomish.programs.serving.records import (
     AUDIT, CALL, DECIDED, FAILED, FULL, LOST, OK, RETRY, UNKNOWN, Call, Command, Need, Ordered,
     Pending, Result, Token,
@@ -44,12 +45,6 @@ AWAKE, DROWSY = 10.0, 2.0
 """Every how many seconds a replica notes the time; for how long it turns requests away after a
 stall."""
 MOST_PENDING = 100_000
-
-
-@function
-def weight(value: Any) -> int:
-    """Return about how many bytes a pending call with these rows and writes has."""
-    return 100 + len(repr(value).encode())
 
 
 class Requests(Draining):

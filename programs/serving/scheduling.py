@@ -5,14 +5,14 @@ the function, calls the task with the result, and inserts the key into `worked`.
 due is tried again, with growing pauses.
 """
 
-from hashlib import blake2b
 from typing import Any
 
 from bloomish import (
-    Key, _, const, function, here, index, input, notin, now, output, scratch, table, variables,
+    Key, _, const, here, index, input, notin, now, output, scratch, table, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
+from bloomish.programs.serving.functions import key_of
 from bloomish.programs.serving.pending import Bundles
 from bloomish.programs.serving.records import Call, Token
 from bloomish.programs.serving.requests import Requests
@@ -25,12 +25,6 @@ AT_ONCE = 1000
 """How many rows of one timer or task are under way."""
 FIRST_PAUSE, LONG_PAUSE = 0.2, 30.0
 """The pause doubles with each try, until it is long."""
-
-
-@function
-def key_of(value: Any) -> str:
-    """Return a 128-bit hash of a value."""
-    return blake2b(repr(value).encode(), digest_size=16).hexdigest()
 
 
 class Scheduling(Requests):

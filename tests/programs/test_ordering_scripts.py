@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from bloomish import Address, Any, input, output, table, variables
+from bloomish.programs.log.functions import SESSIONS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.ordering import (
     BLOCK,
-    SESSIONS,
     SHOWN,
     STEP,
     WINDOW,

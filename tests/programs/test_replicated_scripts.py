@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from bloomish import Any, input, output, table, variables
 from bloomish.programs.failure_detector import FIRST_PATIENCE
+from bloomish.programs.log.functions import SESSIONS
 from bloomish.programs.log.interface import session_of
-from bloomish.programs.log.ordering import SESSIONS, Replicated, ReplicatedPeer, Submitting
+from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
 from bloomish.programs.multipaxos import NEVER, NO_OP
 from tests.programs.scripted import Row, Said, Scripted
 

@@ -15,19 +15,18 @@ from group to group is a debt. So no single node has a part that another one cou
 from typing import Any
 
 from bloomish import (
-    Address, _, as_record, channel, collect, const, each, either, field, function, min_, notin,
+    Address, _, as_record, channel, collect, const, each, either, field, min_, notin,
     scratch, table, variables,
 )
-from bloomish.programs.log.ordering import node_of
-from bloomish.programs.log.rounds import size_of
+from bloomish.programs.log.functions import node_of
 from bloomish.programs.serving.base import Base
+from bloomish.programs.serving.functions import too_large_to_carry
 from bloomish.programs.serving.groups.closing import Closings
 from bloomish.programs.serving.groups.contacts import Contacts
 from bloomish.programs.serving.groups.debts import Debts
 from bloomish.programs.serving.groups.keys import group_of_key
 from bloomish.programs.serving.groups.locks import Locks
 from bloomish.programs.serving.groups.records import COMMIT, FINISH, RUN, VISIT, Commit, Ending
-from bloomish.programs.serving.pending import LARGEST
 from bloomish.programs.serving.records import FAILED, OK, REFUSED, RETRY, Call, Command, Result
 from bloomish.programs.serving.requests import Requests
 
@@ -40,12 +39,6 @@ number, other, rank, request, result, row, rows, runs, sender, since, write, wri
 
 NONE: Any = ()
 TOO_LARGE = "a call may carry 1 MiB from group to group, and this one needs more"
-
-
-@function
-def too_large_to_carry(value: Any) -> bool:
-    """Return whether a value has more bytes than a command may have."""
-    return size_of(value) > LARGEST
 
 
 class Commits(Locks):
