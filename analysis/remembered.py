@@ -1,4 +1,4 @@
-"""Remembers coordinated programs and the plans of services, because finding them takes seconds.
+"""Remembers coordinated programs, compiled services and plans, because finding them takes long.
 
 They are files in the user's cache folder.  The name of a file depends on the program, on what was
 asked for, and on bloomish itself.  So a file is never out of date.  It can be deleted at any time.
@@ -9,6 +9,9 @@ from __future__ import annotations
 import fcntl
 import json
 import logging
+import os
+import pickle
+import stat
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
@@ -35,7 +38,10 @@ Planned = tuple[CompiledCluster, tuple[str, ...]]
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
 KEPT = 200
-"""How many programs are remembered.  The oldest ones are forgotten."""
+"""How many files of each kind stay.  The oldest ones are forgotten."""
+_CHECKSUM_BYTES = 16
+_NO_SOURCE = ("__pycache__", "engine")
+"""Folders without Python source."""
 
 
 def file_for(plain: Target, spec: TargetSpec, log: LogKind) -> Path:
@@ -44,36 +50,63 @@ def file_for(plain: Target, spec: TargetSpec, log: LogKind) -> Path:
     return _file_named(spec.mechanism, str(spec.shards), log, to_json(data))
 
 
-def _file_named(*question: str) -> Path:
+def _file_named(*question: str, suffix: str = ".json") -> Path:
     text = "\n".join([_our_version(), *question])
-    return cache_folder() / f"{blake2b(text.encode(), digest_size=16).hexdigest()}.json"
+    return cache_folder() / f"{blake2b(text.encode(), digest_size=16).hexdigest()}{suffix}"
 
 
 @cache
 def _our_version() -> str:
     """Return a text that changes with every change of bloomish."""
-    folders = [PACKAGE / name for name in ("analysis", "bloomish", "programs")]
-    files = sorted(path for folder in folders for path in folder.rglob("*.py"))
-    return "\n".join(f"{path} {path.stat().st_mtime_ns}" for path in files)
+    files = []
+    for name in ("analysis", "bloomish", "programs", "runtime"):
+        for folder, inner, names in os.walk(PACKAGE / name):
+            inner[:] = (one for one in inner if one not in _NO_SOURCE)
+            files += [f"{folder}/{one}" for one in names if one.endswith(".py")]
+    return "\n".join(f"{path} {os.stat(path).st_mtime_ns}" for path in sorted(files))
 
 
 def remembered(file: Path, find_out: Callable[[], Planned]) -> Planned:
     """Return the deployment in a file.  If there is none, find it out, and write it there."""
-    return _once(file, find_out, planned_in, planned_text)
+    return _once(
+        file,
+        find_out,
+        lambda data: planned_in(data.decode()),
+        lambda one: planned_text(one).encode(),
+    )
 
 
 def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
     """Return the answer to a question, as JSON holds it.  Find it out only once."""
-    return _once(_file_named(question), find_out, _data, json.dumps)
+    return _once(_file_named(question), find_out, _data, lambda one: json.dumps(one).encode())
+
+
+def remembered_object(question: str, find_out: Callable[[], T]) -> T:
+    """Return the answer to a question, which is any object that pickle can write."""
+    file = _file_named(question, suffix=".pickle")
+    return _once(file, find_out, _object, _pickled) if _is_private(file.parent) else find_out()
+
+
+def _is_private(folder: Path) -> bool:
+    """Return whether only this user can put files into a folder.  Reading a pickle runs code."""
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        status = folder.stat()
+    except OSError:
+        return False
+    return status.st_uid == os.geteuid() and not status.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
 def _once(
-    file: Path, find_out: Callable[[], T], read: Callable[[str], T | None], text: Callable[[T], str]
+    file: Path,
+    find_out: Callable[[], T],
+    read: Callable[[bytes], T | None],
+    written: Callable[[T], bytes],
 ) -> T:
     """Return what a file holds, or find it out.  Nodes that start together wait for the first."""
 
     def known() -> T | None:
-        return read(file.read_text("utf-8")) if file.exists() else None
+        return read(file.read_bytes()) if file.exists() else None
 
     try:
         # Readers need no lock, because the file appears as a whole.
@@ -84,16 +117,31 @@ def _once(
             fcntl.flock(lock, fcntl.LOCK_EX)
             if (found := known()) is None:
                 found = find_out()
-                _write(file, text(found))
+                _write(file, written(found))
             return found
     except OSError as fault:
         logger.info("plans are not remembered: %s", fault)
         return find_out()
 
 
-def _data(text: str) -> Any:
+def _data(text: bytes) -> Any:
     with suppress(ValueError):
         return json.loads(text)
+
+
+def _pickled(value: object) -> bytes:
+    data = pickle.dumps(value)
+    return _checksum(data) + data
+
+
+def _object(content: bytes) -> Any:
+    """Return what `_pickled` wrote, or None if the file is damaged."""
+    checksum, data = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
+    return pickle.loads(data) if checksum == _checksum(data) else None
+
+
+def _checksum(data: bytes) -> bytes:
+    return blake2b(data, digest_size=_CHECKSUM_BYTES).digest()
 
 
 def planned_text(planned: Planned) -> str:
@@ -115,11 +163,11 @@ def planned_in(text: str) -> Planned | None:
     return CompiledCluster(deployment, externals), tuple(json.loads(warnings))
 
 
-def _write(file: Path, text: str) -> None:
-    with NamedTemporaryFile("w", dir=file.parent, delete=False, encoding="utf-8") as draft:
-        draft.write(text)
+def _write(file: Path, content: bytes) -> None:
+    with NamedTemporaryFile(dir=file.parent, delete=False) as draft:
+        draft.write(content)
     Path(draft.name).replace(file)
-    known = sorted(file.parent.glob("*.json"), key=lambda path: path.stat().st_mtime)
+    known = sorted(file.parent.glob(f"*{file.suffix}"), key=lambda path: path.stat().st_mtime)
     for path in known[:-KEPT]:
         path.unlink()
         path.with_suffix(".lock").unlink(missing_ok=True)

@@ -5,10 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.remembered import remembered_object
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import is_source
+from bloomish.ir.externals import Externals
+from bloomish.ir.json import to_json
+from bloomish.ir.limits import tick_values
+from bloomish.ir.service import Written, is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
+from bloomish.targets.externals import find_external
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
@@ -51,15 +56,30 @@ def _runnable(one: Compiled, role: str) -> dict[str, Compiled]:
     """Return the roles that run a program, each with what it runs."""
     if one.program.service is None or not is_source(one.program):
         return {role: one}
-    if one.program.service.partition is not None:
-        from bloomish.analysis.services.compiler.groups import compile_groups
-
-        return compile_groups(one, role)
-    from bloomish.analysis.services.compiler.service import compile_service
     from bloomish.analysis.services.plan import plan_of
 
     plan = plan_of(one)
-    return {role: compile_service(one, plan.free, role, plan.escrow)}
+
+    def compiled() -> dict[str, ir.Program]:
+        # These imports build the rules of the protocol, which takes longer than compiling.
+        if Written(one.program).service.partition is not None:
+            from bloomish.analysis.services.compiler.groups import compile_groups
+
+            return {name: group.program for name, group in compile_groups(one, role).items()}
+        from bloomish.analysis.services.compiler.service import compile_service
+
+        return {role: compile_service(one, plan.free, role, plan.escrow).program}
+
+    classes = f"{sorted(plan.free)} {sorted(plan.escrow)}"
+    question = f"service {role} {classes} {tick_values()}\n{to_json(one.program)}"
+    programs = remembered_object(question, compiled)
+    return {name: _with_functions(program, one.externals) for name, program in programs.items()}
+
+
+def _with_functions(program: ir.Program, own: Externals) -> Compiled:
+    """Return a compiled service with the user's functions and those of the protocol."""
+    added = {f.name: find_external(f) for f in program.functions if f.name not in own.functions}
+    return Compiled(program, Externals({**added, **own.functions}, own.lattices))
 
 
 def target_of(spec: TargetSpec, cluster: CompiledCluster) -> Target:

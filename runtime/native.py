@@ -39,16 +39,11 @@ class Hooks:
         self, program: ir.Program, schemas: Mapping[str, CollectionSchema], node: str, seed: int
     ) -> None:
         self.schemas = schemas
-        self.misfits: list[Callable[[object], str]] = []
         self._rules = program.rules
         self._wires = {c.wire or c.name: c.name for c in program.collections if c.kind == "channel"}
         self._spans = {rule.name: rule.span for rule in program.rules}
         self._node = node
         self._seed = seed
-
-    def misfit(self, number: int, value: object) -> str:
-        """Return the error message for a value that does not have the needed form."""
-        return self.misfits[number](value)
 
     def priority(self, rule: int, group: tuple[object, ...], value: object) -> bytes:
         """Return the sort key of `choose()`: both evaluators choose the same value."""
@@ -123,15 +118,14 @@ class NativeEvaluator:
         self.program = program
         plans = plans or SharedPlans(rosters or {})
         planned = plans.plan(program, externals or Externals(), node, seed)
-        self.plan, callbacks, self._schemas, waking = planned
+        self.plan, callbacks, functions, self._schemas, waking = planned
         hooks = Hooks(program, self._schemas, node, seed)
-        hooks.misfits = callbacks.misfits
         self._engine = _engine.Node(
             self.plan,
             node,
-            callbacks.functions,
+            functions,
             callbacks.merges,
-            hooks.misfit,
+            callbacks.misfit_text,
             hooks.priority,
             hooks.conform,
             hooks.odd_frame,

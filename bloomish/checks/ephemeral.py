@@ -30,12 +30,16 @@ def ephemeral_collections(program: ir.Program | Schema) -> frozenset[str]:
 
     These are channels, inputs, periodics, and views that an ephemeral `<=` or `<+` rule feeds.
     """
-    schema = schema_of(program)
-    kinds = {c.name: c.kind for c in schema.program.collections}
+    return _ephemeral(program if isinstance(program, ir.Program) else program.program)
+
+
+@once_per_program
+def _ephemeral(program: ir.Program) -> frozenset[str]:
+    kinds = {c.name: c.kind for c in program.collections}
     ephemeral = {name for name, kind in kinds.items() if kind in SOURCES}
     readers: dict[str, list[ir.Rule]] = {}
     work = list(ephemeral)
-    for rule in schema.program.rules:
+    for rule in program.rules:
         if rule.op not in ("<=", "<+") or kinds[rule.head] not in VIEWS:
             continue
         if rule.head not in ephemeral and is_volatile(rule):
@@ -60,7 +64,7 @@ def is_ephemeral(
     A caller with many rules passes `ephemeral_collections(program)` as `ephemeral`.
     """
     known = ephemeral_collections(program) if ephemeral is None else ephemeral
-    return is_volatile(rule) or _reads(rule, known)
+    return _reads(rule, known) or is_volatile(rule)
 
 
 def output_views(program: ir.Program | Schema) -> frozenset[str]:

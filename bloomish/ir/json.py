@@ -15,6 +15,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.once import once_per_program
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import from_tagged, to_tagged
 from bloomish.ir.sets import set_of
@@ -35,6 +36,12 @@ def to_json(value: Any, *, spans: bool = True, indent: int | None = None) -> str
     if isinstance(encoded, dict):
         encoded = {"bloomish_ir": FORMAT, **encoded}
     return json.dumps(encoded, indent=indent, ensure_ascii=False, allow_nan=False)
+
+
+@once_per_program
+def stored_text(program: ir.Program) -> str:
+    """Return a program as a store keeps it."""
+    return to_json(program, spans=False)
 
 
 def from_json(text: str) -> Any:

@@ -36,6 +36,7 @@ from bloomish.runtime.node.sessions import NEW_SESSION, session_tables, with_ses
 from bloomish.runtime.node.snapshots import giving_in_steps
 from bloomish.runtime.node.suspended import SuspendedViews, suspendable
 from bloomish.runtime.node.versions import Version, open_version, version_of
+from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
@@ -96,6 +97,7 @@ def make_node(
         rosters=declared,
         seed=options.seed,
         which=options.evaluator,
+        plans=SharedPlans(declared, version.name),
     )
     if store is None:
         evaluator.keep_to_itself()

@@ -18,7 +18,7 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.json import from_json, to_json
+from bloomish.ir.json import from_json, stored_text
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Row
@@ -55,7 +55,7 @@ class Version:
     @cached_property
     def text(self) -> str:
         """The program as its store keeps it."""
-        return to_json(self.program, spans=False)
+        return stored_text(self.program)
 
     @cached_property
     def name(self) -> str:

@@ -10,8 +10,8 @@ from collections.abc import Container
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.data import RelationPlan, RelationRule
-from bloomish.runtime.plan.expressions import CallbackTable
 
 
 def split_chain(

@@ -1,21 +1,20 @@
 """Expressions and types as the nested tuples that the engine reads.
 
 The engine has no code for users' functions and lattices, most methods and `random()`.  It calls a
-Python function for them, by its number.  The reference evaluator's compiler makes these functions,
-so both evaluators compute the same.
+Python function for them: see `callbacks.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
-from typing import Any, assert_never
+from typing import assert_never
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.structure import ARITY, structure
 from bloomish.lattices.values import Values
+from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.data import Data
-from bloomish.runtime.reference.expressions import Expressions, Failure
 
 ANY = ir.Plain("Any")
 
@@ -38,58 +37,6 @@ FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
     for name in ("as_log_receives", "with_set_marks", "without_set_marks", "end_of_vote_page")
 }
 """Functions that the engine has itself, because they take long for every batch of a log."""
-
-
-class CallbackTable:
-    """The Python functions of a plan, by number."""
-
-    def __init__(self, program: ir.Program, values: Values, expressions: Expressions) -> None:
-        self.functions: list[Callable[..., Any]] = []
-        self.names: list[str] = []  # of the functions, for people
-        self.merges: list[Callable[[Any, Any], Any]] = []
-        self.misfits: list[Callable[[object], str]] = []
-        self.columns = {
-            c.name: tuple(column.type for column in c.columns) for c in program.collections
-        }
-        self.untyped: set[int] = set()  # relations that the planner added
-        self.values = values
-        self.expressions = expressions
-        for decl in program.lattices:
-            self.merges.append(values.operations(ir.Lattice(decl.name)).merge)
-
-    def function(self, name: str, function: Callable[..., Any]) -> int:
-        """Register a function that the engine calls; return its number."""
-        self.names.append(name)
-        self.functions.append(function)
-        return len(self.functions) - 1
-
-    def field(self, place: int, type_: ir.Type, lattice: bool) -> int:
-        """Register the error text for a value that lacks this item; return its number."""
-        read = self.expressions.field(place, type_, lattice)
-
-        def text(value: object) -> str:
-            try:
-                read(value)
-            except Failure as failure:
-                return str(failure)
-            return f"field({value!r}, {place}, ...): it does not fit"
-
-        self.misfits.append(text)
-        return len(self.misfits) - 1
-
-    def misfit(self, collection: str, column: str, type_: ir.Type) -> int:
-        """Register the error text for a value that does not fit a column; return its number."""
-        conform = self.values.conform(type_)
-
-        def text(value: object) -> str:
-            try:
-                conform(value)
-            except ValueError as misfit:
-                return f"{collection}.{column}: {misfit}"
-            return f"{collection}.{column}: {value!r} does not fit"
-
-        self.misfits.append(text)
-        return len(self.misfits) - 1
 
 
 def type_data(values: Values, type_: ir.Type) -> Data:
@@ -192,10 +139,7 @@ class Compiler:
             case ir.Method(name, receiver, args):
                 if spelled := self._callbacks.expressions.spelled_out(expr, self._types):
                     return self(spelled)
-                method = self._callbacks.expressions.method(
-                    expr, self._types, is_normal=receiver in self._stored
-                )
-                number = self._callbacks.function(name, method)
+                number = self._callbacks.method(expr, self._types, receiver in self._stored)
                 return ("call", number, [self(arg) for arg in (receiver, *args)])
             case ir.Wild():
                 raise TypeError("`_` has no value")
@@ -227,10 +171,8 @@ class Compiler:
     def _python(self, name: str, expr: ir.Expr, args: tuple[ir.Expr, ...]) -> Data:
         """Return the call of a Python function on values that the engine computes."""
         expressions = self._callbacks.expressions
-        slots = {f"_{place}": place for place in range(len(args))}
         types = {f"_{p}": expressions.type(arg, self._types) for p, arg in enumerate(args)}
-        compiled = expressions.compile(expr, slots, types, self._rule)
-        number = self._callbacks.function(name, lambda *values: compiled(values))
+        number = self._callbacks.expression(name, expr, types, self._rule)
         return ("call", number, [self(arg) for arg in args])
 
     def _part(self, name: str, receiver: ir.Expr) -> Data | None:
@@ -297,14 +239,6 @@ class Compiler:
         return self._python("size", ir.Size(ir.Var("_0")), (of,))
 
     def _random(self) -> Data:
-        expressions, rule = self._callbacks.expressions, self._rule
         trail = self._trail()
-        slots = list(range(len(trail)))
-        compiled = expressions.compile(ir.Random(), {}, {}, rule, slots)
-
-        def random(tick: int, *body: object) -> Any:
-            expressions.moment.tick = tick
-            return compiled(body)
-
         args = [("tick",), *(("reg", register) for register in trail)]
-        return ("call", self._callbacks.function("random", random), args)
+        return ("call", self._callbacks.random(self._rule, len(trail)), args)

@@ -30,6 +30,7 @@ from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.budget import budget_of
 from bloomish.runtime.plan.aggregates import aggregate_plan, grouping_of
+from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.chains import split_chain
 from bloomish.runtime.plan.data import (
     NO_RELATION,
@@ -47,7 +48,7 @@ from bloomish.runtime.plan.data import (
     StratumPlan,
     TablePlan,
 )
-from bloomish.runtime.plan.expressions import CallbackTable, type_data
+from bloomish.runtime.plan.expressions import type_data
 from bloomish.runtime.plan.joins import (
     bound_plan,
     delta_steps,
@@ -56,7 +57,6 @@ from bloomish.runtime.plan.joins import (
     head_values,
 )
 from bloomish.runtime.plan.rule import PlannedRule
-from bloomish.runtime.reference.expressions import Expressions, Moment
 from bloomish.runtime.reference.relation import CollectionSchema
 
 ARRIVING = ("channel", "input", "periodic")
@@ -74,13 +74,8 @@ def plan(
 
     `rosters` has the addresses of each role.
     """
-    values = Values(program.lattices, externals.lattices)
-    sizes = {
-        c.name: len(set(rosters.get(c.role, ()))) for c in program.collections if c.kind == "roster"
-    }
-    expressions = Expressions(program, externals, values, Moment(node, seed, sizes))
-    callbacks = CallbackTable(program, values, expressions)
-    return _Planner(program, values, callbacks, rosters).run(), callbacks
+    callbacks = CallbackTable(program, externals, rosters, node, seed)
+    return _Planner(program, callbacks.values, callbacks, rosters).run(), callbacks
 
 
 class _Planner:

@@ -8,8 +8,9 @@ from bloomish import ir
 from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.data import Data, RelationPlan, RelationRule
-from bloomish.runtime.plan.expressions import ANY, CallbackTable, Compiler, type_data
+from bloomish.runtime.plan.expressions import ANY, Compiler, type_data
 
 
 class PlannedRule:

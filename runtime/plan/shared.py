@@ -1,4 +1,4 @@
-"""The plans of a simulated cluster, which its nodes share from run to run."""
+"""Plans that are made once: for the nodes of a simulated cluster, or for all starts of a node."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.remembered import remembered_object
 from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
-from bloomish.ir.walk import mentions
+from bloomish.runtime.plan.callbacks import CallbackTable, Function, Recipes
 from bloomish.runtime.plan.data import Plan
-from bloomish.runtime.plan.expressions import CallbackTable
 from bloomish.runtime.plan.planner import plan
 from bloomish.runtime.reference.relation import CollectionSchema
 
@@ -20,6 +20,7 @@ class Planned(NamedTuple):
 
     plan: Plan
     callbacks: CallbackTable
+    functions: Sequence[Function]
     schemas: Mapping[str, CollectionSchema]
     waking: Sequence[str]
 
@@ -27,11 +28,12 @@ class Planned(NamedTuple):
 class SharedPlans:
     """Plans each program once, because that takes longer than many a simulated run.
 
-    A plan is the same for all nodes and seeds, unless the program uses `random()`.
+    A plan is the same for all nodes and seeds, unless the program uses `random()`.  If there is
+    only one program, `version` may name its rules.  Then other processes find the plan, too.
     """
 
-    def __init__(self, rosters: Mapping[str, Sequence[str]]) -> None:
-        self._rosters = rosters
+    def __init__(self, rosters: Mapping[str, Sequence[str]], version: str = "") -> None:
+        self._rosters, self._version = rosters, version
         self._known: dict[int, tuple[ir.Program, Planned]] = {}
         """The plans by the identity of their programs, which must therefore stay alive."""
 
@@ -39,9 +41,18 @@ class SharedPlans:
         """Return the plan of a program, and the Python functions that it calls."""
         if id(program) in self._known:
             return self._known[id(program)][1]
-        made, callbacks = plan(program, externals, self._rosters, node, seed)
+
+        def anew() -> tuple[Plan, Recipes, Sequence[str]]:
+            made, callbacks = plan(program, externals, self._rosters, node, seed)
+            return made, callbacks.recipes, waking_events(program)
+
+        # A plan holds the bottom of each lattice of the user's, which no version covers.
+        is_kept = self._version and not program.lattices
+        question = f"plan {self._version} {sorted(self._rosters.items())}"
+        callbacks = CallbackTable(program, externals, self._rosters, node, seed)
+        made, callbacks.recipes, waking = remembered_object(question, anew) if is_kept else anew()
         schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
-        planned = Planned(made, callbacks, schemas, waking_events(program))
-        if not any(mentions(rule, ir.Random) for rule in program.rules):
+        planned = Planned(made, callbacks, callbacks.functions(), schemas, waking)
+        if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned
         return planned

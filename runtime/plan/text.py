@@ -33,7 +33,7 @@ def plans_text(target: Roles) -> str:
     texts = []
     for role in target.roles:
         planned, callbacks = plan(role.program, role.externals, target.rosters, role.nodes[0])
-        texts.append(f"plan of {role.name}\n\n{plan_text(planned, callbacks.names)}")
+        texts.append(f"plan of {role.name}\n\n{plan_text(planned, callbacks.recipes.names)}")
     return "\n".join(texts)
 
 

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.json import to_json
+from bloomish.ir.json import stored_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
@@ -98,7 +98,7 @@ class Database:
         self._schemas |= {table.sql_name: table.schema for table in self.tables.values()}
         schemas = {name: self.tables[name].schema for name in sorted(c.name for c in durable)}
         self._meta = {"format": FORMAT, "node": address, "schema": json.dumps(schemas)}
-        self._program = (PROGRAM, to_json(program, spans=False))
+        self._program = (PROGRAM, stored_text(program))
         self._digests = dict.fromkeys(self.tables, 0)
         self._found: dict[str, tuple[int, Iterator[Row]]] = {}
         """The tables that the engine has read from a copy of the file: their digest and rows."""

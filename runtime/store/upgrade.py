@@ -20,7 +20,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.json import from_json
+from bloomish.ir.json import from_json, stored_text
 from bloomish.ir.service import moved_rows
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Misfit, Values
@@ -111,7 +111,9 @@ def open_store(
     """Open the store of a node, after copying it if the durable tables have changed."""
     if is_format_2(path):
         _migrate(path, address, program, values, own)
-    saved = saved_program(path)
+    _refuse_newer(path)
+    text = saved_note(path, PROGRAM)
+    saved = None if text == stored_text(program) else _program_in(text)
     if saved is not None and _layout(saved) != _layout(program):
         old = Store(path, address, saved, values, own)
         number, notes, tables = old.number, old.notes(), old.tables()
