@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from bloomish import ir
+from bloomish.checks.drops import blind_body
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
 from bloomish.ir.binding import is_positive
@@ -174,7 +175,7 @@ class Footprints:
         if (write := self.written.write_of(rule)) is None:
             return None
         table, kind = write
-        blind = self.written.blind_body(rule) if kind == "drop" else None
+        blind = blind_body(self.written, rule) if kind == "drop" else None
         ids = [
             a.args[0] for a in filter(is_positive, rule.body) if a.collection == part(operation, ID)
         ]

@@ -106,6 +106,8 @@ def _decision(prover: Prover, operation: ir.Operation) -> Decision:
         return Decision("ordered", "it is declared with `ordered=True`")
     for _, why, _ in prover.stamps.faults(operation.name):
         return Decision("ordered", why)
+    if prover.never_succeeds(operation.name):
+        return Decision("ordered", "no call of it can succeed; look at its `refuse` rules")
     if lowered := ", ".join(prover.lowers(operation.name, asked_for(prover.written))):
         for obstacle in prover.with_escrow().obstacles(operation.name):
             return Decision("ordered", reason(obstacle))

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import Term, and_, compare, exists, not_
+from bloomish.analysis.logic.formulas import TRUE, Term, and_, compare, exists, not_
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.services.bounds import asked_for, bounds_of
@@ -87,6 +87,7 @@ class Prover:
         self._results: dict[Question, str] = {}
         self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
         self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
+        self.never_succeeds = cache(self._never_succeeds)
         self._without = cache(partial(Prover, written))
 
     def with_escrow(self, more: Iterable[str] = ()) -> Prover:
@@ -129,6 +130,8 @@ class Prover:
         easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
         if easy.get(condition, footprints.cannot_notice)(f, g):
             return "unsat"
+        for name in filter(self.never_succeeds, (f, g)):
+            return f"the solver finds no call of {name} that succeeds"
         if condition == "stable" and self._tolerates_all_like(f, g):
             return "unsat"
         try:
@@ -156,6 +159,10 @@ class Prover:
             and all(self._raises(g, table) for table in tables if table in self.written.counters)
             and self._tolerates(f, tables)
         )
+
+    def _never_succeeds(self, operation: str) -> bool:
+        """Return whether no call can succeed.  Then every proof about its success is vacuous."""
+        return self._holds_of_a_success(operation, lambda machine, outcome: TRUE)
 
     def _never_lowers(self, operation: str, counter: str) -> bool:
         def negation(machine: Machine, outcome: Outcome) -> Term:

@@ -44,7 +44,7 @@ from bloomish.analysis.services.keys import one_row_per_key
 from bloomish.analysis.services.totals import ZERO, Totals
 from bloomish.checks.type_relations import STR
 from bloomish.checks.types import RuleChecker
-from bloomish.ir.service import ID, part
+from bloomish.ir.service import ANSWER, ID, part
 from bloomish.ir.walk import atoms_of, mentions
 
 FACTS = 50
@@ -311,7 +311,7 @@ class Machine:
                 except Unsupported:
                     key = "fails", self._rule_version(rule, state)
                     found.append(self.theory.unknown(key, (), "Bool"))
-            if rule.op == "<=":
+            if rule.op == "<=" and not rule.head.endswith(part("", ANSWER)):  # it has no key
                 heads[rule.head] = self.written.collections[rule.head]
         for name, head in heads.items():
             size = self.written.key_size(name)

@@ -1,25 +1,29 @@
 """Finds the rows of tables that a call of a service may touch, as far as the call alone says it.
 
 An *origin* is a value that follows from the call, and whose computation cannot fail: an argument,
-a field or an element of one, the id, or a constant.
+a field or an element of one, the id, or a constant.  Partitions and the batches of the log both
+take the keys of a call from here.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import product, repeat
 
 from bloomish import ir
 from bloomish.ir.binding import assignments, is_positive
-from bloomish.ir.scalars import scalar_of
+from bloomish.ir.scalars import BY_NAME, scalar_of
 from bloomish.ir.service import ID, Written, part
 from bloomish.ir.walk import atoms_of, group_of
 from bloomish.lattices.structure import expand
 
 ARGUMENTS, CALL = ir.Var("arguments"), ir.Var("call__")
 """The variables with the tuple of a call's arguments, and with its id."""
-_EXACT = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
+SPLITTING = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
+EXACT = SPLITTING | {name: name for name in BY_NAME}
+"""The types whose equal values look the same.  A table can be split by those in `SPLITTING`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,19 +49,24 @@ class Access:
     writes: bool = False
 
 
-def exact(type_: ir.Type) -> str:
+def exact(type_: ir.Type, names: Mapping[str, str] = SPLITTING) -> str:
     """Return a name for a type whose equal values look the same, else "".  1 equals 1.0."""
     if isinstance(type_, ir.TupleOf):
-        items = [exact(item) for item in type_.items]
+        items = [exact(item, names) for item in type_.items]
         return f"({','.join(items)})" if items and all(items) else ""
     if isinstance(type_, ir.Plain) and type_.name == "Optional" and type_.of is not None:
-        return exact(type_.of)
-    return _EXACT.get(type_.name, "") if isinstance(type_, ir.Plain) else ""
+        return exact(type_.of, names)
+    return names.get(type_.name, "") if isinstance(type_, ir.Plain) else ""
 
 
 def accesses(service: Written, operation: str) -> list[Access]:
     """Return what the rules of an operation read and write, also through views."""
     return list(dict.fromkeys(_Tracer(service, operation).accesses()))
+
+
+def checked_rows(service: Written, operation: str) -> list[Access]:
+    """Return what else a call reads: for the invariants over its writes, and for its minted ids."""
+    return list(dict.fromkeys(_Tracer(service, operation).checked_rows()))
 
 
 class _Tracer:
@@ -72,6 +81,7 @@ class _Tracer:
         self._own: dict[str, tuple[Origins, ...]] = {r.head: ((),) * len(r.args) for r in derived}
         self._own |= {name: self._given, part(name, ID): ((Origin(CALL, ir.Plain("str")),),)}
         self._seen: set[tuple[str, tuple[Origins, ...]]] = set()
+        self._followed: set[tuple[str, tuple[Origins, ...], bool]] = set()
         while any([self._derive(rule) for rule in derived]):  # noqa: C419
             pass
 
@@ -126,6 +136,71 @@ class _Tracer:
         if service.operations[self._name].kind == "timer":
             yield from self._view(f"{self._name}.due", self._given)
 
+    def checked_rows(self) -> Iterator[Access]:
+        service, minted = self._service, self._service.minted()
+        for rule in self._rules:
+            if (written := service.write_of(rule)) is None:
+                continue
+            table, kind = written
+            row = self._columns(rule.head, rule.args, self._variables(rule, {}))
+            size, unknown = service.key_size(table), (None,) * len(row)
+            of_key = (*row[:size], *unknown[size:])
+            if kind != "drop":
+                is_whole = kind == "put" and not service.merges(table)
+                yield from self._changed(table, row if is_whole else of_key, gains=True)
+            if kind != "put" or size < len(row):
+                yield from self._changed(table, of_key, gains=False)
+            for place in range(size):
+                if self._name in minted.get((table, place), ()):
+                    id_ = self._own[part(self._name, ID)]
+                    yield Access(rule, table, (*unknown[:place], *id_, *unknown[place + 1 :]))
+
+    def _changed(self, name: str, row: tuple[Origins, ...], gains: bool) -> Iterator[Access]:
+        """Yield what the invariants read if a collection gains such a row, or loses it."""
+        if (name, row, gains) in self._followed:
+            return
+        self._followed.add((name, row, gains))
+        for rule in self._invariant_rules:
+            for atom in (one for one in atoms_of(rule) if one.collection == name):
+                yield from self._changed_match(rule, atom, row, gains != atom.negated)
+
+    def _changed_match(
+        self, rule: ir.Rule, atom: ir.Atom, row: tuple[Origins, ...], gains: bool
+    ) -> Iterator[Access]:
+        """Yield what the invariants read if a rule gains a match with such a row, or loses it."""
+        columns = self._service.collections[rule.head].columns
+        combines = any(isinstance(arg, ir.Aggregate) for arg in rule.args) or any(
+            one.key or isinstance(one.type, ir.Lattice) for one in columns
+        )
+        is_read = any(
+            one.collection == rule.head for r in self._invariant_rules for one in atoms_of(r)
+        )
+        if not (gains or combines or is_read):
+            return  # a lost violation refuses no call
+        given: dict[str, Origins] = {}
+        for arg, origins in zip(atom.args, row, strict=True):
+            _bind(arg, origins, given)
+        known = self._variables(rule, given)
+        yield from self._reads(rule, known)
+        if combines or is_read:
+            head = self._columns(rule.head, rule.args, known)
+            group = tuple(
+                origins if place in _identifying(rule, columns) else None
+                for place, origins in enumerate(head)
+            )
+            yield from self._view(rule.head, group)
+            for direction in (True, False) if combines else (gains,):
+                yield from self._changed(rule.head, group, direction)
+
+    @cached_property
+    def _invariant_rules(self) -> list[ir.Rule]:
+        """The rules of the invariants, and of the views that they read."""
+        views, names = self._service.views, list(self._service.invariants)
+        for name in names:
+            read = (one.collection for rule in views.get(name, ()) for one in atoms_of(rule))
+            names += [one for one in dict.fromkeys(read) if one not in names]
+        return [rule for name in names for rule in views.get(name, ())]
+
     def _reads(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[Access]:
         for one in atoms_of(rule):
             columns = self._columns(one.collection, one.args, known)
@@ -145,6 +220,12 @@ class _Tracer:
                 if not isinstance(columns[place].type, ir.Lattice):
                     _bind(rule.args[place], wanted[place], given)
             yield from self._reads(rule, self._variables(rule, given))
+
+
+def _identifying(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
+    """Return the places of a head by which its rows are independent of each other."""
+    keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+    return [place for place in group_of(rule.args) if columns[place].key or not keyed]
 
 
 def _union(one: Origins, other: Origins) -> Origins:

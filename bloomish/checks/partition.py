@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from bloomish import ir
+from bloomish.checks.drops import blind_body
 from bloomish.checks.origins import Access, Origin, Origins, accesses, exact
 from bloomish.ir.binding import assignments
 from bloomish.ir.errors import ProgramError
@@ -94,13 +95,16 @@ class Partitioning:
     def _reach(self, name: str) -> Reach:
         keys: list[Origin] = []
         rows: list[Rows] = []
-        for access in accesses(self._service, name):
+        touched = accesses(self._service, name)
+        for access in touched:
             for key in self._keys(name, access):
                 keys.append(key)
                 if not access.writes or self._reads_to_write(access):
                     rows.append(self._rows(access.table, key, access.columns))
                 if access.writes:
-                    rows += (self._rows(table, key, ()) for table in self._checked(access.table))
+                    checked = self._checked({access.table})
+                    rows += (self._rows(table, key, ()) for _, some in checked for table in some)
+        rows += self._excusing(rows, {one.table for one in touched if one.writes})
         return Reach(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)))
 
     def _keys(self, name: str, access: Access) -> tuple[Origin, ...]:
@@ -126,17 +130,31 @@ class Partitioning:
         service, rule, table = self._service, access.rule, access.table
         _, kind = service.write_of(rule) or ("", "put")
         if kind == "drop":
-            return service.blind_body(rule) is None
+            return blind_body(service, rule) is None
         conflicts = kind == "put" and rule.op == "<+" and service.key_size(table) < len(rule.args)
         return kind == "add" or conflicts or any(table == one for one, _ in service.minted())
 
-    def _checked(self, table: str) -> Iterator[str]:
-        """Yield the tables that invariants read when this one changes."""
+    def _checked(self, written: set[str]) -> Iterator[tuple[ir.Rule, list[str]]]:
+        """Yield the rules of invariants over these tables, each with all tables that it reads."""
         service = self._service
-        for name in service.invariants:
-            for rule in service.views.get(name, ()):
-                below = {t for one in atoms_of(rule) for t in service.tables_below(one.collection)}
-                yield from sorted(below) if table in below else ()
+        for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):
+            below = {t for one in atoms_of(rule) for t in service.tables_below(one.collection)}
+            if below & written:
+                yield rule, sorted(below)
+
+    def _excusing(self, rows: list[Rows], written: set[str]) -> list[Rows]:
+        """Return the other rows that a call needs in order to tell an old violation from a new one.
+
+        If a violation does not name its key, some of the rows of another key could feign it.
+        """
+        return [
+            self._rows(table, one.key, ())
+            for rule, tables in self._checked(written)
+            if next(self._exposed(rule, self._sources(rule)[0][1]), None) is None
+            for one in rows
+            if one.table in tables
+            for table in tables
+        ]
 
     def _rows(self, table: str, key: Origin, known: tuple[Origins, ...]) -> Rows:
         declared = self._service.collections[table].columns

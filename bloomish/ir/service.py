@@ -1,4 +1,4 @@
-"""What the rules of a service say: its parts, its writes, its blind drops and its minted keys."""
+"""What the rules of a service say: its parts, its writes and its minted keys."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.ir.binding import UnboundVariables, bindings, is_positive, order
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.binding import is_positive
 
 REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
 RUN = "run"
@@ -99,25 +98,6 @@ class Written:
                 work += new
         return seen.intersection(self.tables)
 
-    def blind_body(self, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
-        """Return the body of a blind drop without its table; None if the drop is not blind.
-
-        A blind drop reads its table only to fetch the rest of the row.  So it drops the key.
-        """
-        size = self.key_size(rule.head)
-        key, rest = rule.args[:size], rule.args[size:]
-        for place, literal in enumerate(rule.body):
-            if is_positive(literal) and (literal.collection, literal.args) == (
-                rule.head,
-                rule.args,
-            ):
-                body = rule.body[:place] + rule.body[place + 1 :]
-                others = [one for node in (*key, *body) for one in walk(node)]
-                fetched = {one for one in rest if isinstance(one, ir.Var) and one not in others}
-                if len(fetched) == len(rest) and _binds(body, key):
-                    return body
-        return None if rest else rule.body
-
     def minted(self) -> dict[tuple[str, int], set[str]]:
         """Return the minted key columns as (table, place), and the operations that mint each.
 
@@ -142,16 +122,6 @@ class Written:
                     elif (table, place) not in read:
                         spoiled.add((table, place))
         return {column: names for column, names in found.items() if column not in spoiled}
-
-
-def _binds(body: tuple[ir.Literal, ...], args: tuple[ir.HeadArg, ...]) -> bool:
-    """Return whether a body can run, and gives values to all variables of `args`."""
-    try:
-        order(body)
-    except UnboundVariables:
-        return False
-    bound = {name for literal in body for way in bindings(literal) for name in way.binds}
-    return all(variables_of(arg) <= bound for arg in args)
 
 
 def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:

@@ -9,10 +9,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.checks.drops import blind_body
 from bloomish.ir.order import order_key
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, Written, part
 from bloomish.ir.walk import atoms_of
+from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.reference.calls import NOT_DUE, REPEATED, KeyWrites, answer_of
 from bloomish.runtime.why.attempts import EFFORT
 from bloomish.runtime.why.matching import Matcher
 from bloomish.runtime.why.patterns import OPEN, Pattern, fits, key_of, only
@@ -41,7 +44,7 @@ class Call(State):
         source = Given(base.source, {name: [args], part(name, ID): [(id_,)]})
         now = base.now if now is None else now
         super().__init__(base.rules, source, base.budget, base.node, now, base.tick)
-        self.base, self.name, self.args = base, name, args
+        self.base, self.name, self.args, self.id = base, name, args, id_
         self.label, self.has_past = base.label, base.has_past
         self.operation = self.rules.operations[name]
         self.own = [self.rules.named[rule] for rule in self.operation.rules]
@@ -60,14 +63,18 @@ class Call(State):
 
     def answers(self) -> Iterable[Row]:
         """Return the rows of the answer."""
-        name, operation = part(self.name, ANSWER), self.operation
-        rows = self.rows(name, self.rules.anything(name))
-        if not operation.first:
-            return rows
-        columns = [column.name for column in self.rules.schemas[name].collection.columns]
-        place, ordered = columns.index(operation.by), sorted(rows, key=order_key)
-        ordered.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
-        return ordered[: operation.first]
+        name = part(self.name, ANSWER)
+        if not (self.operation.first or self.rules.schemas[name].merged):
+            return self.rows(name, self.rules.anything(name))  # a question may need only a few
+        derived = (
+            row
+            for one in self.rules.writers(name, "<=")
+            for row, _ in one.derive(self, one.matches(self, one.unbound()))
+        )
+        facts = (
+            row for one in self.rules.program.facts if one.collection == name for row in one.rows
+        )
+        return answer_of(self.operation, self.rules.schemas[name], (*facts, *derived))
 
     @property
     def is_due(self) -> bool:
@@ -79,7 +86,11 @@ class Call(State):
     def verdict(self) -> Verdict | None:
         """Why the call is refused or fails; None if it succeeds."""
         if not self.is_due:
-            return Verdict("not due")
+            return Verdict(NOT_DUE)
+        for table, place in Written(self.rules.program).minted():
+            pattern = self.rules.anything(table)
+            if row := self.first(table, (*pattern[:place], self.id, *pattern[place + 1 :])):
+                return Verdict(f"refused: {REPEATED}", [Fact(self, table, row)])
         name = part(self.name, REFUSE)
         for one in self.rules.writers(name, "<="):
             rows = [row for row, _ in one.derive(self, one.matches(self, one.unbound()))]
@@ -168,43 +179,35 @@ class After(State):
                 key = key_of(only(way.row, self.rules.key_places(table)))
                 keys.setdefault((table, key), []).append(way)
         for (table, key), writes in keys.items():
-            old = call.first(table, only(writes[0].row, self.rules.key_places(table)))
-            rows = self._next_rows(table, old, writes)
-            if len(rows) > 1:
-                self.conflicts[table] = old, writes
-            elif rows[0] != old:
-                self._changed.keys.setdefault(table, {})[key] = old, rows[0]
+            self._write(table, key, writes)
 
     def _blind_drops(self) -> Iterator[Way]:
         """Yield the keys without a row that the call drops.  An add or a merge then conflicts."""
         call, service = self._call, Written(self.rules.program)
         for one in call.own:
             rule = one.rule
-            if rule.op == "<-" and (body := service.blind_body(rule)) is not None:
+            if rule.op == "<-" and (body := blind_body(service, rule)) is not None:
                 fetch = {place for place, literal in enumerate(rule.body) if literal not in body}
                 for match in one.matches(call, one.unbound(), without=fetch):
                     key = one.pattern(call, rule.head, rule.args, match)
                     if call.first(rule.head, key) is None:
                         yield Way(call, one, key, ())
 
-    def _next_rows(self, table: str, old: Row | None, writes: list[Way]) -> list[Row | None]:
-        """Return what the writes want a key to hold.  More than one wish is a conflict."""
-        merges, stays = self.rules.schemas[table].merged, [] if old is None else [old]
-        rows: dict[str, list[Row]] = {"<+": [], "<+-": [], "<-": [], "add": []}
-        for _, matcher, row, *_ in writes:
-            rows[matcher.rule.op if matcher.rule.head == table else "add"].append(row)
-        puts = rows["<+-"] + ([] if merges else rows["<+"])
-        if puts and not (rows["<+-"] or rows["<-"]):
-            puts += stays
-        wishes: list[Row | None] = list({key_of(row): row for row in puts}.values())
-        if rows["<-"] and not puts:
-            wishes.append(None)
-        if merges and rows["<+"]:
-            wishes += self.rules.merged(table, stays + rows["<+"]).values()
-        if rows["add"]:
-            amounts: list[Pattern] = stays + rows["add"]
-            wishes.append((*amounts[0][:-1], sum(row[-1] for row in amounts)))
-        return wishes
+    def _write(self, table: str, key: Hashable, writes: list[Way]) -> None:
+        """Apply the writes to one key."""
+        old = self._call.first(table, only(writes[0].row, self.rules.key_places(table)))
+        wanted = KeyWrites()
+        for way in writes:
+            wanted.note(way.matcher.rule, table, way.row)
+        try:
+            rows = wanted.next_rows(self.rules.schemas[table], old)
+        except Misfit as misfit:
+            self._call.failures.setdefault(writes[0].matcher.rule.name, str(misfit))
+            return
+        if rows is None:
+            self.conflicts[table] = old, writes
+        elif (new := next(iter(self.rules.merged(table, rows).values()), None)) != old:
+            self._changed.keys.setdefault(table, {})[key] = old, new
 
     def new_rows(self, name: str) -> Iterator[Row]:
         """Yield the rows that a view has only after the call."""

@@ -24,7 +24,7 @@ from bloomish.analysis.services.compiler.builder import (
     unpacked,
 )
 from bloomish.analysis.services.compiler.indexes import for_first
-from bloomish.analysis.services.compiler.invariants import Violations
+from bloomish.analysis.services.compiler.invariants import new_violations
 from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
 from bloomish.analysis.services.compiler.states import apply
 from bloomish.analysis.services.compiler.writes import Body, Writes
@@ -57,7 +57,7 @@ class Calls:
             if self._service.write_of(rule) is None
             and rule.head not in (part(name, REFUSE), part(name, ANSWER))
         }
-        self.arrived = self._stage = self._out.per_call(f"{reader.path}.call", self._parameters)
+        self._stage = self._out.per_call(f"{reader.path}.call", self._parameters)
         self._out.rule(
             self._stage(CALL, *unpacked(ARGUMENTS, self._parameters)),
             self._its("call", CALL, ir.Const(commit or name), ARGUMENTS),
@@ -187,13 +187,12 @@ class Calls:
         after = replace(
             reader, path=f"{reader.path}.after", changes={one.table: one.changes for one in writes}
         )
-        violations = Violations(reader, after, *guard)
         self._violate(
             "violation",
             [
                 (name, fresh("v", len(service.collections[name].columns)), body)
                 for name in service.invariants
-                if (body := violations.of(name)) is not None
+                for body in new_violations(name, reader, after, *guard)
             ],
         )
         for one in writes:

@@ -13,6 +13,7 @@ from itertools import product
 
 from bloomish import ir
 from bloomish.analysis.services.compiler import frame
+from bloomish.analysis.services.compiler.batching import touch
 from bloomish.analysis.services.compiler.builder import (
     ANY,
     CALL,
@@ -43,7 +44,7 @@ from bloomish.programs.serving.groups.records import COMMIT, READING
 from bloomish.programs.serving.groups.replica import TABLES, Partitioned
 from bloomish.programs.serving.records import BARRIER
 
-_TAG, _COMMAND, _ROW, _NODE = map(ir.Var, ("tag", "command", "row", "node"))
+_TAG, _ROW, _NODE = map(ir.Var, ("tag", "row", "node"))
 _GROUP, _GROUPS = ir.Var("group"), ir.Var("groups")
 
 
@@ -133,7 +134,7 @@ class _Compiler:
     def run(self) -> None:
         out, service = self.out, self.service
         out.state("split", *((table,) for table in self.keys.split))
-        self.touch(BARRIER, Reach((), ()))
+        touch(out, BARRIER, ())
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
             self.find_keys(name, reach, "route")
@@ -142,7 +143,7 @@ class _Compiler:
                 Calls(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
                 continue
             self.find_keys(name, reach, "claimed")
-            self.touch(name, reach)
+            touch(out, name, reach.keys)
             Calls(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
             if reach.several or operation.kind == "timer":
                 self.commit(name, reach)
@@ -162,16 +163,6 @@ class _Compiler:
             self.out.rule(atom(serving("claimed.anchor"), _TAG, reach.anchor.value), call)
         if where == "route":
             self.out.state("routes", *((name, _route(k.value, k.ranging)) for k in reach.keys))
-
-    def touch(self, name: str, reach: Reach) -> None:
-        """Let calls share a turn of the log if they have different keys."""
-        entering = atom(serving("entering"), _COMMAND, CALL, ir.Const(name), ARGUMENTS)
-        values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
-        for key in reach.keys:
-            values.setdefault(key.ranging, []).append(key.value)
-        for ranging, items in values.items():
-            head = atom(serving("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
-            self.out.rule(head, entering, *ranging)
 
     def commit(self, name: str, reach: Reach) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""

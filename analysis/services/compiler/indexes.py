@@ -12,6 +12,7 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import ANSWER, DUE, Written, part
 from bloomish.ir.walk import conjuncts, mentions, variables_of
+from bloomish.lattices.structure import is_optional
 
 _SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
@@ -21,7 +22,10 @@ def _advised(service: Written, rule: ir.Rule, by: ir.HeadArg, advice: ir.InOrder
     for place, literal in enumerate(rule.body):
         if is_positive(literal) and literal.collection in service.tables and by in literal.args:
             column = literal.args.index(by)
-            if service.collections[literal.collection].columns[column].type in _SORTABLE:
+            type_ = service.collections[literal.collection].columns[column].type
+            if not advice.first and isinstance(type_, ir.Plain) and is_optional(type_):
+                type_ = type_.of or type_  # None is never due, and the index has it last
+            if type_ in _SORTABLE:
                 ordered = replace(literal, order=replace(advice, column=column))
                 return replace(rule, body=(*rule.body[:place], ordered, *rule.body[place + 1 :]))
     return None

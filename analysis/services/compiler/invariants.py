@@ -3,6 +3,9 @@
 A new violation has a derivation that uses a changed row.  So each rule gets a copy for each literal
 that the call may change, and that copy begins at the changed rows.  A violation that was there
 before the call is excused: an upgrade may add an invariant that old rows break.
+
+A group, or a commit, has only the rows that a rule needs for the written keys.  Another rule of the
+invariant might find a violation there that does not exist.  So with groups, each rule counts alone.
 """
 
 from __future__ import annotations
@@ -14,13 +17,27 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.builder import CALL, WILD, Scratch, absent, fresh, unkeyed
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.views import aggregates_of
-
-EXCUSE = "before__"
-"""Part of the names of the collections that find out whether a violation is old."""
+from bloomish.ir.walk import atoms_of
 
 
-class Violations:
-    """The invariants after the calls of one operation, for the calls that pass `guard`."""
+def new_violations(
+    invariant: str, before: Reader, after: Reader, *guard: ir.Literal
+) -> Iterator[list[ir.Literal]]:
+    """Yield bodies that bind `v0`, `v1`, ... to the new rows of the calls that pass `guard`."""
+    views = before.views
+    parts = [views]
+    if before.service.service.partition is not None and not views.cycle(invariant):
+        parts = [views.with_only(rule) for rule in views.rules(invariant)]
+    for part in parts:
+        read = (one.collection for rule in part.rules(invariant) for one in atoms_of(rule))
+        if any(map(after.is_changed, read)):
+            readers = replace(before, views=part), replace(after, views=part)
+            if (body := _Violations(*readers, *guard).of(invariant)) is not None:
+                yield body
+
+
+class _Violations:
+    """An invariant after the calls of one operation, for the calls that pass `guard`."""
 
     def __init__(self, before: Reader, after: Reader, *guard: ir.Literal) -> None:
         self._before, self._after, self._guard = before, after, guard
@@ -32,8 +49,6 @@ class Violations:
         columns, rules = self._service.collections[invariant].columns, self._views.rules(invariant)
         row = fresh("v", len(columns))
         reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
-        if not self._after.is_changed(invariant):
-            return None
         if self._views.cycle(invariant) or any(map(aggregates_of, rules)):
             (seed,) = self._seeds(ir.Atom(invariant, row), gains=True)
             found = self._after.body(reads, seed)
@@ -47,7 +62,7 @@ class Violations:
                 self._out.rule(rows(CALL, *rule.args), *body, source=rule)
             found = [rows(CALL, *row)]
         excused = replace(reads, body=(absent(ir.Atom(invariant, row)),))
-        earlier = replace(self._before, path=f"{self._before.path}.{EXCUSE}", keeps=False)
+        earlier = replace(self._before, path=f"{self._before.path}.before__", keeps=False)
         return earlier.body(excused, *found)
 
     def _starts(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:

@@ -50,7 +50,17 @@ def _with_known(literal: ir.Literal, known: set[str]) -> ir.Literal:
 
 def head_of(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
     """Return the arguments of a head, for a body that `Reader.body` has rewritten."""
-    return tuple(transform.head_arg(arg, _timed) for arg in rule.args)
+    return tuple(_within_a_call(transform.head_arg(arg, _timed)) for arg in rule.args)
+
+
+def _within_a_call(arg: ir.HeadArg) -> ir.HeadArg:
+    """Let `index` rank the rows of each call apart.  For other aggregates, the head does that."""
+    if not isinstance(arg, ir.Aggregate) or arg.name != "index":
+        return arg
+    if arg.by is None:
+        return replace(arg, by=CALL)
+    per = arg.by.items if isinstance(arg.by, ir.TupleExpr) else (arg.by,)
+    return replace(arg, by=ir.TupleExpr((CALL, *per)))
 
 
 def of_call(rows: Scratch, literal: ir.Atom) -> ir.Atom:

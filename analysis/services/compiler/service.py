@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler import frame
+from bloomish.analysis.services.compiler.batching import add_keys
 from bloomish.analysis.services.compiler.builder import (
     CALL,
     WILD,
@@ -17,7 +18,6 @@ from bloomish.analysis.services.compiler.builder import (
 )
 from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
-from bloomish.analysis.services.compiler.footprints import Footprint, add_keys
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
 from bloomish.analysis.services.compiler.views import Views
@@ -74,15 +74,11 @@ class _Compiler:
 
     def run(self) -> None:
         out, service = self.out, self.service
-        footprints = {}
         for name, operation in service.operations.items():
             if operation.kind != "query":
-                first = len(out.rules)
                 calls = Calls(
                     self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
                 )
-                rules = out.rules[first:]
-                footprints[name] = Footprint(service, self.views, name, calls.arrived, rules)
                 add_spending(out, calls.writes, self.escrowed, early=False)
             if operation.kind == "query" or name in self.free:
                 calls = Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
@@ -91,7 +87,7 @@ class _Compiler:
                 out.state("reads_free_writes", (name,))
             if operation.kind in ("timer", "task"):
                 self.scan(name)
-        add_keys(out, service, footprints)
+        add_keys(out, service)
         for table, kinds in self.pending.items():
             path = serving(f"admitting.{table}")
             changes = folded(out, service, table, kinds, serving("bundled"), path)

@@ -6,6 +6,8 @@ failed.  So a view that can fail is never kept.
 
 from __future__ import annotations
 
+from copy import copy
+
 from bloomish import ir
 from bloomish.checks.strata import components
 from bloomish.ir.binding import is_positive
@@ -48,6 +50,13 @@ class Views:
             if len(part) > 1 or name in reads.get(name, ())
         }
         self._safe: dict[str, bool] = {}
+        self._rules = service.views
+
+    def with_only(self, rule: ir.Rule) -> Views:
+        """Return the views in which the head of a rule has no other rule."""
+        other = copy(self)
+        other._rules, other._safe = self._rules | {rule.head: [rule]}, {}
+        return other
 
     def is_view(self, name: str) -> bool:
         """Return whether rules derive a collection from the state alone."""
@@ -55,7 +64,7 @@ class Views:
 
     def rules(self, name: str) -> list[ir.Rule]:
         """Return the rules of a view."""
-        return self._service.views.get(name, [])
+        return self._rules.get(name, [])
 
     def cycle(self, name: str) -> list[str]:
         """Return the collections that are recursive together with this one."""

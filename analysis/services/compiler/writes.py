@@ -22,6 +22,7 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.reading import Reader, head_of
 from bloomish.analysis.services.compiler.states import Changes, packed_write
 from bloomish.analysis.services.compiler.views import aggregates_of
+from bloomish.checks.drops import blind_body
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ID, Written, part
 from bloomish.ir.walk import variables_of
@@ -110,10 +111,14 @@ class Writes:
         return self._row, [rows(CALL, *self._row)]
 
     def _drop(self, rule: ir.Rule) -> None:
-        blind = self._service.blind_body(rule)
+        blind = blind_body(self._service, rule)
         row, body = self._matches(rule if blind is None else replace(rule, body=blind))
-        if blind is None and (stored := self._stored(*row)) not in body:
-            body.append(stored)
+        if blind is None and self._stored(*row) not in body:
+            # A value may be narrower than its column, as an int for a Decimal.  A head converts it.
+            variant = ir.TupleExpr(row[self._size :] if self._service.merges(self.table) else ())
+            named = self._scratch("named", ir.Column("variant", ANY))
+            self._out.rule(named(CALL, *row, variant), *body, source=rule)
+            row, body = self._row, [named(CALL, *self._row, WILD), self._stored(*self._row)]
         head = self._scratch("drop", keys=True)(CALL, *row[: self._size])
         self._out.rule(head, *body, source=rule)
 

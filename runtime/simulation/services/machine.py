@@ -14,23 +14,20 @@ from functools import cached_property
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.safety import order_body
+from bloomish.checks.drops import derives_keys
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
-from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.reference.calls import NOT_DUE, REPEATED, KeyWrites, amount_of, answer_of
 from bloomish.runtime.reference.expressions import Expressions, Failure, Moment
 from bloomish.runtime.reference.matches import Lookup
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation
 from bloomish.runtime.reference.rules import RuleEvaluator
-
-COUNTER_LIMIT = 1 << 62
-NOT_DUE, REPEATED = "not due", "repeated"
 
 
 @dataclass(frozen=True)
@@ -88,17 +85,7 @@ class Outcome:
         return f"{self.kind} ({self.reason})"
 
 
-@dataclass
-class _Writes:
-    """What the rules of one call want to do to one key."""
-
-    inserted: list[Row] = field(default_factory=list)
-    replacing: list[Row] = field(default_factory=list)
-    added: list[Row] = field(default_factory=list)
-    dropped: bool = False
-
-
-Writes = dict[tuple[str, Any], tuple[Row, _Writes]]
+Writes = dict[tuple[str, Any], tuple[Row, KeyWrites]]
 """For each table and key: a row that names the key, and what happens to it."""
 
 
@@ -171,7 +158,7 @@ class Machine:
     def lowers(self, before: State, after: State) -> bool:
         """Return whether a counter with escrow is lower in the second state, for some key."""
         return any(
-            _last(after.tables[name].rows.get(key, (0,))) < _last(row)
+            amount_of(after.tables[name].rows.get(key, (0,))) < amount_of(row)
             for name in self.escrow
             for key, row in before.tables[name].rows.items()
         )
@@ -265,16 +252,8 @@ class Machine:
         ]
         if broken:
             return Outcome("refused", state, reason=min(broken), may_fail=later.may_fail)
-        return Outcome("ok", after, self._sorted(operation, answer), "", later.may_fail, writes)
-
-    def _sorted(self, operation: ir.Operation, answer: list[Row]) -> tuple[Row, ...]:
-        rows = [row for _, row in sorted({order_key(row): row for row in answer}.items())]
-        if not operation.first:
-            return tuple(rows)
-        columns = self.schemas[f"{operation.name}.answer"].collection.columns
-        place = [column.name for column in columns].index(operation.by)
-        rows.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
-        return tuple(rows[: operation.first])
+        rows = answer and answer_of(operation, self.schemas[f"{name}.answer"], answer)
+        return Outcome("ok", after, tuple(rows), "", later.may_fail, writes)
 
     # ---------------------------------------------------------------- writes
 
@@ -289,13 +268,8 @@ class Machine:
             if rule.op == "<-" and rule.name not in self._blind and row not in table:
                 continue
             where = (table.schema.name, table.schema.key(row))
-            _, wanted = writes.setdefault(where, (row, _Writes()))
-            if rule.op == "<-":
-                wanted.dropped = True
-            elif rule.head != table.schema.name:
-                wanted.added.append(row)
-            else:
-                (wanted.inserted if rule.op == "<+" else wanted.replacing).append(row)
+            _, wanted = writes.setdefault(where, (row, KeyWrites()))
+            wanted.note(rule, table.schema.name, row)
 
     def written(self, state: State, writes: Writes) -> tuple[State, tuple[str, ...]]:
         """Return the state after the writes, and the tables in which they conflict."""
@@ -303,7 +277,7 @@ class Machine:
         conflicts = set()
         for (name, key), (named, wanted) in writes.items():
             table = tables[name]
-            rows = _next_rows(table.schema, table.rows.get(key), wanted)
+            rows = wanted.next_rows(table.schema, table.rows.get(key))
             table.remove_key(named)
             if rows is None:
                 conflicts.add(name)
@@ -321,7 +295,7 @@ class Machine:
         keys = replace(rule, args=rule.args[:size], body=tuple(x for x in rule.body if x != fetch))
         elsewhere = set(walk(keys))
         fetched = {one for one in rest if isinstance(one, ir.Var)} - elsewhere
-        if fetch in rule.body and len(fetched) == len(rest) and _is_safe(keys):
+        if fetch in rule.body and len(fetched) == len(rest) and derives_keys(self.program, keys):
             return keys
         return None if rest else rule
 
@@ -343,39 +317,6 @@ class Machine:
                 ]
                 if puts and all(found & {*ids, (table, place)} for found in sources):
                     yield table, place
-
-
-def _is_safe(rule: ir.Rule) -> bool:
-    try:
-        order_body(rule)
-    except ProgramError:
-        return False
-    return True
-
-
-def _next_rows(schema: CollectionSchema, old: Row | None, wanted: _Writes) -> list[Row] | None:
-    """Return the rows of one key after a call, which may merge; None if the writes conflict."""
-    stays = [] if old is None else [old]
-    merged, inserted = (wanted.inserted, []) if schema.merged else ([], wanted.inserted)
-    puts = {schema.identity(row): row for row in (*inserted, *wanted.replacing)}
-    if len(puts) + bool(merged) + bool(wanted.added) + (wanted.dropped and not puts) > 1:
-        return None
-    if wanted.added:
-        before = sum(_last(row) for row in stays)
-        total = before + sum(_last(row) for row in wanted.added)
-        if abs(total) > max(COUNTER_LIMIT, abs(before)):
-            raise Misfit(f"the counter {schema.name} overflows")
-        return [(*wanted.added[0][:-1], total)]
-    if merged:
-        return stays + merged
-    if old is not None and not (wanted.dropped or wanted.replacing or schema.identity(old) in puts):
-        return None
-    return list(puts.values())
-
-
-def _last(row: Row) -> int:
-    assert isinstance(row[-1], int)
-    return row[-1]
 
 
 class _View(RuleEvaluator):

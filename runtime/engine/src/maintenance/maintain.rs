@@ -248,7 +248,7 @@ impl Fixpoint<'_, '_> {
             }
             self.relations[index.relation].ensure_index(index.slot, &index.columns);
             if let Some(column) = index.order {
-                let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(0);
+                let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(u64::MAX);
                 self.relations[index.relation].sort(index.slot, column, rank);
             }
         }

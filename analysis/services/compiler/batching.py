@@ -1,0 +1,78 @@
+"""Tells the log which keys a call touches, so that calls with different keys share a turn.
+
+Each table that operations write gets one column.  The values of that column stand for all rows that
+a call reads or writes there.  The leader must compute them from the call alone: see `origins.py`.
+A call that may touch any other row has no keys, and a turn of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import CALL, STR, Builder, atom, serving
+from bloomish.checks.origins import ARGUMENTS, EXACT, Access, Origin, accesses, checked_rows, exact
+from bloomish.ir.service import Written
+from bloomish.programs.serving.records import BARRIER
+
+_COMMAND = ir.Var("command")
+_WHOLE = Origin(ir.Const(0), STR)
+"""The one key of a table without a key column."""
+
+
+def add_keys(out: Builder, service: Written) -> None:
+    """Add the rules that tell the log which keys each call touches."""
+    touched = {
+        name: [*accesses(service, name), *checked_rows(service, name)]
+        for name, operation in service.operations.items()
+        if operation.kind != "query"
+    }
+    written = {one.table for some in touched.values() for one in some if one.writes}
+    places = {table: _best_column(service, table, touched.values()) for table in sorted(written)}
+    touch(out, BARRIER, ())
+    for name, some in touched.items():
+        keys = {table: _keys(service, table, place, some) for table, place in places.items()}
+        if None not in keys.values():
+            touch(
+                out, name, (_of_table(t, one) for t, found in keys.items() for one in found or ())
+            )
+
+
+def touch(out: Builder, operation: str, keys: Iterable[Origin]) -> None:
+    """Let the calls of an operation touch these keys, and their ids."""
+    entering = atom(serving("entering"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS)
+    values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
+    for key in keys:
+        values.setdefault(key.ranging, []).append(key.value)
+    for ranging, items in values.items():
+        head = atom(serving("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
+        out.rule(head, entering, *ranging)
+
+
+def _best_column(service: Written, table: str, calls: Iterable[Sequence[Access]]) -> int | None:
+    """Return the key column of a table that most operations know; None if it has none."""
+
+    def knowing(place: int) -> int:
+        return sum(_keys(service, table, place, some) is not None for some in calls)
+
+    return max(range(service.key_size(table)), key=knowing, default=None)
+
+
+def _keys(
+    service: Written, table: str, place: int | None, touched: Sequence[Access]
+) -> list[Origin] | None:
+    """Return the values that the touched rows of a table have in a column, if that is known."""
+    own = [one for one in touched if one.table == table]
+    if place is None:
+        return [_WHOLE] if own else []
+    column, found = exact(service.collections[table].columns[place].type, EXACT), list[Origin]()
+    for origins in (one.columns[place] for one in own):
+        if origins is None or not column or any(exact(o.type, EXACT) != column for o in origins):
+            return None
+        found += origins
+    return list(dict.fromkeys(found))
+
+
+def _of_table(table: str, key: Origin) -> Origin:
+    return replace(key, value=ir.TupleExpr((ir.Const(table), key.value)))

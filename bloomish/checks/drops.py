@@ -1,0 +1,46 @@
+"""Finds the blind drops of a service: those that read their table only for the rest of the row."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.narrow import narrow
+from bloomish.checks.safety import order_body
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.service import Written
+from bloomish.ir.walk import walk
+
+
+def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
+    """Return the body of a blind drop without its table; None if the drop is not blind."""
+    size = service.key_size(rule.head)
+    key, rest = rule.args[:size], rule.args[size:]
+    for place, literal in enumerate(rule.body):
+        if is_positive(literal) and (literal.collection, literal.args) == (rule.head, rule.args):
+            keys = replace(rule, args=key, body=rule.body[:place] + rule.body[place + 1 :])
+            others = set(walk(keys))
+            fetched = {one for one in rest if isinstance(one, ir.Var) and one not in others}
+            if len(fetched) == len(rest) and derives_keys(service.program, keys):
+                return keys.body
+    return None if rest else rule.body
+
+
+def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
+    """Return whether a rule with only the key columns in its head is well formed.
+
+    If it is not, the table binds a variable, or keeps out values that its key cannot have.
+    """
+    table = next(one for one in program.collections if one.name == rule.head)
+    keys = ir.Collection("", "scratch", table.columns[: len(rule.args)])
+    rule = replace(rule, head=keys.name, op="<=")
+    alone = replace(program, collections=(*program.collections, keys), rules=(rule,))
+    try:
+        order_body(rule)
+        RuleChecker(alone).check(rule)
+        narrow(alone)
+    except ProgramError:
+        return False
+    return True

@@ -1,0 +1,62 @@
+"""Services of all features and column types start, and do what one machine does.
+
+The calls come in bursts, so that they share the turns of the log.
+"""
+
+import itertools
+import random
+from dataclasses import replace
+
+import pytest
+
+from bloomish import Cluster, compile, simulate
+from bloomish.analysis.services.plan import plan_of
+from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.pairs import Pairs
+from tests.services.random_services import machine_of
+from tests.services.typed_services import generated
+
+BURSTS, CALLS = 4, 6
+
+
+def bursts_of(machine, seed):
+    """Yield states that one machine reaches, each with calls that may well succeed there."""
+    inventor, state = Inventor(machine, random.Random(seed)), machine.first
+    numbers = itertools.count()
+    for _ in range(BURSTS):
+        invented = filter(None, (inventor.call(state, 0.0) for _ in range(CALLS)))
+        calls = [replace(call, id=f"call {next(numbers)}") for call in invented]
+        yield state, calls
+        for call in calls:
+            state = machine.run(state, call).state
+
+
+def agrees_with_one_machine(seed, kind):
+    text, cls = generated(seed, kind)
+    machine, plan = machine_of(cls), plan_of(compile(cls))
+    bursts, pairs = list(bursts_of(machine, seed)), Pairs(machine)
+    for state, calls in bursts if not machine.violated(machine.first) else ():
+        writing = [one for one in calls if machine.operations[one.operation].kind != "query"]
+        for free, other in itertools.permutations(writing, 2):
+            if free.operation in plan.free:
+                why = pairs.refutation(state, free, other)
+                assert not why, f"with {state}, {why}\n{text}"
+
+    @simulate(Cluster(typed=cls * 1), seeds=1, faults="none")
+    def in_bursts(run):
+        run.go(1)
+        for _, calls in bursts:
+            made = [run.call(run.nodes[0], one.operation, *one.args) for one in calls]
+            while any(one.outcome is None for one in made):
+                run.go(0.05)
+
+    try:
+        in_bursts()
+    except Exception as failure:
+        failure.add_note(f"python -m tests.services.typed_services {seed} {kind}\n{text}")
+        raise
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_service_agrees_with_one_machine(seed):
+    agrees_with_one_machine(seed, "")

@@ -1,0 +1,260 @@
+"""Writes random services that combine the features of the language with all column types.
+
+python -m tests.services.typed_services 17            prints the service of a seed
+python -m tests.services.typed_services 17 groups     a partitioned service
+
+A service has one type of key and one type of value.  Its parameters have these types, or wider or
+narrower ones.  The generator knows little about types: it leaves out each rule that does not load.
+"""
+
+import builtins
+import linecache
+import random
+import re
+import sys
+from functools import cache
+
+from bloomish import ProgramError, compile
+
+HEAD = """\
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from enum import Enum
+from typing import Literal, NamedTuple
+from uuid import UUID
+
+from bloomish import *
+
+j, k, ks, m, n, r, t, v, vs, w, x, y = variables("j k ks m n r t v vs w x y")
+
+
+class Colour(Enum):
+    RED = "a"
+    BLUE = "b"
+
+
+class Point(NamedTuple):
+    left: int
+    name: str
+
+
+class Both(NamedTuple):
+    key: {key}
+    value: {value}
+
+
+@function
+def same(value: {value}) -> {value}:
+    return value
+
+
+class Typed(Service):
+"""
+
+# A type: one of its constants, and the types that a parameter for such a column may also have.
+TYPES = {
+    "int": ("1", ["int | None", "Literal[0, 1]"]),
+    "str": ('"a"', ["str | None", "Colour", "Address"]),
+    "bool": ("True", ["bool | None"]),
+    "bytes": ('b"a"', []),
+    "Address": ('"a"', ["str"]),
+    "UUID": ("UUID(int=1)", ["UUID | None"]),
+    "date": ("date(2030, 1, 31)", ["date | None"]),
+    "Colour": ("Colour.RED", ["str", 'Literal["a"]', "Colour | None"]),
+    "Point": ('Point(1, "a")', ["tuple[int, str]"]),
+    "float": ("1.0", ["int"]),
+    "Decimal": ('Decimal("1")', ["int"]),
+    "datetime": ("datetime(2030, 1, 31, tzinfo=UTC)", []),
+    "timedelta": ("timedelta(days=1)", []),
+    "int | None": ("1", ["int"]),
+    "list[str]": ('["a"]', ["tuple[str, str]"]),
+    "Any": ("1", ["int", "float", "str", "list[int]"]),
+}
+SPLITTING = ["int", "str", "bytes", "UUID", "date", "Colour", "Point"]
+
+# In a part of a rule, K is a key and V a value.  `@` is the call, with all that binds them.
+KEYS = {"k": "", "j": "", "x": " & each(x, ks)", "r.key": "", "KEY": ""}
+VALUES = {
+    "v": "",
+    "y": " & each(y, vs)",
+    "r.value": "",
+    "VALUE": "",
+    "same(v)": "",
+    "when(k == j, v, VALUE)": "",
+    "w": " & rows(j, w)",
+}
+TABLES = {
+    "rows": "table(k=Key({key}), v={value})",
+    "pairs": "table(k={key}, v={value})",
+    "lines": "table(k=Key({key}), n=Key(int), v={value})",
+    "total": "counter(k={key})",
+    "marks": "table(k=Key({key}), m=SetUnion({value}))",
+    "highest": "table(k=Key({key}), m=Max({value}))",
+}
+WRITES = [
+    "rows(K, V) <+ @",
+    "rows(K, V) <+- @",
+    "rows(K, V) <- @",
+    "rows(K, t) <- @ & rows(K, t)",
+    "rows(K, PICK(y)) <+- @ & each(y, vs)",
+    "pairs(K, V) <+ @",
+    "pairs(K, V) <+ @",
+    "pairs(K, V) <- @",
+    "lines(K, index(y), y) <+- @ & each(y, vs)",
+    "lines(x, index(y, per=x), y) <+- @ & each(x, ks) & each(y, vs)",
+    "lines(K, size(vs), V) <+ @",
+    "lines(K, n, t) <- @ & lines(K, n, t)",
+    "total.add(K, 1) <+ @",
+    "total.add(K, -1) <+ @",
+    "total.add(k, -1) <+ @; total.add(j, 1) <+ @",
+    "total.add(K, count()) <+ @ & each(y, vs)",
+    "total(K, n) <- @ & total(K, n)",
+    "marks(K, {V}) <+ @",
+    "marks(K, {V}) <- @",
+    "highest(K, V) <+ @",
+    "highest(K, V) <+- @",
+]
+TESTS = [
+    "rows(K, _)",
+    "notin(rows(K, _))",
+    "rows(K, V)",
+    "notin(pairs(K, V))",
+    "notin(pairs(K, _))",
+    "known(K)",
+    "ranked(K, 1, _)",
+    "picked(K, V)",
+    "total(K, n) & (n < 0)",
+    "marks(K, m) & m.contains(V)",
+    "(K == j) & not_(size(vs) > 1)",
+]
+ANSWERS = [
+    ("n=int, v={value}", ["(index(y), y) <= @ & each(y, vs)", "(index(t), t) <= @ & pairs(K, t)"]),
+    ("n=int, v={value}", ["(n, t) <= @ & ranked(K, n, t)", "(n, t) <= @ & lines(K, n, t)"]),
+    ("n=int, v={value}", ["(count(), PICK(t)) <= @ & pairs(K, t)", "(n, V) <= @ & total(K, n)"]),
+    ("k={key}, v={value}", ["(K, t) <= @ & picked(K, t)", "(K, t) <= @ & rows(K, t)"]),
+    ("k=Key({key}), v={value}", ["(K, V) <= @", "(K, argmax(t, by=n)) <= @ & lines(K, n, t)"]),
+    ("k={key}, m=SetUnion({value})", ["(K, {V}) <= @", "(K, {t}) <= @ & pairs(K, t)"]),
+    ("k={key}, m=SetUnion({value})", ["(k, {v}) <= @", "(j, {VALUE}) <= @"]),
+    ("m=MapUnion({key}, Max(int))", ["({K: n}) <= @ & total(K, n)", "({K: 1}) <= @"]),
+    ("vs=list[{value}]", ["(collect(t)) <= @ & pairs(K, t)", "(vs) <= @"]),
+]
+SCRATCHES = [
+    ("k=Key({key}), v={value}, n=int", "(K, V, 1) <= @"),
+    ("k={key}, v={value}, n=int", "(k, y, index(y)) <= @ & each(y, vs)"),
+    ("k={key}, v={value}, m=SetUnion(int)", "(K, V, {1}) <= @"),
+]
+VIEWS = [
+    "known = const(k={key}); known <= [(KEY,)]",
+    "ranked = scratch(k={key}, n=int, v={value}); ranked(k, index(v, per=k), v) <= pairs(k, v)",
+    "picked = scratch(k=Key({key}), v={value}); picked(k, PICK(v)) <= pairs(k, v)",
+]
+VIOLATIONS = [
+    "broken(k) <= total(k, n) & (n < 0)",
+    "broken(k) <= total(k, n) & (n < 0)",
+    "broken(k) <= pairs(k, _) & notin(rows(k, _))",
+    "broken(k) <= rows(k, _) & notin(pairs(k, _))",
+    "broken(KEY) <= rows(k, _) & notin(total(k, _))",
+    "broken(k) <= ranked(k, 2, _)",
+    "broken(k) <= marks(k, m) & (size(m) > 2)",
+    "broken(k) <= rows(k, v) & rows(j, v) & (j != k)",
+]
+
+
+class Writer:
+    def __init__(self, seed, kind):
+        self.chance = chance = random.Random(f"typed service/{seed}")
+        self.is_split = kind == "groups"
+        self.key = chance.choice(SPLITTING if self.is_split else list(TYPES))
+        self.value = chance.choice(list(TYPES))
+        self.writes = chance.sample(WRITES, 5)
+        self.facts = [f"{name} <= [(KEY, VALUE)]" for name in ("rows", "pairs")] * (seed % 2)
+
+    def lines(self):
+        chance = self.chance
+        lines = ['partition(by="k", groups=2)'] * self.is_split
+        lines += [f"{name} = {self.typed(text)}" for name, text in TABLES.items()]
+        has_invariant = chance.random() < 0.6
+        # With groups, an old violation excuses fewer calls than on one machine.
+        lines += [*map(self.typed, VIEWS), *self.facts * (not (self.is_split and has_invariant))]
+        if has_invariant:
+            lines.append(self.typed("broken = invariant(k={key})"))
+            lines += chance.sample(VIOLATIONS, chance.choice((1, 2, 3)))
+        for name in ("f", "g"):
+            lines += self.call(name, "operation")
+        lines += self.call("q", "query")
+        return [self.constants(part) for line in lines for part in line.split("; ")]
+
+    def typed(self, text):
+        return text.format(key=self.key, value=self.value)
+
+    def constants(self, text):
+        text = text.replace("PICK", self.chance.choice(("min_", "max_", "choose")))
+        return text.replace("KEY", TYPES[self.key][0]).replace("VALUE", TYPES[self.value][0])
+
+    def like(self, type_):
+        return self.chance.choice([type_, self.chance.choice([type_, *TYPES[type_][1]])])
+
+    def call(self, name, kind):
+        chance = self.chance
+        keys = chance.choice(("list[{}]", "tuple[{}, ...]")).format(self.like(self.key))
+        columns = (
+            f"k={self.like(self.key)}, j={self.key}, v={self.like(self.value)}, "
+            f"ks={keys}, vs=list[{self.value}], r=Both"
+        )
+        rules = [f'$.refuse("no") <= @ & {chance.choice(TESTS)}'] * (chance.random() < 0.4)
+        if chance.random() < 0.3:
+            columns_, rule = chance.choice(SCRATCHES)
+            rules[:0] = [f"$_own = scratch({self.typed(columns_)})", f"$_own{rule}"]
+            rules.append(f'$.refuse("own") <= @ & $_own(K, {chance.choice("_V")}, _) & (k != j)')
+        if kind == "operation":
+            columns += chance.choice(("", "", ", late=True", ", ordered=True"))
+            rules += chance.sample(self.writes, chance.choice((1, 2, 3)))
+        declared = f"{name} = {kind}({columns})"
+        if kind == "query" or chance.random() < 0.6:
+            returned, answers = chance.choice(ANSWERS)
+            declared += f".returns({self.typed(returned)})"
+            if "v=" in returned and chance.random() < 0.3:
+                declared += f'.first(2, by="{chance.choice(("v", "-v"))}")'
+            rules += [f"$.answer{one}" for one in chance.sample(answers, chance.choice((1, 2, 2)))]
+        return [declared, *(self.rule(name, text) for text in rules)]
+
+    def rule(self, name, text):
+        key, value = (self.chance.choice([*one, *list(one)[:1] * 2]) for one in (KEYS, VALUES))
+        if " = " in text:
+            return text.replace("$", name)
+        words = text.replace("KEY", "").replace("VALUE", "").replace("PICK", "")
+        call = f"{name}(k, j, v, ks, vs, r)"
+        call += KEYS[key] * ("K" in words) + VALUES[value] * ("V" in words)
+        for mark, term in (("K", key), ("V", value)):
+            text = re.sub(rf"\b{mark}\b", term, text)
+        return text.replace("@", call).replace("$", name)
+
+
+def _loaded(text, name):
+    linecache.cache[name] = (len(text), None, text.splitlines(True), name)
+    names = {"__name__": "typed_service"}
+    exec(builtins.compile(text, name, "exec"), names)
+    compile(names["Typed"])
+    return names["Typed"]
+
+
+@cache
+def generated(seed, kind=""):
+    """Return the text and the class of a service.  `kind` may be "groups"."""
+    for attempt in range(20):
+        writer = Writer(seed + 1_000_003 * attempt, kind)
+        head, lines = writer.typed(HEAD), writer.lines()
+        while True:
+            text = head + "".join(f"    {line}\n" for line in lines)
+            try:
+                return text, _loaded(text, f"<typed service {seed} {kind}>")
+            except ProgramError as error:
+                place = error.span.line - head.count("\n") - 1
+            if not 0 <= place < len(lines) or " = " in lines[place]:
+                break  # a declaration does not load
+            del lines[place]
+    raise AssertionError(f"no service of the seed {seed} loads")
+
+
+if __name__ == "__main__":
+    print(generated(int(sys.argv[1]), *sys.argv[2:])[0])
