@@ -118,6 +118,7 @@ __all__ = [
     "table",
     "task",
     "tick_number",
+    "time_limit",
     "timer",
     "use",
     "variables",
@@ -199,6 +200,7 @@ if TYPE_CHECKING:
         query,
         remember,
         task,
+        time_limit,
         timer,
     )
     from bloomish.notation.terms import either, not_, when
@@ -274,7 +276,7 @@ _WORDS = {
         "Pair PNCounter SetUnion VectorClock monotone morphism"
     ),
     "bloomish.notation.program": "Program Service compile",
-    "bloomish.notation.service": "counter operation partition query remember task timer",
+    "bloomish.notation.service": "counter operation partition query remember task time_limit timer",
     "bloomish.notation.promises": "assume converged ghost protocol",
     "bloomish.notation.terms": "either not_ when",
     "bloomish.notation.zeros": "or_zero",

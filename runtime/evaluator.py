@@ -13,11 +13,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from bloomish.ir import Program, Span
 from bloomish.ir.text import row_text
 from bloomish.runtime.selection import Selection
+
+if TYPE_CHECKING:
+    from bloomish.runtime.lenient import LeftOut
+    from bloomish.runtime.stopwatch import Stopwatch
 
 Row = tuple[object, ...]
 Arrival = tuple[str, Row]
@@ -139,6 +143,8 @@ class Evaluator(Protocol):
     node: str
     name: str  # "engine" or "reference"
     program: Program
+    stopwatch: Stopwatch
+    left_out: LeftOut
 
     # -- rows in
 

@@ -9,6 +9,7 @@ reference evaluator, so both evaluators accept the same rows and report the same
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from functools import partial
 
 from bloomish import _engine, ir
 from bloomish.ir.externals import Externals
@@ -22,11 +23,14 @@ from bloomish.runtime.evaluator import (
     Tick,
     TickFailed,
 )
+from bloomish.runtime.lenient import LeftOut
+from bloomish.runtime.plan.data import Plan
 from bloomish.runtime.plan.planner import ARRIVING
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.reference.expressions import keyed
 from bloomish.runtime.reference.relation import CollectionSchema
 from bloomish.runtime.selection import HOLDS, STEP, WORK, Selection, TooBig
+from bloomish.runtime.stopwatch import Stopwatch
 
 
 class Hooks:
@@ -39,6 +43,7 @@ class Hooks:
         self, program: ir.Program, schemas: Mapping[str, CollectionSchema], node: str, seed: int
     ) -> None:
         self.schemas = schemas
+        self.left_out = LeftOut()
         self._rules = program.rules
         self._wires = {c.wire or c.name: c.name for c in program.collections if c.kind == "channel"}
         self._spans = {rule.name: rule.span for rule in program.rules}
@@ -76,6 +81,11 @@ class Hooks:
         """Return the exception for a failed tick, with the source line of its rule."""
         named = [self._spans[name] for name in rule.split(", ") if name in self._spans]
         return TickFailed(rule, rows, message, named[-1] if named else None)
+
+    def leave_out(self, plan: Plan, rule: int, rows: Sequence[tuple[int, Row]], why: str) -> None:
+        """Note a match that a lenient rule could not compute."""
+        named = [(plan.relations[relation].name, row) for relation, row in rows]
+        self.left_out.note(self.failed(plan.rules[rule].name, named, why))
 
 
 class NativeEvaluator:
@@ -120,10 +130,12 @@ class NativeEvaluator:
         planned = plans.plan(program, externals or Externals(), node, seed)
         self.plan, callbacks, functions, self._schemas, waking = planned
         hooks = Hooks(program, self._schemas, node, seed)
+        self.stopwatch, self.left_out = Stopwatch(), hooks.left_out
+        timed = callbacks.recipes.timed
         self._engine = _engine.Node(
             self.plan,
             node,
-            functions,
+            [partial(self.stopwatch.run, f) if n in timed else f for n, f in enumerate(functions)],
             callbacks.merges,
             callbacks.misfit_text,
             hooks.priority,
@@ -133,6 +145,8 @@ class NativeEvaluator:
             Series,
             Received,
             hooks.failed,
+            self.stopwatch,
+            partial(hooks.leave_out, self.plan),
         )
         for method in (
             "insert", "insert_file", "receive", "tick", "series", "probe", "arrivals",

@@ -67,6 +67,8 @@ EXCEPTIONS = {
     ),
     # It takes sets apart in the order of a message, and keeps 1 and True apart in them.
     *(("programs/log/packing.py", f"bloomish.ir.{name}") for name in ("order", "sets")),
+    # It recognises the messages of limits.
+    ("programs/serving/functions.py", "bloomish.ir.limits"),
     # It writes the rules of a program from those of a service.
     *(
         ("programs/state/replication.py", f"bloomish.{name}")

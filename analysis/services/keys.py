@@ -24,10 +24,26 @@ def one_match_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
     return not _determined(written, rule, size)[1]
 
 
+def free_joins(written: Written, rule: ir.Rule) -> int:
+    """Return how many literals of a body multiply its matches, because no key determines them."""
+    known, waiting = _determined(written, rule, 0)
+    count = 0
+    while waiting:
+        count += 1
+        known, waiting = _followed(written, rule, known | ranged(waiting[0]), waiting[1:])
+    return count
+
+
 def _determined(written: Written, rule: ir.Rule, size: int) -> tuple[set[str], list[ir.Literal]]:
     """Return the variables that the key determines, and the literals that have several matches."""
     known = {arg.name for arg in rule.args[:size] if isinstance(arg, ir.Var)}
-    waiting = [literal for literal in rule.body if ranges(literal)]
+    return _followed(written, rule, known, [literal for literal in rule.body if ranges(literal)])
+
+
+def _followed(
+    written: Written, rule: ir.Rule, known: set[str], waiting: list[ir.Literal]
+) -> tuple[set[str], list[ir.Literal]]:
+    """Follow the keys from some known variables, through the literals that are still waiting."""
     while True:
         before = len(known), len(waiting)
         for literal in rule.body:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.narrow import narrow
+from bloomish.checks.narrow import narrow_rule
 from bloomish.checks.safety import order_body
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
@@ -36,11 +36,11 @@ def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
     table = next(one for one in program.collections if one.name == rule.head)
     keys = ir.Collection("", "scratch", table.columns[: len(rule.args)])
     rule = replace(rule, head=keys.name, op="<=")
-    alone = replace(program, collections=(*program.collections, keys), rules=(rule,))
+    checker = RuleChecker(replace(program, collections=(*program.collections, keys)))
     try:
         order_body(rule)
-        RuleChecker(alone).check(rule)
-        narrow(alone)
+        checker.check(rule)
+        narrow_rule(checker, rule)
     except ProgramError:
         return False
     return True

@@ -31,10 +31,22 @@ def narrow(program: ir.Program) -> None:
     types += [type_ for one in program.functions for type_ in (*one.params, one.result)]
     if any(map(_is_narrowed, types)):
         for rule in program.rules:
-            try:
-                _Rule(checker, rule).check()
-            except Clash as clash:
-                raise clash.at(rule.span) from None
+            narrow_rule(checker, rule)
+
+
+def narrow_rule(checker: RuleChecker, rule: ir.Rule) -> None:
+    """Raise a ProgramError if a rule has such a value."""
+    try:
+        _Rule(checker, rule).check()
+    except Clash as clash:
+        raise clash.at(rule.span) from None
+
+
+def has_choices(type_: ir.Type) -> bool:
+    """Return whether a type is an Enum or a Literal, or has one in it."""
+    if isinstance(type_, ir.Plain):
+        return bool(type_.choices) or (type_.of is not None and has_choices(type_.of))
+    return any(map(has_choices, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
 
 
 def _is_narrowed(type_: ir.Type) -> bool:

@@ -15,11 +15,11 @@ from itertools import product, repeat
 from bloomish import ir
 from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.scalars import BY_NAME, scalar_of
-from bloomish.ir.service import ID, Written, part
+from bloomish.ir.service import CALL_ID, ID, Written, part
 from bloomish.ir.walk import atoms_of, group_of
 from bloomish.lattices.structure import expand
 
-ARGUMENTS, CALL = ir.Var("arguments"), ir.Var("call__")
+ARGUMENTS, CALL = ir.Var("arguments"), ir.Var(CALL_ID)
 """The variables with the tuple of a call's arguments, and with its id."""
 SPLITTING = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
 EXACT = SPLITTING | {name: name for name in BY_NAME}

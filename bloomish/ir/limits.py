@@ -27,6 +27,8 @@ TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
 
 TOO_MANY_ROWS = "it derives too much in one tick"
 """How the message of a tick begins that exceeds a limit of size."""
+TOO_SLOW = "the call takes too long"
+"""How the message of a call begins that exceeds its time limit."""
 
 
 def tick_values() -> int:

@@ -541,7 +541,8 @@ class Partition:
 class Service:
     """What a service declares beside its collections.
 
-    It remembers given idempotency keys for `hours`, and at most `ids` of them.
+    It remembers given idempotency keys for `hours`, and at most `ids` of them.  `seconds` is the
+    time limit of a call, or 0 if the service states none.
 
     A service is written for one machine, and compiled to a program for replicas.  In that program,
     `source` holds the rules as they were written, and `free` names the operations that a replica
@@ -556,6 +557,7 @@ class Service:
     free: tuple[str, ...] = ()
     escrow: tuple[str, ...] = ()
     partition: Partition | None = None
+    seconds: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,6 +32,7 @@ _PARTS = {
     ADD: "only a `counter` has `add`",
 }
 _REMEMBER, _PARTITION = "_bloomish_remember", "_bloomish_partition"
+_TIME_LIMIT = "_bloomish_time_limit"
 MOST_GROUPS = 256
 _INT, _STR = ir.Plain("int"), ir.Plain("str")
 
@@ -235,6 +236,18 @@ def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
     inside[_REMEMBER] = (float(hours), ids)
 
 
+def time_limit(*, seconds: float) -> None:
+    """Say for how long the rules of one call may run.  A call that takes longer fails."""
+    inside = scope.required("`time_limit`")
+    if type(seconds) not in (int, float) or not 0.1 <= seconds <= 3600:
+        fail(
+            "SRV06",
+            "`time_limit` needs a number of seconds from 0.1 to 3,600",
+            "write `time_limit(seconds=5)`",
+        )
+    inside[_TIME_LIMIT] = float(seconds)
+
+
 def partition(*, by: str, groups: int) -> None:
     """Split the tables whose first column is `by` among groups of replicas, each with its own log.
 
@@ -271,7 +284,8 @@ def service_of(cls: type[Any]) -> ir.Service:
         tuple(ir.Counter(one.name, one._escrow) for one in declared if isinstance(one, Counter)),
         *getattr(cls, _REMEMBER, ()),
     )
-    return replace(service, partition=getattr(cls, _PARTITION, (None,))[0])
+    split, seconds = getattr(cls, _PARTITION, (None,))[0], getattr(cls, _TIME_LIMIT, 0.0)
+    return replace(service, partition=split, seconds=seconds)
 
 
 def with_service(cls: type[Any], result: Compiled) -> Compiled:

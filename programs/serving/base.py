@@ -14,6 +14,7 @@ from bloomish import (
 from bloomish.programs.log.interface import Configuration, Member
 from bloomish.programs.log.ordering import ReplicatedPeer
 from bloomish.programs.serving.evaluation import Evaluation
+from bloomish.programs.serving.functions import too_large_to_answer
 from bloomish.programs.serving.records import (
     BUNDLE, CALL, DECLINED, FAILED, OK, REFUSED, RETRY, Bundle, Call, Command, Ordered, Pending,
     Result,
@@ -25,14 +26,15 @@ body, bundle, call, command, entry, given, id_, kind, member, name, number = var
 clock, first, last, least, lifetime, message, pinned, position, rank, result = variables(
     "clock first last least lifetime message pinned position rank result"
 )
-configuration, replica, runs, same, sender, slot, step, time, write = variables(
-    "configuration replica runs same sender slot step time write"
+configuration, replica, rows, runs, same, sender, slot, step, time, write = variables(
+    "configuration replica rows runs same sender slot step time write"
 )
 
 MADE_UP_SECONDS = 120.0
 """How long a key that the client has made up is remembered. A client retries for a minute."""
 FORGOTTEN_AT_ONCE = 16
 """A turn adds one batch of ids of each kind, and forgets at most this many."""
+TOO_LARGE = "the answer has more than 16 MiB\n  help: let a call return fewer rows, as `first` does"
 TABLES = ("agreed", "answers", "batches", "spans", "horizon", "senders", "floors")
 """The tables that snapshots carry, beside those of the service."""
 
@@ -115,6 +117,7 @@ class Base(Program):
         & notin(answers(call.id, _, _, _, _))
     )
     logged.call(call.id, call.operation, call.arguments) <= running(call)
+    logged.failure(id_, TOO_LARGE) <= logged.answered(id_, rows) & too_large_to_answer(rows)
 
     recorded(call.id, result, call.given, False) <= (
         running(call) & logged.result(call.id, result)

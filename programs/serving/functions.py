@@ -6,11 +6,16 @@ They stand apart from the rules, so a node with a remembered program need not bu
 from hashlib import blake2b
 from typing import Any
 
+import msgpack
+
 from bloomish import function
+from bloomish.ir.limits import TOO_MANY_ROWS, TOO_SLOW
 from bloomish.programs.log.rounds import size_of
 
 LARGEST = 1 << 20
 """About how many bytes a bundle may have, and so a call that is answered early."""
+LARGEST_ANSWER = (16 << 20) - (16 << 10)
+"""How many bytes the rows of an answer may have. The rest of a message is for the token."""
 
 
 @function
@@ -40,3 +45,19 @@ def key_of(value: Any) -> str:
 def too_large_to_carry(value: Any) -> bool:
     """Return whether a value has more bytes than a command may have."""
     return size_of(value) > LARGEST
+
+
+@function
+def too_large_to_answer(rows: Any) -> bool:
+    """Return whether no message could carry an answer to its client."""
+    return len(msgpack.packb(rows, default=_packable)) > LARGEST_ANSWER
+
+
+def _packable(value: object) -> object:
+    return list(value) if isinstance(value, frozenset) else str(value)
+
+
+@function
+def exceeds_a_limit(message: str) -> bool:
+    """Return whether a call has failed because of its time or its size."""
+    return TOO_SLOW in message or TOO_MANY_ROWS in message

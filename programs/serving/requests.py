@@ -2,6 +2,7 @@
 
 1. It waits until the base has what its token names. If its id is known, it gets the known answer.
 2. A query runs on the view. So does a free call, which becomes pending if it succeeds.
+   A call that may take long is tried here, too. If it exceeds a limit, it enters no log.
 3. Any other call waits until the log has all calls that were pending here. Then it enters the log.
 4. The replica answers when it applies the command.
 
@@ -20,7 +21,7 @@ from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
 from bloomish.programs.serving.draining import Draining
 from bloomish.programs.serving.evaluation import Evaluation
-from bloomish.programs.serving.functions import LARGEST, weight
+from bloomish.programs.serving.functions import LARGEST, exceeds_a_limit, weight
 from bloomish.programs.serving.pending import Bundles
 from bloomish.programs.serving.records import (
     AUDIT, CALL, DECIDED, FAILED, FULL, LOST, OK, RETRY, UNKNOWN, Call, Command, Need, Ordered,
@@ -57,6 +58,7 @@ class Requests(Draining):
     blame = input(rank=int, message=str)
     local = use(Evaluation)
     capacity = const(ids=int)                       # how many given keys are remembered
+    tried_first = const(operation=str)              # a call of the operation may take long
 
     asked(request, Call(request, DECIDED, (), False, False), token) <= decide(request, token, _)
 
@@ -97,7 +99,10 @@ class Requests(Draining):
 
     looking(request, call, token.cluster, token.position, now()) <= (
         heard_in_time(request, call, token) & Base.operations(call.operation, kind, False)
-        & (kind != "query")
+        & (kind != "query") & notin(tried_first(call.operation))
+    )
+    staged(request, call, token.cluster, token.position, now()) <+ (
+        heard_in_time(request, call, token) & tried_first(call.operation)
     )
     staged(request, call, token.cluster, token.position, now()) <+ (
         heard_in_time(request, call, token) & Base.operations(call.operation, kind, given)
@@ -110,6 +115,11 @@ class Requests(Draining):
         heard_in_time(request, call, token) & each(entry, token.needs) & Base.order.sender(me)
         & (sender == as_record(entry, Need).sender)
         & either(sender != me, call.operation == DECIDED)
+    )
+    need(request, me, number) <= (      # a trial reads the base, which must have the pending calls
+        heard_in_time(request, call, _) & tried_first(call.operation) & Bundles.ahead(_)
+        & Base.operations(call.operation, _, False) & Base.order.sender(me)
+        & Bundles.last_number(number)
     )
     need <= needed
     met(sender, number) <= (
@@ -190,6 +200,9 @@ class Requests(Draining):
     candidate = scratch(rank=int, id=str)
     skipped = scratch(id=str)
     why = scratch(id=str, message=str)
+    trial = scratch(request=str, call=Call)         # the call runs only to see whether it ends
+    excess = scratch(id=str, message=str)           # what has run under the id exceeds a limit
+    stopped_call = scratch(id=str, message=str)     # the call fails, and must not enter the log
 
     early(call.id, max_(call)) <= (
         fresh(_, call) & Base.operations(call.operation, _, True) & Draining.early_allowed(_)
@@ -199,10 +212,19 @@ class Requests(Draining):
     )
     trying(id_, call.operation, call.arguments) <= early(id_, call)
     trying(request, call.operation, call.arguments) <= querying(request, call)
+    trial(request, call) <= (
+        fresh(request, call) & tried_first(call.operation) & notin(early(call.id, _))
+        & notin(queued(call.id, _, _, _, _)) & notin(submitted(call.id, _))
+    )
+    trying(request, call.operation, call.arguments) <= trial(request, call)
     trying(AUDIT, AUDIT, ()) <= Draining.auditing(_)
     candidate(index(id_), id_) <= skip(_, _) & trying(id_, _, _)
     skipped(id_) <= candidate(rank, id_) & skip(start, end) & (start <= rank) & (rank < end)
     why(id_, message) <= blame(rank, message) & candidate(rank, id_)
+    excess(id_, message) <= why(id_, message) & exceeds_a_limit(message)
+    excess(id_, "a rule has failed") <= trial(id_, _) & skipped(id_) & notin(why(id_, _))
+    stopped_call(id_, message) <= excess(id_, message) & early(id_, _)
+    stopped_call(call.id, message) <= excess(request, message) & trial(request, call)
     local.call(id_, operation_, arguments) <= (
         trying(id_, operation_, arguments) & notin(skipped(id_))
     )
@@ -247,9 +269,11 @@ class Requests(Draining):
     submitting = scratch(id=str, call=Call, looked=int, clock=float)
     leaves_queue = scratch(id=str)
 
-    joining(request, call.id) <= fresh(request, call) & notin(accepted(call.id, _, _, _))
+    joining(request, call.id) <= (
+        fresh(request, call) & notin(accepted(call.id, _, _, _)) & notin(stopped_call(call.id, _))
+    )
     arriving(call.id, max_(call)) <= (
-        fresh(_, call) & notin(accepted(call.id, _, _, _))
+        fresh(_, call) & notin(accepted(call.id, _, _, _)) & notin(stopped_call(call.id, _))
         & notin(queued(call.id, _, _, _, _)) & notin(submitted(call.id, _))
     )
     lined_up(id_, call, looked, last, now()) <= (
@@ -331,6 +355,9 @@ class Requests(Draining):
         unsettled(request)
     )
     viewed(request, Result(OK, "", rows)) <= fresh(request, call) & accepted(call.id, _, rows, _)
+    viewed(request, min_(Result(FAILED, message, ()))) <= (
+        fresh(request, call) & stopped_call(call.id, message)
+    )
     viewed(request, result) <= querying(request, _) & local.result(request, result)
     viewed(request, Result(FAILED, message, ())) <= querying(request, _) & why(request, message)
     viewed(request, Result(FAILED, "a rule has failed", ())) <= (

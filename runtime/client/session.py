@@ -112,6 +112,8 @@ class Session:
         self._connection: NodeConnection | None = None
         self._ready = False
         """Whether requests can be sent now."""
+        self.timeout: float | None = None
+        """The time-out that the node knows for the next questions."""
         self._takes_batches = False
         """Whether the node understands `ask_all`."""
         self._batch: list[Sequence[object]] = []
@@ -159,6 +161,7 @@ class Session:
         self._connection, self._problem, self._reconnecting = connection, "", None
         self._loop = asyncio.get_running_loop()
         self.welcomes += 1
+        self.timeout = None
         self._welcomed(connection.welcome.result())
         self._takes_batches = connection.welcome.result().get("batches", False)
         connection.gathers = True
@@ -295,6 +298,12 @@ class Session:
         if self._ready and self._connection is not None:
             request.sent = True
             self._connection.send(body)
+
+    def announce(self, timeout: float) -> None:
+        """Tell the node the time-out of the next questions.  Release 0.5.0 ignores it."""
+        if timeout != self.timeout:
+            self.request("timeout", timeout).add_done_callback(lambda done: done.exception())
+            self.timeout = timeout
 
     def question(
         self,

@@ -6,12 +6,17 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Sequence
 
 from bloomish.runtime.network.context import ClientConnection
 
 UNCONFIRMED = 32 << 20
 """How many bytes of answers a node keeps for a client that confirms none."""
+LONGEST = 60.0
+"""No caller of a service waits for more seconds."""
+TIMEOUTS = 1_000
+"""How many changes of a client's time-out a node keeps."""
 
 
 class ClientSession:
@@ -26,6 +31,8 @@ class ClientSession:
         """Number of the last request that was taken."""
         self.forgetting: asyncio.TimerHandle | None = None
         """Ends the session if its client does not come back."""
+        self._timeouts: deque[tuple[int, float]] = deque(maxlen=TIMEOUTS)
+        """From which request on the client waits for how many seconds."""
         self._confirmed = 0
         """How many answers the client has."""
         self._unconfirmed: list[bytes] = []
@@ -35,6 +42,14 @@ class ClientSession:
     def prefix(self) -> str:
         """What the names of its questions begin with."""
         return str(self.name or id(self))
+
+    def waits(self, request: int, seconds: float) -> None:
+        """Note for how long the client waits for the answers to later questions."""
+        self._timeouts.append((request, min(seconds, LONGEST)))
+
+    def timeout_of(self, request: int) -> float:
+        """Return for how many seconds the client waits for the answer to a question."""
+        return next((time for first, time in reversed(self._timeouts) if first < request), LONGEST)
 
     def send(self, body: bytes) -> None:
         """Send an answer, and keep it until the client confirms it."""

@@ -126,6 +126,7 @@ class ClientRequests:
             "insert": self._insert,
             "ask": self._ask,
             "give_up": self._give_up,
+            "timeout": self._timeout,
             "watch": self._watch,
             "unwatch": self._unwatch,
             "contents": self._contents,
@@ -154,6 +155,9 @@ class ClientRequests:
         """Collections that have current rows, not only events."""
         self._questions = Questions(program, self._views, node.latencies.answer)
         self._watchable = frozenset(outputs).difference(self._questions.outputs)
+        if program.service is not None:
+            stated, timeout_of = program.service.seconds, self._questions.timeout_of
+            node.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
 
     def hide_unread_outputs(self) -> None:
         """Tell the evaluator which outputs nobody watches, because listing rows takes time."""
@@ -325,6 +329,13 @@ class ClientRequests:
     def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
         self._questions.give_up(self._clients[client], question)
+        self._reply(client, request, None)
+
+    def _timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
+        """Note the time-out of the client's next questions.  It limits the calls of a service."""
+        if not seconds > 0:
+            raise RequestError("a time-out is a positive number of seconds")
+        self._clients[client].waits(request, seconds)
         self._reply(client, request, None)
 
     def _watch(self, client: ClientConnection, request: int, collection: str) -> None:

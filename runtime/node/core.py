@@ -166,6 +166,8 @@ class Core:
             recovery = recover(
                 self.evaluator, rows, failure, now, number, self._skips, self.suspended.suspend
             )
+            if recovery.skipped is not None:
+                self.evaluator.left_out.note(recovery.skipped)
             done = alone(recovery.tick)
             self._keep(done)
         self.tick_number = done.number

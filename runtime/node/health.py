@@ -102,6 +102,8 @@ def _of_service(status: Status) -> Iterator[str]:
     service = status["service"]
     for operation, (rows, tries) in service["still_due"].items():
         yield f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
+    for operation, why in service.get("failing", {}).items():
+        yield f"{operation}.due fails: {why}"
     if service["pending"] and status["why_not_ready"]:
         yield f"{counted(service['pending'], 'free call')} only on this replica's disk"
     for log in status["logs"]:

@@ -18,7 +18,7 @@ from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Evaluator, Row, Tick
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.context import Span
 from bloomish.runtime.network.framing import Kind, pack
-from bloomish.runtime.node.client_session import ClientSession
+from bloomish.runtime.node.client_session import LONGEST, ClientSession
 from bloomish.runtime.node.latencies import Histogram
 
 REQUEST = "request"
@@ -92,6 +92,11 @@ class Questions:
                 if any(isinstance(one, ir.Atom) and one.collection in reached for one in rule.body)
             )
         return [output for output in self.outputs if output in reached]
+
+    def timeout_of(self, name: str) -> float:
+        """Return the time-out of a question; for an unknown name, the longest of any question."""
+        asked = [self._asked[name]] if name in self._asked else self._asked.values()
+        return max((session.timeout_of(number) for session, number, _ in asked), default=LONGEST)
 
     def ask(self, name: str, session: ClientSession, number: int) -> None:
         """Wait for the answer to a request."""

@@ -1,4 +1,7 @@
-"""What the status of a node says about its service.  Of its data, it shows only escrow rights."""
+"""What the status of a node says about its service.
+
+Of the service's data, it shows only escrow rights, and a row on which a `due` rule fails.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +10,10 @@ from heapq import nlargest
 from operator import itemgetter
 from typing import Any
 
+from bloomish.ir.errors import where
 from bloomish.ir.service import SERVING
-from bloomish.ir.text import value_text
-from bloomish.runtime.evaluator import Evaluator
+from bloomish.ir.text import row_text, value_text
+from bloomish.runtime.evaluator import Evaluator, TickFailed
 
 SHOWN = 5
 """How many keys of each holder and counter are named."""
@@ -19,6 +23,7 @@ def service_status(evaluator: Evaluator) -> dict[str, Any]:
     """Return how many free calls no log has yet, and which timers and tasks get nowhere.
 
     `still_due` has, by operation, the number of rows that stay due, and the most calls for one.
+    `failing` says, by operation, why a `due` rule fails.
     """
     still_due: dict[str, tuple[int, int]] = {}
     tries: list[Any] = evaluator.contents(f"{SERVING}.tries")
@@ -27,7 +32,20 @@ def service_status(evaluator: Evaluator) -> dict[str, Any]:
         still_due[operation] = (rows + 1, max(most, calls))
     pending = len(evaluator.contents(f"{SERVING}.live"))
     rights, commits = _rights(evaluator), _commits(evaluator)
-    return {"pending": pending, "still_due": still_due, "rights": rights, "commits": commits}
+    return {
+        "pending": pending,
+        "still_due": still_due,
+        "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
+        "rights": rights,
+        "commits": commits,
+    }
+
+
+def _failure(failure: TickFailed) -> str:
+    """Return where a `due` rule fails, on which rows of the service's tables, and why."""
+    rows = [row_text(*one) for one in failure.rows if not one[0].startswith(f"{SERVING}.")]
+    place = f"{where(failure.span)}: " if failure.span.file else ""
+    return f"{place}{failure.message}" + (f", for {', '.join(rows)}" if rows else "")
 
 
 def _commits(evaluator: Evaluator) -> dict[str, Any] | None:

@@ -13,6 +13,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
+from bloomish.ir.service import TIMED
 from bloomish.lattices.values import Values
 from bloomish.runtime.reference.expressions import Expressions, Failure, Moment
 
@@ -26,6 +27,8 @@ class Recipes:
     names: list[str] = field(default_factory=list)
     functions: list[Callable[[Expressions], Function]] = field(default_factory=list)
     misfits: list[Callable[[Expressions, object], str]] = field(default_factory=list)
+    timed: set[int] = field(default_factory=set)
+    """The numbers of the functions that run under the time limit of a call."""
 
 
 class CallbackTable:
@@ -60,7 +63,10 @@ class CallbackTable:
 
     def expression(self, name: str, expr: ir.Expr, types: Mapping[str, ir.Type], rule: str) -> int:
         """Register an expression whose variables are its parameters; return its number."""
-        return self._function(name, partial(_expression, expr, types, rule))
+        number = self._function(name, partial(_expression, expr, types, rule))
+        if rule.startswith(TIMED):
+            self.recipes.timed.add(number)
+        return number
 
     def method(self, method: ir.Method, types: Mapping[str, ir.Type], is_normal: bool) -> int:
         """Register a method; return its number."""

@@ -162,6 +162,8 @@ class RulePlan:
     aggregate: AggregatePlan | None
     reads: list[int]  # the relations of its positive literals
     copies: int | None  # the relation whose rows become head rows unchanged
+    calls: list[int]  # the literals that begin with the id of a call with a time limit
+    lenient: bool  # see `runtime/lenient.py`
 
 
 # -------------------------------------------------------------------- relations

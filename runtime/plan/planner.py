@@ -26,9 +26,11 @@ from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.schema import Schema
+from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.budget import budget_of
+from bloomish.runtime.lenient import lenient_rules
 from bloomish.runtime.plan.aggregates import aggregate_plan, grouping_of
 from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.chains import split_chain
@@ -524,6 +526,8 @@ class _Planner:
             aggregate=aggregate,
             reads=[relation for literal, relation in rule.body if is_positive(literal)],
             copies=rule.body[0][1] if rule.copy else None,
+            calls=_calls(rule),
+            lenient=rule.name in lenient_rules(self._program),
         )
 
     def _identifying(self, rule: RelationRule) -> int:
@@ -532,6 +536,15 @@ class _Planner:
         if head.merges:
             return head.key
         return head.arity if rule.grouping is None else rule.grouping.group
+
+
+def _calls(rule: RelationRule) -> list[int]:
+    """Return the literals that say which call a match belongs to, if the rule has a time limit."""
+    return [
+        place
+        for place, (literal, _) in enumerate(rule.body if rule.name.startswith(TIMED) else ())
+        if is_positive(literal) and literal.args[0] == ir.Var(CALL_ID)
+    ]
 
 
 def _variables(count: int) -> tuple[ir.Var, ...]:

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from hashlib import blake2b
-from itertools import count
+from itertools import count, islice
 from typing import Any
 
 from bloomish import ir
@@ -28,8 +28,10 @@ from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
 from bloomish.checks.waking import waking_events
 from bloomish.ir import limits
+from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
+from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.walk import LEAVES, walk
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.budget import budget_of
@@ -43,12 +45,14 @@ from bloomish.runtime.evaluator import (
     Tick,
     TickFailed,
 )
+from bloomish.runtime.lenient import LeftOut, lenient_rules
 from bloomish.runtime.reference.expressions import Expressions, Moment, pack
 from bloomish.runtime.reference.frames import decode, encode
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation, difference
-from bloomish.runtime.reference.rules import RuleEvaluator, too_many_matches
+from bloomish.runtime.reference.rules import LenientRule, RuleEvaluator, too_many_matches
 from bloomish.runtime.reference.series import series
 from bloomish.runtime.selection import WORK, Selection, TooBig
+from bloomish.runtime.stopwatch import Overdue, Stopwatch
 
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")
@@ -105,6 +109,9 @@ class ReferenceEvaluator:
         self.node = node
         self.program = program
         self._budget = budget_of(program)
+        self.stopwatch, self.left_out = Stopwatch(), LeftOut()
+        self._overdue: dict[object, TickFailed] = {}
+        """The calls that make the next tick fail, because they take too long."""
         values = Values(program.lattices, externals.lattices if externals else {})
         self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
         self._wires = {c.wire or c.name: c.name for c in self._of_kind("channel")}
@@ -122,7 +129,7 @@ class ReferenceEvaluator:
         expressions = Expressions(program, externals or Externals(), values, self._moment)
         types = RuleChecker(program, values)
         self._rules = {
-            rule.name: RuleEvaluator(
+            rule.name: (LenientRule if rule.name in lenient_rules(program) else RuleEvaluator)(
                 rule,
                 self._schemas[rule.head],
                 self._schemas,
@@ -230,7 +237,7 @@ class ReferenceEvaluator:
         arrivals = self.arrivals()
         state, tick, sends = TickRun(self, now, arrivals).run()
         self._state = state
-        self._arrivals = {}
+        self._arrivals, self._overdue = {}, {}
         self._send(sends)
         for shown in (tick.events, tick.added, tick.removed):
             shown.update({name: [] for name in shown if name in self._hidden})
@@ -552,8 +559,26 @@ class TickRun:
             # Most rules wait for an event, and most of the time there is none.
             if evaluator.event and not self._db[evaluator.event].rows:
                 continue
-            if rows := evaluator.derive(self._lookup):
+            is_timed = evaluator.rule.name.startswith(TIMED)
+            rows = self._in_time(evaluator) if is_timed else evaluator.derive(self._lookup)
+            if isinstance(evaluator, LenientRule) and evaluator.failure is not None:
+                self._node.left_out.note(evaluator.failure)
+            if rows:
                 yield evaluator.rule, rows
+
+    def _in_time(self, evaluator: RuleEvaluator) -> list[Row]:
+        """Run a rule of calls.  If it takes too long, all of its calls fail."""
+        rule, overdue = evaluator.rule, self._node._overdue
+        atoms = (one for one in filter(is_positive, rule.body) if one.args[0] == ir.Var(CALL_ID))
+        calls = [row[0] for atom in islice(atoms, 1) for row in self._db[atom.collection]]
+        for call in overdue.keys() & calls:
+            raise overdue[call]
+        try:
+            return self._node.stopwatch.run(evaluator.derive, self._lookup)
+        except Overdue as why:
+            failure = TickFailed(rule.name, (), str(why), rule.span)
+            overdue |= dict.fromkeys(calls, failure)
+            raise failure from None
 
     # ----------------------------------------------------- 3. the next tick
 

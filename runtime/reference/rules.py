@@ -12,6 +12,7 @@ fails, it runs again in the order that decides, which is plain.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -232,3 +233,38 @@ class RuleEvaluator:
             if isinstance(atom, ir.Atom):
                 rows.append((atom.collection, match[start:end]))
         return TickFailed(self.rule.name, rows, message, self.rule.span)
+
+
+class LenientRule(RuleEvaluator):
+    """A rule that leaves out the matches which cannot be computed."""
+
+    failure: TickFailed | None = None
+    """Why it has left out a match, when it last ran."""
+
+    def derive(self, lookup: Lookup) -> list[Row]:
+        if not all(lookup(atom).rows for atom in self._atoms if not atom.negated):
+            self.failure, self._last = None, (None, [])
+        return super().derive(lookup)
+
+    def _rows(self, lookup: Lookup) -> list[Row]:
+        self.failure = None
+        try:
+            return super()._rows(lookup)
+        except TickFailed as failure:
+            self.failure = failure
+        plan = self._plan(quick=False)
+        parts: dict[Any, list[Match]] = {}
+        plain = [
+            compiled
+            for compiled, arg in zip(plan.head, self.rule.args, strict=True)
+            if not isinstance(arg, ir.Aggregate)
+        ]
+        for match in plan.matches(lookup):
+            if match[0] is None:
+                with suppress(Failure):
+                    parts.setdefault(order_key(tuple(c(match) for c in plain)), []).append(match)
+        rows = []
+        for matches in parts.values():
+            with suppress(TickFailed):
+                rows += self._grouped(plan, matches)
+        return rows

@@ -79,6 +79,8 @@ class Caller:
         arguments = signature.arguments(values, named)
         id_ = "" if is_query else urandom(16).hex()
         row = ("", token.parts, not is_query and (id_, False, False), *arguments)
+        if session.timeout != USUAL:
+            session.announce(USUAL)
         first = session.question(name, row, timeout, False, is_query)
         try:
             _output, (_request, (outcome, _reason, rows), parts) = await first.answer
@@ -151,6 +153,7 @@ class Caller:
             if self._groups is not None:
                 session = await self._groups.of(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
+            session.announce(timeout)
             request = first or session.question(name, attempts.row(), left, False, read_only)
             first = None
             try:

@@ -11,6 +11,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 | `writes.py`, `invariants.py` | what a call changes, and whether it may |
 | `escrow.py` | which escrow rights a call needs |
 | `indexes.py` | which rules read a table in the order of a column |
+| `trials.py` | which calls a replica tries before it logs them |
 | `batching.py` | which calls share a turn of the log |
 | `groups.py` | `compile_groups`, the same for a partitioned service: keys, cargo and commits |
 """

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.checks import origins
+from bloomish.checks.narrow import has_choices, narrow_rule
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
@@ -125,8 +126,11 @@ class Builder:
     def fits(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
         """Return whether a rule with this body could put a value into a column."""
         self.declare(ir.Collection("", "scratch", (column,)))
+        rule = ir.Rule("", "", (value,), "<=", tuple(body))
         try:
-            self._checker.check(ir.Rule("", "", (value,), "<=", tuple(body)))
+            self._checker.check(rule)
+            if has_choices(column.type):  # None would derive no row, but another text would fail
+                narrow_rule(self._checker, rule)
         except ProgramError:
             return False
         finally:

@@ -31,6 +31,7 @@ from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, all_rows
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
+from bloomish.analysis.services.compiler.trials import is_tried_first
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.checks.origins import ARGUMENTS, Origin
 from bloomish.checks.partition import Partitioning, Reach, Rows
@@ -145,6 +146,9 @@ class _Compiler:
             self.find_keys(name, reach, "claimed")
             touch(out, name, reach.keys)
             Calls(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
+            if is_tried_first(service, self.views, name):
+                out.state("tried_first", (name,))
+                Calls(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
             if reach.several or operation.kind == "timer":
                 self.commit(name, reach)
             if operation.kind in ("timer", "task"):

@@ -20,6 +20,7 @@ from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
+from bloomish.analysis.services.compiler.trials import is_tried_first
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import DUE, Write, Written, part
@@ -80,9 +81,13 @@ class _Compiler:
                     self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
                 )
                 add_spending(out, calls.writes, self.escrowed, early=False)
+            if is_tried := is_tried_first(service, self.views, name):
+                out.state("tried_first", (name,))
             if operation.kind == "query" or name in self.free:
                 calls = Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
                 add_spending(out, calls.writes, self.escrowed, early=True)
+            elif is_tried:  # the base is enough, and an overlay would cost memory
+                Calls(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("reads_free_writes", (name,))
             if operation.kind in ("timer", "task"):

@@ -44,6 +44,7 @@ mod execution {
     pub mod exec;
     pub mod limits;
     pub mod packing;
+    pub mod stopwatch;
     pub mod turns;
 }
 

@@ -7,7 +7,6 @@ is computed in full, and so is each invariant, on a copy of the next state.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -18,16 +17,14 @@ from bloomish.checks.drops import derives_keys
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row, TickFailed
 from bloomish.runtime.reference.calls import NOT_DUE, REPEATED, KeyWrites, amount_of, answer_of
-from bloomish.runtime.reference.expressions import Expressions, Failure, Moment
-from bloomish.runtime.reference.matches import Lookup
+from bloomish.runtime.reference.expressions import Expressions, Moment
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation
-from bloomish.runtime.reference.rules import RuleEvaluator
+from bloomish.runtime.reference.rules import LenientRule, RuleEvaluator
 
 
 @dataclass(frozen=True)
@@ -119,8 +116,9 @@ class Machine:
         types = RuleChecker(program, self.values)
         self.owned = {name for one in self.operations.values() for name in one.rules}
         self._blind = {r.name: blind for r in program.rules if (blind := self._blind_drop(r))}
+        # A replica computes a view only for the rows that a call needs, so others may fail.
         self.rules = {
-            rule.name: (RuleEvaluator if rule.name in self.owned else _View)(
+            rule.name: (RuleEvaluator if rule.name in self.owned else LenientRule)(
                 rule, self.schemas[rule.head], self.schemas, types.rule(rule), expressions
             )
             for rule in program.rules
@@ -319,38 +317,6 @@ class Machine:
                     yield table, place
 
 
-class _View(RuleEvaluator):
-    """A rule that reads only state.  It leaves out the matches that cannot be computed.
-
-    A replica computes such a rule only for the rows that a call needs.
-    """
-
-    incomplete = False
-
-    def _derive(self, lookup: Lookup) -> list[Row]:
-        self.incomplete = False
-        try:
-            return super()._derive(lookup)
-        except TickFailed:
-            self.incomplete = True
-        plan = self._plan(quick=False)
-        parts: dict[Any, list[Any]] = {}
-        plain = [
-            c
-            for c, a in zip(plan.head, self.rule.args, strict=True)
-            if not isinstance(a, ir.Aggregate)
-        ]
-        for match in plan.matches(lookup):
-            if match[0] is None:
-                with suppress(Failure):
-                    parts.setdefault(order_key(tuple(c(match) for c in plain)), []).append(match)
-        rows = []
-        for matches in parts.values():
-            with suppress(TickFailed):
-                rows += self._grouped(plan, matches)
-        return rows
-
-
 class _Reading:
     """One state at one time, with the collections that were computed from it so far."""
 
@@ -367,7 +333,7 @@ class _Reading:
     def derive(self, rule: RuleEvaluator) -> list[Row]:
         self._machine.moment.now = self._time
         rows = rule.derive(lambda atom: self.relation(atom.collection))
-        self.may_fail |= isinstance(rule, _View) and rule.incomplete
+        self.may_fail |= isinstance(rule, LenientRule) and rule.failure is not None
         return rows
 
     def relation(self, name: str) -> Relation:
@@ -387,7 +353,7 @@ class _Reading:
             try:
                 changed |= relation.insert(row)
             except Conflict:
-                if not isinstance(rule, _View):
+                if not isinstance(rule, LenientRule):
                     raise
                 self.may_fail = True
         return changed

@@ -162,6 +162,9 @@ impl<'a> Exec<'a, '_> {
             Mode::Between if job.driver.is_some_and(|driver| atom.literal < driver) => Seen::Alive,
             Mode::Between => Seen::AtStart,
         };
+        if self.env.timed && atom.access == Access::Scan {
+            self.env.stopwatch.add(relation.live() * batch.lanes.size());
+        }
         let cap = job.caps.get(at).copied().unwrap_or(ALL);
         // If the atom binds nothing, its other rows would derive the same again.
         let single = atom.binds.is_empty() && !job.counts

@@ -1,6 +1,7 @@
 //! What a tick may use besides rows: values, Python functions and the clock.
 
 use crate::execution::limits::Limits;
+use crate::execution::stopwatch::Stopwatch;
 use crate::relations::relation::Relation;
 use crate::values::convert::{from_python, row_to_python, to_python, Converted};
 use crate::values::interner::Interner;
@@ -22,8 +23,15 @@ pub struct Externals {
     /// `priority(rule number, group values, value) -> bytes`: the order in which `choose` prefers
     /// values.
     pub priority: Py<PyAny>,
+    /// A `bloomish.runtime.stopwatch.Stopwatch`.
+    pub stopwatch: Py<PyAny>,
+    /// `left_out(rule number, rows, message)`: a lenient rule could not compute a match.
+    pub left_out: Py<PyAny>,
     pub limits: Limits,
 }
+
+/// The id of a call that takes too long, and the message of its failure.
+pub type Overdue = (String, String);
 
 pub struct Env<'a> {
     pub interner: &'a mut Interner,
@@ -47,6 +55,11 @@ pub struct Env<'a> {
     pub allowed: usize,
     /// How many of them count towards the budget of a service's calls.
     pub metered: usize,
+    pub stopwatch: Stopwatch,
+    /// Set while a rule runs that counts towards the time limit of its call.
+    pub timed: bool,
+    /// The calls that an earlier attempt at this tick has found to take too long.
+    pub overdue: &'a mut Vec<Overdue>,
 }
 
 struct Merges<'a> {
@@ -116,6 +129,9 @@ impl Env<'_> {
     }
 
     pub fn call(&mut self, number: usize, args: &[Word]) -> Result<Word, String> {
+        if self.timed {
+            self.stopwatch.before_function();
+        }
         let mut run = || -> PyResult<Bound<'_, PyAny>> {
             let mut values = Vec::with_capacity(args.len());
             for &arg in args {
@@ -125,6 +141,40 @@ impl Env<'_> {
         };
         let value = run().map_err(|error| error.value(self.py).to_string())?;
         from_python(self.interner, &value)
+    }
+
+    /// Charge a call with the time since the last look. Return why it fails, if it is overdue.
+    pub fn charge(&mut self, call: Word) -> Option<String> {
+        let (py, interner) = (self.py, &*self.interner);
+        let stopwatch = self.externals.stopwatch.bind(py);
+        let ask = |what| stopwatch.call_method1(what, (to_python(py, interner, call)?,));
+        let limit = || ask("limit").and_then(|limit| limit.extract()).unwrap_or(f64::INFINITY);
+        if !self.stopwatch.charge(call, limit) {
+            return None;
+        }
+        let message = ask("message").map_or_else(|error| error.to_string(), |one| one.to_string());
+        self.overdue.push((self.repr(call), message.clone()));
+        Some(message)
+    }
+
+    /// Return why a call fails, if it is known to be overdue.
+    pub fn known_overdue(&self, call: Word) -> Option<&str> {
+        let id = self.repr(call);
+        self.overdue.iter().find(|one| one.0 == id).map(|one| one.1.as_str())
+    }
+
+    /// Tell Python that a lenient rule has left out a match.
+    pub fn leave_out(&self, rule: usize, rows: &[(usize, Vec<Word>)], message: &str) {
+        let report = || -> PyResult<_> {
+            let converted = |(relation, row): &(usize, Vec<Word>)| {
+                Ok((*relation, row_to_python(self.py, self.interner, row)?))
+            };
+            let rows = rows.iter().map(converted).collect::<PyResult<Vec<_>>>()?;
+            self.externals.left_out.bind(self.py).call1((rule, rows, message))
+        };
+        if let Err(error) = report() {
+            error.write_unraisable(self.py, None);
+        }
     }
 
     pub fn priority(

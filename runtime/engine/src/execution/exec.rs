@@ -81,6 +81,8 @@ pub struct Job<'a> {
     pub counts: bool,
     /// Values for the registers from this one on.
     pub preset: (usize, &'a [Word]),
+    pub calls: &'a [u16],
+    pub lenient: bool,
 }
 
 impl<'a> Job<'a> {
@@ -98,6 +100,8 @@ impl<'a> Job<'a> {
             exists: false,
             counts: spec.aggregate.is_some(),
             preset: (0, &[]),
+            calls: &spec.calls,
+            lenient: spec.lenient,
         }
     }
 
@@ -138,7 +142,12 @@ pub fn run(
     }
     let (start, words) = job.preset;
     columns[start..].iter_mut().zip(words).for_each(|(column, &word)| column[0] = word);
+    env.timed = !job.calls.is_empty();
+    env.stopwatch.begin();
     let mut exec = Exec { job, relations, env, out, pending: None, unknown: Vec::new() };
+    if exec.env.timed && !exec.env.overdue.is_empty() {
+        exec.refuse_overdue()?;
+    }
     exec.go(0, Batch { columns, lanes: Lanes::first(1), trail: None })
 }
 
@@ -146,6 +155,12 @@ impl Exec<'_, '_> {
     /// Run the steps from this one on. Return true if the run is over.
     pub fn go(&mut self, from: usize, mut batch: Batch) -> Run<bool> {
         let job = self.job;
+        if self.env.timed {
+            self.env.stopwatch.add(batch.lanes.size());
+            if let Some(lane) = batch.lanes.into_iter().next() {
+                self.keep_time(&batch, lane)?;
+            }
+        }
         for (step, at) in job.steps[from..].iter().zip(from..) {
             if !self.unknown.is_empty() && self.lacks_value(step) {
                 return self.without_value(at, step, batch);
@@ -201,7 +216,9 @@ impl Exec<'_, '_> {
     ) -> Run<Lanes> {
         let mut kept = batch.lanes;
         for lane in batch.lanes {
-            match passes(self.env, batch, lane) {
+            let passed = passes(self.env, batch, lane);
+            self.keep_time(batch, lane)?;
+            match passed {
                 Ok(true) => continue,
                 Ok(false) => {}
                 Err(message) => self.postpone(at, message, binds, batch.part(Lanes::only(lane)))?,
@@ -217,7 +234,9 @@ impl Exec<'_, '_> {
         let width = self.job.registers;
         let mut found = Found::new();
         for lane in batch.lanes {
-            let items = match self.elements(each, batch.lane(lane)) {
+            let elements = self.elements(each, batch.lane(lane));
+            self.keep_time(&batch, lane)?;
+            let items = match elements {
                 Ok(items) => items,
                 Err(message) => {
                     // Only this match may use the room for later batches while the others wait.
@@ -358,6 +377,7 @@ impl Exec<'_, '_> {
                 }
                 value => value.eval(regs, self.env),
             };
+            self.keep_time(batch, lane)?;
             match value {
                 Ok(NONE) if arg.known => {}
                 Ok(word) => {
@@ -368,6 +388,42 @@ impl Exec<'_, '_> {
                 Err(message) => self.stop(batch, lane, &message)?,
             }
             batch.lanes = batch.lanes.without(Lanes::only(lane));
+        }
+        Ok(())
+    }
+
+    // ------------------------------------------------------- the time of calls
+
+    /// Fail the tick if the call of this match has taken too long.
+    #[inline(always)]
+    fn keep_time(&mut self, batch: &Batch, lane: usize) -> Run<()> {
+        match self.env.timed && self.env.stopwatch.is_due() {
+            true => self.charge(batch, lane),
+            false => Ok(()),
+        }
+    }
+
+    #[inline(never)]
+    fn charge(&mut self, batch: &Batch, lane: usize) -> Run<()> {
+        let rows = self.matched(batch, lane);
+        let of_call = rows.iter().find(|(literal, ..)| self.job.calls.contains(literal));
+        let call = of_call.map(|&(_, relation, id)| self.relations[relation].row(id)[0]);
+        match call.and_then(|call| self.env.charge(call)) {
+            Some(message) => Err(Fail::beyond(self.job.rule, &message)),
+            None => Ok(()),
+        }
+    }
+
+    /// Fail at once for a call that has taken too long before. The node probes a failed tick often.
+    #[cold]
+    fn refuse_overdue(&self) -> Run<()> {
+        for step in self.job.steps.iter() {
+            let Step::Rows(atom) = step else { continue };
+            if self.job.calls.contains(&atom.literal) {
+                let mut rows = self.relations[atom.relation].rows();
+                let message = rows.find_map(|row| self.env.known_overdue(row[0]));
+                return message.map_or(Ok(()), |one| Err(Fail::beyond(self.job.rule, one)));
+            }
         }
         Ok(())
     }
@@ -437,7 +493,7 @@ impl Exec<'_, '_> {
         self.rows(at, &Atom { checks, key, access, order: None, ..atom.clone() }, batch)
     }
 
-    /// Fail the tick, and report the matched rows in the order of the rule's text.
+    /// Fail the tick, and report the matched rows. A lenient rule only reports them.
     #[cold]
     fn stop(&self, batch: &Batch, lane: usize, message: &str) -> Run<()> {
         if self.job.mode == Mode::Lost {
@@ -446,6 +502,24 @@ impl Exec<'_, '_> {
         if message == self.env.externals.limits.too_many_rows {
             return Err(Fail::beyond(self.job.rule, message));
         }
+        let shown = |(_, relation, id): (u16, usize, u32)| {
+            (relation, self.relations[relation].row(id).to_vec())
+        };
+        let is_small = |(_, row): &(usize, Vec<Word>)| {
+            row.iter().all(|&word| self.env.interner.depth(word) <= SHOWN_DEPTH)
+        };
+        let rows: Vec<_> =
+            self.matched(batch, lane).into_iter().map(shown).filter(is_small).collect();
+        if self.job.lenient {
+            self.env.leave_out(self.job.rule, &rows, message);
+            return Ok(());
+        }
+        let origins = vec![RULES + self.job.rule as u32];
+        Err(Box::new(Fail { origins, rows, message: message.into() }))
+    }
+
+    /// Return literal, relation and id of each row of a match so far, in the order of the literals.
+    fn matched(&self, batch: &Batch, lane: usize) -> Vec<(u16, usize, u32)> {
         let mut rows = Vec::new();
         batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
         for step in self.job.steps.iter() {
@@ -456,17 +530,7 @@ impl Exec<'_, '_> {
             }
         }
         rows.sort_by_key(|(atom, _)| atom.literal);
-        let shown = |(atom, id): (&Atom, u32)| {
-            (atom.relation, self.relations[atom.relation].row(id).to_vec())
-        };
-        let is_small = |(_, row): &(usize, Vec<Word>)| {
-            row.iter().all(|&word| self.env.interner.depth(word) <= SHOWN_DEPTH)
-        };
-        Err(Box::new(Fail {
-            origins: vec![RULES + self.job.rule as u32],
-            rows: rows.into_iter().map(shown).filter(is_small).collect(),
-            message: message.into(),
-        }))
+        rows.into_iter().map(|(atom, id)| (atom.literal, atom.relation, id)).collect()
     }
 }
 

@@ -3,8 +3,9 @@
 //! A tick takes what arrived and what the last tick staged, runs the rules to their fixpoint, and
 //! decides what the next tick starts with. A tick that fails leaves no trace.
 
-use crate::execution::env::{Env, Externals};
+use crate::execution::env::{Env, Externals, Overdue};
 use crate::execution::exec::{Fail, Run};
+use crate::execution::stopwatch::Stopwatch;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::maintenance::maintain::Fixpoint;
 use crate::maintenance::state::{recycle, Change, Next, Outcome, Rows, Snapshot};
@@ -28,6 +29,9 @@ pub struct Engine {
     pub interner: Interner,
     pub externals: Arc<Externals>,
     converted: Converted,
+    /// The calls that make the next tick fail, and the number of that tick.
+    overdue: Vec<Overdue>,
+    overdue_at: i64,
     pub relations: Vec<Relation>,
     /// For each arrival plan: the rows for the next tick.
     pub arrivals: Vec<Vec<Word>>,
@@ -150,6 +154,8 @@ impl Engine {
             plan: Arc::new(plan),
             interner,
             externals: Arc::new(externals),
+            overdue: Vec::new(),
+            overdue_at: 0,
             converted: Converted::default(),
             queue: vec![Vec::new(); stood.len()],
             stood,
@@ -382,6 +388,9 @@ impl Engine {
         if number == 1 {
             self.take_stock(); // tables may have been loaded
         }
+        if std::mem::replace(&mut self.overdue_at, number) != number {
+            self.overdue.clear();
+        }
         self.work.begin(&agenda, number == 1);
         self.next.clear();
         self.lapsed_sizes.clear();
@@ -423,6 +432,9 @@ impl Engine {
                 derived: 0,
                 allowed,
                 metered: 0,
+                stopwatch: Stopwatch::default(),
+                timed: false,
+                overdue: &mut self.overdue,
             },
             first: number == 1,
             round: self.round,

@@ -121,6 +121,10 @@ pub struct RulePlan {
     pub reads: Vec<usize>,
     /// The relation whose rows this rule copies unchanged, if it does nothing else.
     pub copies: Option<usize>,
+    /// The literals whose rows begin with the id of a call, if that call has a time limit.
+    pub calls: Vec<u16>,
+    /// Set if a match that cannot be computed is left out, and fails no tick.
+    pub lenient: bool,
 }
 
 #[derive(FromPyObject)]

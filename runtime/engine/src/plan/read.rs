@@ -381,6 +381,8 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         },
         reads: value.getattr("reads")?.extract()?,
         copies: value.getattr("copies")?.extract()?,
+        calls: value.getattr("calls")?.extract()?,
+        lenient: value.getattr("lenient")?.extract()?,
         args: head,
     })
 }

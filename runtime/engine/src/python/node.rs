@@ -388,6 +388,8 @@ impl Node {
         series_class: Py<PyAny>,
         received_class: Py<PyAny>,
         failed: Py<PyAny>,
+        stopwatch: Py<PyAny>,
+        left_out: Py<PyAny>,
     ) -> PyResult<Node> {
         let limits = Limits::read(plan.py())?;
         let mut interner = Interner::default();
@@ -396,7 +398,8 @@ impl Node {
         interner.pin(here);
         let mut wires: Vec<usize> = (0..plan.sends.len()).collect();
         wires.sort_by(|&a, &b| plan.sends[a].wire.cmp(&plan.sends[b].wire));
-        let externals = Externals { functions, merges, misfit, priority, limits };
+        let externals =
+            Externals { functions, merges, misfit, priority, stopwatch, left_out, limits };
         Ok(Node {
             named: plan.contents.iter().cloned().collect(),
             engine: Engine::new(plan, interner, externals, here),

@@ -1,0 +1,54 @@
+//! How much time each call of a service has taken in this tick: see `bloomish.runtime.stopwatch`.
+//!
+//! The calls of a tick share their joins. So a run looks at the clock now and then, and charges the
+//! time since the last look to the call whose match it is working on.
+
+use crate::values::word::Word;
+use std::collections::HashMap;
+use std::time::Instant;
+
+/// After this many matches or scanned rows, a run looks at the clock.
+const WORK: usize = 1 << 12;
+/// Python is asked for the limit of a call when the call has taken this many seconds.
+const BRIEF: f64 = 0.01;
+
+#[derive(Default)]
+pub struct Stopwatch {
+    work: usize,
+    last: Option<Instant>,
+    /// The seconds that each call has taken, and its limit if that is known.
+    calls: HashMap<Word, (f64, Option<f64>)>,
+}
+
+impl Stopwatch {
+    /// Begin a run. The time between two runs belongs to no call.
+    pub fn begin(&mut self) {
+        self.last = None;
+    }
+
+    #[inline(always)]
+    pub fn add(&mut self, work: usize) {
+        self.work += work;
+    }
+
+    /// Note that a Python function is about to run. That may take any time.
+    pub fn before_function(&mut self) {
+        self.last.get_or_insert_with(Instant::now);
+        self.work = WORK;
+    }
+
+    #[inline(always)]
+    pub fn is_due(&self) -> bool {
+        self.work >= WORK
+    }
+
+    /// Charge a call with the time since the last look. Return whether it is beyond its limit.
+    pub fn charge(&mut self, call: Word, limit: impl FnOnce() -> f64) -> bool {
+        let now = Instant::now();
+        let elapsed = now - self.last.replace(now).unwrap_or(now);
+        self.work = 0;
+        let (taken, known) = self.calls.entry(call).or_default();
+        *taken += elapsed.as_secs_f64();
+        *taken > BRIEF && *taken >= *known.get_or_insert_with(limit)
+    }
+}

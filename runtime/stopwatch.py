@@ -1,0 +1,109 @@
+"""Ends the calls of a service that take too long, before they enter the log.
+
+The engine keeps the time of each call, and fails the tick at the limit.  The node then skips that
+call like any other that fails.  But the engine cannot look at the clock while a Python function
+runs.  So a thread watches these functions, and raises an exception in one that is overdue.
+
+Python delivers that exception between two instructions.  It does not interrupt one long call of a
+C function, such as `time.sleep` or a regular expression.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import math
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from bloomish.ir.limits import TOO_SLOW
+
+T = TypeVar("T")
+LOOK = 0.05
+"""Seconds between two looks at a running function."""
+IDLE_LOOKS = 20
+"""The thread ends after so many looks that find no function."""
+
+
+class Interrupted(BaseException):
+    """Is raised in a function whose time is over.  `except Exception` does not catch it."""
+
+
+class Overdue(Exception):
+    """A function was interrupted."""
+
+
+class Stopwatch:
+    """The time limits of one evaluator.  There are none until a node calls `enforce`."""
+
+    def __init__(self) -> None:
+        self._limits: Callable[[str], float] | None = None
+        self._lock = threading.Lock()
+        self._running: tuple[int, float] | None = None
+        """The thread of the function that runs, and when the function began."""
+        self._has_interrupted = False
+        self._watcher: threading.Thread | None = None
+
+    def enforce(self, limits: Callable[[str], float]) -> None:
+        """Take the seconds of each call from a function of its id.  The id "" means any call."""
+        self._limits = limits
+
+    def limit(self, call: str) -> float:
+        """Return how many seconds a call may take."""
+        return math.inf if self._limits is None else self._limits(call)
+
+    def message(self, call: str) -> str:
+        """Return why an overdue call fails."""
+        return (
+            f"{TOO_SLOW}: the limit is {self.limit(call):g} s\n"
+            "  help: look for an endless loop, and for a join without a shared variable. If the "
+            "call is right, raise `time_limit(seconds=...)`, or without one the call's `timeout`"
+        )
+
+    def run(self, function: Callable[..., T], *args: Any) -> T:
+        """Call a function.  Raise Overdue if it alone takes longer than any call may."""
+        if self._limits is None:
+            return function(*args)
+        try:
+            try:
+                self._begin()
+                return function(*args)
+            finally:
+                self._end()
+        except Interrupted:
+            self._end()  # the exception may have come in the first `_end`
+            raise Overdue(self.message("")) from None
+
+    def _begin(self) -> None:
+        with self._lock:
+            self._running = threading.get_ident(), time.monotonic()
+            if self._watcher is None:
+                self._watcher = threading.Thread(None, self._watch, "time limit", daemon=True)
+                self._watcher.start()
+
+    def _end(self) -> None:
+        with self._lock:
+            self._running = None
+            if self._has_interrupted:
+                self._has_interrupted = False
+                _raise_in(threading.get_ident(), None)
+
+    def _watch(self) -> None:
+        idle = 0
+        while True:
+            time.sleep(LOOK)
+            with self._lock:
+                idle = idle + 1 if self._running is None else 0
+                if idle > IDLE_LOOKS:
+                    self._watcher = None
+                    return
+                if self._running and time.monotonic() - self._running[1] > self.limit(""):
+                    self._has_interrupted = True
+                    _raise_in(self._running[0], Interrupted)
+
+
+def _raise_in(thread: int, exception: type[BaseException] | None) -> None:
+    """Let a thread raise an exception at its next instruction.  None takes that back."""
+    given = None if exception is None else ctypes.py_object(exception)
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), given)
