@@ -128,12 +128,12 @@ class NativeEvaluator:
         self.program = program
         plans = plans or SharedPlans(rosters or {})
         planned = plans.plan(program, externals or Externals(), node, seed)
-        self.plan, callbacks, functions, self._schemas, waking = planned
+        self.plan, read, callbacks, functions, self._schemas, waking = planned
         hooks = Hooks(program, self._schemas, node, seed)
         self.stopwatch, self.left_out = Stopwatch(), hooks.left_out
         timed = callbacks.recipes.timed
         self._engine = _engine.Node(
-            self.plan,
+            read,
             node,
             [partial(self.stopwatch.run, f) if n in timed else f for n, f in enumerate(functions)],
             callbacks.merges,

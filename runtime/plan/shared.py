@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.remembered import remembered_object
@@ -14,11 +14,15 @@ from bloomish.runtime.plan.data import Plan
 from bloomish.runtime.plan.planner import plan
 from bloomish.runtime.reference.relation import CollectionSchema
 
+if TYPE_CHECKING:
+    from bloomish._engine import ReadPlan
+
 
 class Planned(NamedTuple):
     """What the engine needs to run a program."""
 
     plan: Plan
+    read: ReadPlan
     callbacks: CallbackTable
     functions: Sequence[Function]
     schemas: Mapping[str, CollectionSchema]
@@ -42,6 +46,8 @@ class SharedPlans:
         if id(program) in self._known:
             return self._known[id(program)][1]
 
+        from bloomish._engine import ReadPlan  # an installation may lack the engine
+
         def anew() -> tuple[Plan, Recipes, Sequence[str]]:
             made, callbacks = plan(program, externals, self._rosters, node, seed)
             return made, callbacks.recipes, waking_events(program)
@@ -52,7 +58,7 @@ class SharedPlans:
         callbacks = CallbackTable(program, externals, self._rosters, node, seed)
         made, callbacks.recipes, waking = remembered_object(question, anew) if is_kept else anew()
         schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
-        planned = Planned(made, callbacks, callbacks.functions(), schemas, waking)
+        planned = Planned(made, ReadPlan(made), callbacks, callbacks.functions(), schemas, waking)
         if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned
         return planned

@@ -73,6 +73,7 @@ mod store {
 /// The evaluator as Python sees it.
 mod python {
     pub mod node;
+    pub mod plan;
     pub mod questions;
 }
 
@@ -85,6 +86,7 @@ use pyo3::prelude::*;
 fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::node::Node>()?;
     module.add_class::<python::node::State>()?;
+    module.add_class::<python::plan::ReadPlan>()?;
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;

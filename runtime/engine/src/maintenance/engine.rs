@@ -114,7 +114,13 @@ pub struct Series {
 }
 
 impl Engine {
-    pub fn new(plan: Plan, interner: Interner, externals: Externals, here: Word) -> Engine {
+    pub fn new(
+        plan: Arc<Plan>,
+        agenda: Arc<Agenda>,
+        interner: Interner,
+        externals: Externals,
+        here: Word,
+    ) -> Engine {
         let relations: Vec<Relation> = plan
             .relations
             .iter()
@@ -143,7 +149,6 @@ impl Engine {
             channel.key == channel.arity
         });
         let (nets, mixing) = (nets.collect(), mixing.collect());
-        let agenda = Agenda::new(&plan);
         let (work, next) = (Work::new(&plan, &agenda), Next::new(&plan));
         Engine {
             arrivals: vec![Vec::new(); plan.arrivals.len()],
@@ -151,7 +156,7 @@ impl Engine {
             contested: vec![Vec::new(); plan.tables.len()],
             staged: vec![Default::default(); plan.staged.len()],
             hidden: vec![false; plan.outputs.len()],
-            plan: Arc::new(plan),
+            plan,
             interner,
             externals: Arc::new(externals),
             overdue: Vec::new(),
@@ -167,7 +172,7 @@ impl Engine {
             lapsing: Vec::new(),
             lapsed: Vec::new(),
             lapsed_sizes: Vec::new(),
-            agenda: Arc::new(agenda),
+            agenda,
             work,
             next,
             nets,

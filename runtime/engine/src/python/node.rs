@@ -9,7 +9,7 @@ use crate::execution::limits::Limits;
 use crate::maintenance::engine::{fault, Engine};
 use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
 use crate::plan::program::TABLE;
-use crate::plan::read::read_plan;
+use crate::python::plan::ReadPlan;
 use crate::python::questions::Taker;
 use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
@@ -376,7 +376,7 @@ impl Node {
     #[new]
     #[allow(clippy::too_many_arguments)]
     fn new(
-        plan: &Bound<'_, PyAny>,
+        read: PyRef<'_, ReadPlan>,
         address: String,
         functions: Vec<Py<PyAny>>,
         merges: Vec<Py<PyAny>>,
@@ -391,9 +391,8 @@ impl Node {
         stopwatch: Py<PyAny>,
         left_out: Py<PyAny>,
     ) -> PyResult<Node> {
-        let limits = Limits::read(plan.py())?;
-        let mut interner = Interner::default();
-        let plan = read_plan(plan, &mut interner)?;
+        let limits = Limits::read(read.py())?;
+        let (plan, mut interner) = (Arc::clone(&read.plan), read.constants.clone());
         let here = interner.str(&address);
         interner.pin(here);
         let mut wires: Vec<usize> = (0..plan.sends.len()).collect();
@@ -402,7 +401,7 @@ impl Node {
             Externals { functions, merges, misfit, priority, stopwatch, left_out, limits };
         Ok(Node {
             named: plan.contents.iter().cloned().collect(),
-            engine: Engine::new(plan, interner, externals, here),
+            engine: Engine::new(plan, Arc::clone(&read.agenda), interner, externals, here),
             address,
             here,
             conform,
