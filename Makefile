@@ -10,13 +10,12 @@ BIN := .venv/bin
 MADE_FROM := pyproject.toml setup.py $(shell find runtime/engine -name target -prune -o \
 	\( -name '*.rs' -o -name 'Cargo.*' \) -print)
 
-# These tests measure time, so they run alone. All others run in parallel.
-ALONE := tests/test_benchmarks.py tests/test_coordination_figures.py
 # Many tests wait for processes. So one more than there are cores run at once.
 AT_ONCE = $(shell $(BIN)/python -c 'import os; print(min(os.cpu_count() + 1, 8))')
+PYTEST = -m pytest -n $(AT_ONCE) --dist worksteal
 
 # A quick selection that uses every dependency, and all that depends on the version of Python.
-SELECTION := -m "not slow" tests/releases/test_surface.py tests/releases/test_formats.py \
+SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_formats.py \
 	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
 	tests/readers/test_pydatalog.py tests/runtime/nodes/test_digests.py \
 	tests/runtime/nodes/test_certificates.py tests/runtime/nodes/test_framing.py
@@ -27,17 +26,20 @@ DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 GLIBC := 2.17
 RELEASED := build/release
 
-.PHONY: demo test quick lowest newest bench check mutation site release clean help
+.PHONY: demo test test-all test-slow test-hosted campaign quick lowest newest bench check site release \
+	clean help
 
 help:
 	@echo "make demo    a shop on three replicas, in a cut network: under a minute"
-	@echo "make test    run every test"
-	@echo "make quick IN=tests/programs      run the quick tests of a folder: about a minute"
+	@echo "make test    test every part of the product: five minutes; IN=tests/programs narrows it"
+	@echo "make test-all    also the pages, the site, packaging and all releases: 15 minutes"
+	@echo "make test-slow   only what test-all adds"
+	@echo "make test-hosted the tests on Ray, under gunicorn and under Celery"
+	@echo "make campaign MINUTES=30          the long runs; the next run goes on where this one ends"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
 	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
 	@echo "make check   check formatting, lint and types, as CI does"
-	@echo "make mutation IN=analysis/rules   show small mistakes that no test notices"
 	@echo "make site    build the site in build/site: documentation, book and playground (needs npm)"
 	@echo "make release build and check wheels, which install without Rust (needs rustup)"
 	@echo "make clean   remove everything that these commands have created"
@@ -45,27 +47,42 @@ help:
 demo: .venv/for-demo
 	$(BIN)/bloomish demo
 
-test: .venv/for-test
-	@status=0; \
-	$(BIN)/python -m pytest -n $(AT_ONCE) --dist worksteal $(ALONE:%=--ignore=%) || status=1; \
-	$(BIN)/python -m pytest $(ALONE) || status=1; \
-	exit $$status
+test quick: .venv/for-test
+	$(BIN)/python $(PYTEST) --tier quick $(IN)
 
-quick: .venv/for-test
-	$(BIN)/python -m pytest -n $(AT_ONCE) -m "not slow" $(IN)
+test-all: .venv/for-test
+	$(BIN)/python $(PYTEST) --tier quick --tier slow $(IN)
+
+test-slow: .venv/for-test
+	$(BIN)/python $(PYTEST) --tier slow $(IN)
+
+# The hosts are beside .venv, so that no other test depends on whether they are there.
+test-hosted: .venv/for-test
+	$(BIN)/python -m pip install --quiet --upgrade --target build/hosts ray gunicorn celery
+	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
+		tests/runtime/nodes/test_ray.py tests/runtime/nodes/test_forks.py
+
+campaign: .venv/for-test build/dbt/bin/dbt
+	DBT=$(CURDIR)/build/dbt/bin/dbt $(BIN)/python -m tests.campaign $(MINUTES:%=--minutes %) \
+		-n $(AT_ONCE) --maxschedchunk 1
+
+# dbt pins many of our dependencies, so it has an environment of its own.
+build/dbt/bin/dbt:
+	$(PYTHON) -m venv build/dbt
+	build/dbt/bin/python -m pip install --quiet dbt-duckdb
 
 lowest: .venv/for-test
 	rm -rf build/lowest
 	$(BIN)/python -m pip install --quiet --no-warn-conflicts --target build/lowest \
 		$$($(DEPENDENCIES) | sed 's/>=/==/')
-	PYTHONPATH=$(CURDIR)/build/lowest $(BIN)/python -m pytest -n $(AT_ONCE) $(SELECTION)
+	PYTHONPATH=$(CURDIR)/build/lowest $(BIN)/python $(PYTEST) $(SELECTION)
 
 # The engine that .venv has built serves every Python.
 newest: .venv/for-test
 	$(NEWEST) -m venv --clear build/newest
 	build/newest/bin/python -m pip install --quiet \
 		$$($(DEPENDENCIES)) pytest pytest-timeout pytest-xdist hypothesis duckdb
-	PYTHONPATH=$(CURDIR) build/newest/bin/python -m pytest -n $(AT_ONCE) $(SELECTION)
+	PYTHONPATH=$(CURDIR) build/newest/bin/python $(PYTEST) $(SELECTION)
 
 bench: .venv/for-bench
 	$(BIN)/python -m benchmarks
@@ -74,9 +91,6 @@ check: .venv/for-check
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy -p bloomish
-
-mutation: .venv/for-mutation
-	$(BIN)/python -m tests.mutation $(IN)
 
 site: .venv/for-site
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/python -m mkdocs build --quiet --config-file website/mkdocs.yml
@@ -114,7 +128,6 @@ $(BIN)/python:
 .venv/for-test: EXTRAS = [test]
 .venv/for-bench: EXTRAS = [test,bench]
 .venv/for-site: EXTRAS = [site]
-.venv/for-mutation: EXTRAS = [test,mutation]
 .venv/for-check: EXTRAS = [test,bench,dev]
 .venv/for-release: EXTRAS = [test,release]
 .venv/for-%: $(MADE_FROM) | $(BIN)/python

@@ -1,7 +1,4 @@
-"""Settings for all tests.
-
-Campaigns of thousands of runs only run on request: `pytest -m campaign`.
-"""
+"""Settings for all tests.  `tiers.py` says which of them run when."""
 
 from __future__ import annotations
 
@@ -17,8 +14,9 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 # How fast values are drawn depends on how busy the machine is, and says nothing about the product.
+# Each run draws the same values, so a failure can be repeated.
 settings.register_profile(
-    "any machine", deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "any machine", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True
 )
 settings.load_profile("any machine")
 
@@ -36,21 +34,6 @@ def pytest_configure(config: pytest.Config) -> None:
         cache = tempfile.TemporaryDirectory(prefix="bloomish-tests-")
         os.environ["XDG_CACHE_HOME"] = cache.name
         config.add_cleanup(cache.cleanup)
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    for item in items:
-        sample = item.get_closest_marker("sample")
-        if sample is not None and item.name.partition("[")[2][:-1] not in sample.args:
-            item.add_marker(pytest.mark.campaign)
-    campaigns = [item for item in items if item.get_closest_marker("campaign")]
-    if "campaign" in config.option.markexpr:
-        for item in campaigns:  # a test's own limit comes first
-            item.add_marker(pytest.mark.timeout(3600))
-    elif campaigns:
-        config.hook.pytest_deselected(items=campaigns)
-        items[:] = [item for item in items if not item.get_closest_marker("campaign")]
 
 
 def pytest_collection_finish() -> None:

@@ -97,8 +97,8 @@ def run(*command: str | Path, cwd: Path, **env: str) -> str:
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> None:
-    """Build and install as a release does. The engine's build is shared with the clone."""
-    target = str(ROOT / "runtime" / "engine" / "target")
+    """Build and install as a release does, but do not optimise the engine: that takes minutes."""
+    quickly = {"CARGO_PROFILE_RELEASE_OPT_LEVEL": "0", "CARGO_PROFILE_RELEASE_LTO": "off"}
     dist = tmp_path / "dist"
     build = ("-m", "build", "--no-isolation", "--outdir", str(dist))
     run(sys.executable, *build, "--sdist", str(ROOT), cwd=tmp_path)
@@ -109,7 +109,7 @@ def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> 
         assert not any("/target/" in name for name in names)
         archive.extractall(tmp_path / "source", filter="data")
     (source,) = (tmp_path / "source").iterdir()
-    run(sys.executable, *build, "--wheel", str(source), cwd=tmp_path, CARGO_TARGET_DIR=target)
+    run(sys.executable, *build, "--wheel", str(source), cwd=tmp_path, **quickly)
     (wheel,) = dist.glob("*.whl")
     assert "-cp311-abi3-" in wheel.name
     with zipfile.ZipFile(wheel) as archive:

@@ -8,18 +8,25 @@ from __future__ import annotations
 
 import inspect
 import json
+import logging
 from collections.abc import Iterator, Mapping
+from functools import partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.solver import solver_version
+from bloomish.checks.drops import filters_its_keys
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import collection_text, rule_text, value_text
 from bloomish.notation.elaborate import Compiled
 
 FORMAT = 1
+PROVER = 2
+"""Rises when a wrong class is corrected, so that older files do not keep it."""
+log = logging.getLogger("bloomish.coordination")
 
 
 class Decision(NamedTuple):
@@ -66,6 +73,13 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
         return None
     if entry.get("digest") != digest_of(service):
         raise _refused(file, f"is outdated: {program.name} has changed since")
+    if entry.get("prover", 1) < PROVER and _was_misjudged(Written(program)):
+        log.warning(
+            "%s is ignored, because release 0.5.0 could class an operation of %s wrongly\n"
+            "  help: write it anew with `bloomish coordinate %s --save-plan`",
+            *(file, program.name, program.span.file),
+        )
+        return None
     assert program.service is not None
     calls = [one for one in program.service.operations if one.kind != "query"]
     decisions = _decisions(entry)
@@ -76,6 +90,16 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
     ):
         raise _refused(file, f"is damaged: its operations are not those of {program.name}")
     return {one.name: decisions[one.name] for one in calls}, str(file)
+
+
+def _was_misjudged(service: Written) -> bool:
+    """Return whether an operation has a lattice in its answer, or a drop that is blind no more."""
+    for name, operation in service.operations.items():
+        answer = part(name, ANSWER)
+        if operation.kind != "query" and answer in service.collections and service.merges(answer):
+            return True
+    drops = (rule for rule in service.program.rules if rule.op == "<-")
+    return any(map(partial(filters_its_keys, service), drops))
 
 
 def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, dict[str, Decision]]:
@@ -102,6 +126,7 @@ def entry_of(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, 
     """Return what a lock file says about one service."""
     return {
         "digest": digest_of(service),
+        "prover": PROVER,
         "z3": solver_version(),
         "operations": {op: {"class": d.word, "reason": d.reason} for op, d in decisions.items()},
     }

@@ -16,6 +16,20 @@ from bloomish.ir.walk import walk
 
 def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
     """Return the body of a blind drop without its table; None if the drop is not blind."""
+    keys = _without_fetch(service, rule)
+    if keys is not None and derives_keys(service.program, keys):
+        return keys.body
+    return None if rule.args[service.key_size(rule.head) :] else rule.body
+
+
+def filters_its_keys(service: Written, rule: ir.Rule) -> bool:
+    """Return whether a drop would be blind, but for values that its key cannot have."""
+    keys = _without_fetch(service, rule)
+    return keys is not None and _is_safe(keys) and not derives_keys(service.program, keys)
+
+
+def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
+    """Return a drop as a rule for keys, if it reads its table for nothing but the other columns."""
     size = service.key_size(rule.head)
     key, rest = rule.args[:size], rule.args[size:]
     for place, literal in enumerate(rule.body):
@@ -23,9 +37,17 @@ def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None
             keys = replace(rule, args=key, body=rule.body[:place] + rule.body[place + 1 :])
             others = set(walk(keys))
             fetched = {one for one in rest if isinstance(one, ir.Var) and one not in others}
-            if len(fetched) == len(rest) and derives_keys(service.program, keys):
-                return keys.body
-    return None if rest else rule.body
+            if len(fetched) == len(rest):
+                return keys
+    return None
+
+
+def _is_safe(rule: ir.Rule) -> bool:
+    try:
+        order_body(rule)
+    except ProgramError:
+        return False
+    return True
 
 
 def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:

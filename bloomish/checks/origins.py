@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import product, repeat
+from typing import Any
 
 from bloomish import ir
 from bloomish.ir.binding import assignments, is_positive
@@ -24,6 +25,7 @@ ARGUMENTS, CALL = ir.Var("arguments"), ir.Var(CALL_ID)
 SPLITTING = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
 EXACT = SPLITTING | {name: name for name in BY_NAME}
 """The types whose equal values look the same.  A table can be split by those in `SPLITTING`."""
+Route = Sequence[Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +35,11 @@ class Origin:
     value: ir.Expr
     type: ir.Type
     ranging: tuple[ir.Each, ...] = ()
+
+    @property
+    def route(self) -> Route:
+        """The same as plain data, which `values_at` follows."""
+        return _route(self.value, self.ranging)
 
 
 Origins = tuple[Origin, ...] | None
@@ -195,11 +202,7 @@ class _Tracer:
     @cached_property
     def _invariant_rules(self) -> list[ir.Rule]:
         """The rules of the invariants, and of the views that they read."""
-        views, names = self._service.views, list(self._service.invariants)
-        for name in names:
-            read = (one.collection for rule in views.get(name, ()) for one in atoms_of(rule))
-            names += [one for one in dict.fromkeys(read) if one not in names]
-        return [rule for name in names for rule in views.get(name, ())]
+        return list(self._service.rules_below(self._service.invariants))
 
     def _reads(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[Access]:
         for one in atoms_of(rule):
@@ -302,3 +305,35 @@ def _elements(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
         each = ir.Each((element, ir.Wild())[: len(literal.items)], source.value)
         found.append(Origin(element, type_, (*source.ranging, each)))
     return None if sources is None else tuple(found)
+
+
+def _route(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
+    """Return how to get from a call to the values of an origin."""
+    match value:
+        case ir.Const(constant):
+            return ("const", constant)
+        case ir.TupleExpr(items):
+            return ("tuple", *(_route(item, ranging) for item in items))
+        case ir.Field(whole, place, _):
+            return ("item", _route(whole, ranging), place)
+    for each in ranging:
+        if each.items[0] == value:
+            element = ("each", _route(each.source, ranging))
+            return element if len(each.items) == 1 else ("item", element, 0)
+    return ("id",) if value == CALL else ("arguments",)
+
+
+def values_at(route: Route, id: str, arguments: Sequence[object]) -> list[Any]:
+    """Return the values of a call that a route leads to."""
+    match route:
+        case ("item", whole, place):
+            return [one[place] for one in values_at(whole, id, arguments)]
+        case ("arguments",):
+            return [arguments]
+        case ("each", whole):
+            return [item for one in values_at(whole, id, arguments) for item in one]
+        case ("tuple", *items):
+            return [*product(*(values_at(item, id, arguments) for item in items))]
+        case ("const", value):
+            return [value]
+    return [id]

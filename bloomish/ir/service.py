@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of
 
 REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
 RUN = "run"
@@ -21,6 +22,8 @@ SCANNING, DUE_ROWS = f"{SERVING}.scan.", f"{SERVING}.due"
 """How the rules begin that look for due rows, and the collection of these rows."""
 CALL_ID = "call__"
 """The variable with the id of the call, in compiled rules."""
+MAY_TAKE_LONG = f"{SERVING}.may_take_long"
+"""The const with the operations and queries that have a function, or an unbounded join."""
 REPLY = f"{SERVING}.reply"
 """The output of a compiled service that answers every request."""
 GROUPS = f"{SERVING}.groups"
@@ -96,13 +99,17 @@ class Written:
 
     def tables_below(self, collection: str) -> set[str]:
         """Return the tables that a table or a view depends on."""
-        seen, work = {collection}, [collection]
-        while work:
-            for rule in self.views.get(work.pop(), ()):
-                new = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - seen
-                seen |= new
-                work += new
-        return seen.intersection(self.tables)
+        read = (one.collection for rule in self.rules_below([collection]) for one in atoms_of(rule))
+        return {collection, *read}.intersection(self.tables)
+
+    def rules_below(self, views: Iterable[str]) -> Iterator[ir.Rule]:
+        """Yield the rules of some views, and of the views that these read."""
+        names = list(dict.fromkeys(views))
+        for name in names:
+            for rule in self.views.get(name, ()):
+                yield rule
+                read = dict.fromkeys(one.collection for one in atoms_of(rule))
+                names += [one for one in read if one not in names]
 
     def minted(self) -> dict[tuple[str, int], set[str]]:
         """Return the minted key columns as (table, place), and the operations that mint each.

@@ -58,8 +58,10 @@ class Requests(Draining):
     blame = input(rank=int, message=str)
     local = use(Evaluation)
     capacity = const(ids=int)                       # how many given keys are remembered
-    tried_first = const(operation=str)              # a call of the operation may take long
+    may_take_long = const(operation=str)            # it has a function, or an unbounded join
+    tried_first = scratch(operation=str)            # its calls have a trial before they are logged
 
+    tried_first(name) <= may_take_long(name) & Base.operations(name, kind, _) & (kind != "query")
     asked(request, Call(request, DECIDED, (), False, False), token) <= decide(request, token, _)
 
     # --- a request may have lain unread while this process stood still. Meanwhile its client may

@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any
 
+from starlette.datastructures import Headers
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
 from starlette.routing import Router
@@ -24,7 +25,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
 from bloomish.lattices.values import shortened
 from bloomish.runtime.api.calls import Call, calls_of
-from bloomish.runtime.api.events import Streams, event
+from bloomish.runtime.api.events import Streams, as_stream, event
 from bloomish.runtime.api.guard import Authorize, admit
 from bloomish.runtime.api.link import Link
 from bloomish.runtime.api.openapi import openapi
@@ -37,6 +38,8 @@ from bloomish.runtime.service.caller import LONGEST
 
 Reply = Response | AsyncIterator[bytes]
 """A response, or server-sent events."""
+PASSING = ("unavailable", "session_lost")
+"""The errors after which a watch should connect again."""
 
 
 class Api:
@@ -89,6 +92,8 @@ class Api:
         except (Problem, BloomishError) as fault:
             problem = Problem.of(fault)
             reply = json_response(problem.body, problem.status, problem.headers)
+            if problem.body["error"] in PASSING and _wants_events(scope):
+                reply = as_stream(problem)
         except ClientDisconnect:
             return
         await reply(scope, receive, send)
@@ -144,6 +149,10 @@ async def _first(events: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     finally:
         if isinstance(events, AsyncGenerator):
             await events.aclose()
+
+
+def _wants_events(scope: Scope) -> bool:
+    return "text/event-stream" in Headers(scope=scope).get("accept", "")
 
 
 def _allow(request: StrictRequest, *methods: str) -> None:

@@ -5,15 +5,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 
+from starlette.responses import Response
 from starlette.types import Receive, Send
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.api.problems import HEADERS, Problem, json_line
+from bloomish.runtime.api.problems import HEADERS, SESSION, Problem, json_line
 
 HEARTBEAT = 15
 """Seconds between two comments, without which a proxy would close a quiet stream."""
 STREAMS = 1_000
-"""How many streams an application serves at once.  Each asks a replica ten times a second."""
+"""How many streams an application serves at once."""
 _HEADERS = {**HEADERS, "Content-Type": "text/event-stream", "X-Accel-Buffering": "no"}
 
 
@@ -21,6 +22,12 @@ def event(data: object, **fields: str) -> bytes:
     """Return an event with JSON data."""
     head = "".join(f"{name}: {value}\n" for name, value in fields.items())
     return b"%sdata: %s\n" % (head.encode(), json_line(data))
+
+
+def as_stream(problem: Problem) -> Response:
+    """Return a problem as a stream that ends.  After any other status, an EventSource gives up."""
+    fields = {"id": problem.headers[SESSION]} if SESSION in problem.headers else {}
+    return Response(event(problem.body, event="error", **fields), headers=_HEADERS)
 
 
 class Streams:

@@ -106,7 +106,10 @@ class _Uvicorn(uvicorn.Server):
 
 def _listen(host: str, port: int) -> socket.socket:
     try:
-        return open_listener(host, port)
+        listener = open_listener(host, port)
+        # Connections inherit this.  Without it, the body of a response waits 40 ms behind its head.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return listener
     except (OSError, ValueError) as fault:
         raise BloomishError(
             f"--api cannot listen on {host_port_text((host, port))}: {fault}\n"

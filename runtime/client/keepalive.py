@@ -23,12 +23,14 @@ async def keep_watch(
     connection: NodeConnection,
     ping: Callable[[], asyncio.Future[Any]],
     is_waiting: Callable[[], bool],
+    busy_seconds: Callable[[], float] = lambda: 0.0,
 ) -> None:
     """Give up a connection that is of no use.
 
     A node that is only busy keeps its client, unless other replicas could answer instead.  `ping`
     asks for an answer; if there are others, that is why the node is not ready.  `is_waiting` says
-    whether some request has no answer yet.
+    whether some request has no answer yet.  `busy_seconds` says for how long the client's own call
+    may keep the node silent.  At another replica, that call would do the same.
     """
     silent = 0
     pinged: asyncio.Future[Any] | None = None
@@ -51,7 +53,7 @@ async def keep_watch(
                 return connection.give_up(str(why))
         if pinged is None and (silent or (connection.has_others and is_waiting())):
             pinged = ping()
-        if connection.has_others and silent >= MOVE:
+        if connection.has_others and silent >= MOVE and silent >= MOVE + busy_seconds() / CHECK:
             return connection.give_up("the node does not answer")
         if not connection.has_others and silent >= SUSPECT:
             silent, place = 0, connection.transport.get_extra_info("peername")

@@ -114,6 +114,8 @@ class Session:
         """Whether requests can be sent now."""
         self.timeout: float | None = None
         """The time-out that the node knows for the next questions."""
+        self.welcome: dict[str, Any] = {}
+        """What the node has said at the start of the current connection."""
         self._takes_batches = False
         """Whether the node understands `ask_all`."""
         self._batch: list[Sequence[object]] = []
@@ -162,14 +164,15 @@ class Session:
         self._loop = asyncio.get_running_loop()
         self.welcomes += 1
         self.timeout = None
-        self._welcomed(connection.welcome.result())
-        self._takes_batches = connection.welcome.result().get("batches", False)
+        self.welcome = connection.welcome.result()
+        self._welcomed(self.welcome)
+        self._takes_batches = self.welcome.get("batches", False)
         connection.gathers = True
         self._ready = connection.open
         if self._watching is not None:
             self._watching.cancel()
         self._watching = asyncio.get_running_loop().create_task(
-            keep_watch(connection, self._ping, self._is_waiting)
+            keep_watch(connection, self._ping, self._is_waiting, self._busy_seconds)
         )
         if not connection.open:
             self.disconnected(connection)
@@ -181,6 +184,13 @@ class Session:
 
     def _is_waiting(self) -> bool:
         return any(not request.answer.done() for request in self._requests.values())
+
+    def _busy_seconds(self) -> float:
+        """Return for how long a question of this client may keep the node from answering."""
+        limits = self.welcome.get("long_calls", {})
+        waiting = (one for one in self._requests.values() if not one.answer.done())
+        asked = {one.arguments[0] for one in waiting if one.verb == "ask"}
+        return max((limits[name] or self.timeout or 0 for name in asked & limits.keys()), default=0)
 
     def _is_restored(self, connection: NodeConnection) -> bool:
         """Return whether a connection leads to another cluster than the earlier ones."""
@@ -298,6 +308,20 @@ class Session:
         if self._ready and self._connection is not None:
             request.sent = True
             self._connection.send(body)
+
+    def changed(self, query: str, arguments: Sequence[object]) -> asyncio.Future[Any]:
+        """Wait until the answer of a query may have changed.  Cancelling the future ends that."""
+        number = self._next_number()
+
+        def ended(answer: asyncio.Future[Any]) -> None:
+            if answer.cancelled() and self._requests.pop(number, None) is not None and self._ready:
+                self.request("unwatch", number).add_done_callback(lambda done: done.exception())
+
+        answer = self._request(
+            number, "changed", (self.welcome.get("connection"), query, arguments)
+        )
+        answer.add_done_callback(ended)
+        return answer
 
     def announce(self, timeout: float) -> None:
         """Tell the node the time-out of the next questions.  Release 0.5.0 ignores it."""

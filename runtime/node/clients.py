@@ -16,11 +16,13 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
+from secrets import token_hex
 from typing import Any, Protocol
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import VERBS, json_keys
+from bloomish.ir.service import MAY_TAKE_LONG
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import (
     FRAME_MAXIMUM,
@@ -41,6 +43,7 @@ from bloomish.runtime.node.questions import REQUEST, Questions
 from bloomish.runtime.node.ranges import Clients, Ranges
 from bloomish.runtime.node.reading import NARROW, Reading, RequestError, read_selections
 from bloomish.runtime.node.rejected_rows import RejectedRow
+from bloomish.runtime.node.watched_queries import WatchedQueries
 from bloomish.runtime.selection import TooBig
 
 WATCHABLE = ("output", "invariant")
@@ -112,6 +115,8 @@ class ClientRequests:
         self._node = node
         self._collections = {collection.name: collection for collection in program.collections}
         self._clients: dict[ClientConnection, ClientSession] = {}
+        self._connections: dict[ClientConnection, str] = {}
+        """A name for each connection, which no other connection of any node has."""
         self._sessions: dict[str, ClientSession] = {}
         """The sessions that have a name.  Their clients may come back."""
         self._watchers: dict[str, dict[tuple[ClientConnection, int], None]] = {}
@@ -127,6 +132,7 @@ class ClientRequests:
             "ask": self._ask,
             "give_up": self._give_up,
             "timeout": self._timeout,
+            "changed": self._changed,
             "watch": self._watch,
             "unwatch": self._unwatch,
             "contents": self._contents,
@@ -155,6 +161,7 @@ class ClientRequests:
         """Collections that have current rows, not only events."""
         self._questions = Questions(program, self._views, node.latencies.answer)
         self._watchable = frozenset(outputs).difference(self._questions.outputs)
+        self.watched_queries = WatchedQueries(program)
         if program.service is not None:
             stated, timeout_of = program.service.seconds, self._questions.timeout_of
             node.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
@@ -181,12 +188,14 @@ class ClientRequests:
 
     def connected(self, client: ClientConnection) -> dict[str, Any]:
         """Return the data for a new client: the program, its collections and their columns."""
-        self._clients[client] = ClientSession(client)
+        self._clients[client], self._connections[client] = ClientSession(client), token_hex(8)
         carriers = {lattice.name: lattice.carrier for lattice in self._program.lattices}
         return {
             "program": self._program.name,
             "evaluator": self._node.evaluator.name,
             "why_not_ready": self._node.why_not_ready(),
+            "connection": self._connections[client],
+            "long_calls": _long_calls(self._program),
             "collections": {
                 collection.name: [
                     collection.kind,
@@ -199,6 +208,7 @@ class ClientRequests:
     def disconnected(self, client: ClientConnection) -> None:
         """Forget a client's watches.  Remember its other requests for a while."""
         session = self._clients.pop(client)
+        del self._connections[client]
         if session.client is client:
             session.client = None
             if session.name:
@@ -207,6 +217,7 @@ class ClientRequests:
             else:
                 self._forget(session)
         self._undecided = [entry for entry in self._undecided if entry[0] is not client]
+        self.watched_queries.remove_client(client)
         self._postponed = deque(entry for entry in self._postponed if entry[0] is not client)
         for watchers in tuple(self._watchers.values()):
             for other, watch in tuple(watchers):
@@ -338,6 +349,27 @@ class ClientRequests:
         self._clients[client].waits(request, seconds)
         self._reply(client, request, None)
 
+    def _changed(
+        self, client: ClientConnection, request: int, connection: str, query: str, arguments: Row
+    ) -> None:
+        """Reply True when the answer of a query may have changed; False if the node cannot tell.
+
+        A client repeats its requests on a new connection, and may have missed a change meanwhile.
+        """
+        if connection != self._connections[client]:
+            return self._reply(client, request, True)
+        try:
+            is_waiting = self.watched_queries.add((client, request), query, arguments)
+        except LookupError:
+            raise RequestError(f"{query} has other parameters") from None
+        if not is_waiting:
+            self._reply(client, request, False)
+
+    def tables_changed(self, packed: Mapping[str, bytes]) -> None:
+        """Tell the clients whose queries may have other answers now."""
+        for client, request in self.watched_queries.take_concerned(packed):
+            self._reply(client, request, True)
+
     def _watch(self, client: ClientConnection, request: int, collection: str) -> None:
         declared = self._find(collection)
         if declared.kind not in WATCHABLE:
@@ -361,6 +393,7 @@ class ClientRequests:
 
     def _unwatch(self, client: ClientConnection, request: int, watch: int) -> None:
         self._end_watch(client, watch)
+        self.watched_queries.remove((client, watch))
         self._reply(client, request, None)
 
     def _end_watch(self, client: ClientConnection, watch: int) -> None:
@@ -588,6 +621,13 @@ class ClientRequests:
         ]
         pairs = [[row, reasons[row]] for row in rows if row in reasons]
         return [len(pairs), pairs[:REJECTED_SHOWN]]
+
+
+def _long_calls(program: ir.Program) -> dict[str, float]:
+    """Return the calls that may keep the node busy, each with its time limit; 0 if it has none."""
+    seconds = program.service.seconds if program.service else 0.0
+    facts = (one for one in program.facts if one.collection == MAY_TAKE_LONG)
+    return {str(name): seconds for one in facts for (name,) in one.rows}
 
 
 def _a(collection: ir.Collection) -> str:

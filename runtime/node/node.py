@@ -27,6 +27,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral import has_standing_sends
 from bloomish.ir.errors import counted
+from bloomish.ir.service import SCANNING, TIMED
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import SWITCH
@@ -354,6 +355,8 @@ class Node:
         tell = self.clients.after_ticks(done.shown, rejected)
         if tell and not is_traced:
             self._commits.leave(tell)  # clients wait for their answers, and peers mostly do not
+        if done.packed and self.clients.watched_queries:
+            self.clients.tables_changed(done.packed)
         if done.rows_out or ready.rows_early:
             counters.rows_out += done.rows_out + ready.rows_early
             if frames:
@@ -425,10 +428,9 @@ class Node:
         self.counters.ticks_failed += len(failures)
         if (skipped := recovery.skipped) is not None:
             self.counters.ticks_failed += 1
-            self.warn(
-                f"skipped {skipped.rule}",
-                f"skipped a command of a log: {self._explained(skipped)}",
-            )
+            is_local = skipped.rule.startswith((TIMED, SCANNING))
+            what = "a call has failed outside the log" if is_local else "skipped a command of a log"
+            self.warn(f"skipped {skipped.rule}", f"{what}: {self._explained(skipped)}")
             self._trace_event("skipped", str(skipped))
         self.counters.rows_rejected += len(rejected)
         for entry, why in zip(rejected, failures, strict=False):

@@ -99,7 +99,7 @@ def make_node(
         which=options.evaluator,
         plans=SharedPlans(declared, version.name),
     )
-    if store is None:
+    if store is None and program.service is None:  # watched queries follow the changes of tables
         evaluator.keep_to_itself()
     if session_tables(program) and (store is None or store.is_new):
         evaluator.insert(NEW_SESSION, [(session_of(name, token_hex(8), time.time()),)])

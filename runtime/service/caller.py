@@ -25,7 +25,8 @@ USUAL = 10.0
 LONGEST = 60.0
 """No call is retried for longer.  The service remembers a made-up key for twice that time."""
 PAUSE = 0.1
-"""Seconds between two attempts, and between two runs of a watched query."""
+"""Seconds between two attempts, and at least between two runs of a watched query."""
+OPTIONS = ("idempotency_key", "latest", "session")
 _new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 
 
@@ -187,14 +188,33 @@ class Caller:
         self, name: str, values: Sequence[object], named: dict[str, Any]
     ) -> AsyncIterator[Ok[Any]]:
         rows, timeout = None, named.pop("timeout", LONGEST)
+        time = asyncio.get_running_loop().time
         while True:
-            answer = await self.ask(name, values, dict(named), timeout)
-            if "session" in named:
-                named["session"] = answer.token
-            if answer.rows != rows:
-                rows = list(answer.rows)
-                yield answer
-            await asyncio.sleep(PAUSE)
+            next_run, change = time() + PAUSE, self._change(name, values, named)
+            try:
+                answer = await self.ask(name, values, dict(named), timeout)
+                if "session" in named:
+                    named["session"] = answer.token
+                if answer.rows != rows:
+                    rows = list(answer.rows)
+                    yield answer
+                if change is not None:
+                    await asyncio.wait({change})  # after an error, too, the query runs again
+            finally:
+                if change is not None:
+                    change.cancel()
+            await asyncio.sleep(next_run - time())
+
+    def _change(
+        self, name: str, values: Sequence[object], named: Mapping[str, Any]
+    ) -> asyncio.Future[Any] | None:
+        """Return what ends when the answer of a query may have changed; None if it must poll."""
+        if named.get("latest") or GROUPS in self._collections():
+            return None  # one replica does not learn of all writes at once
+        if "connection" not in self._session.welcome:
+            return None  # release 0.5.0
+        given = {key: one for key, one in named.items() if key not in OPTIONS}
+        return self._session.changed(name, self._signature(name).arguments(values, given))
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""

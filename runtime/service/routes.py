@@ -6,9 +6,9 @@ A wrong guess costs only a message, because any node forwards a call.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import product
 from typing import Any
 
+from bloomish.checks.origins import values_at
 from bloomish.ir.service import SERVING
 from bloomish.programs.serving.groups.keys import group_of_key
 
@@ -30,23 +30,7 @@ class Routes:
         """Return the role of the lowest group that has a key of a call."""
         try:
             routes = self._routes.get(operation, ())
-            keys = [key for route in routes for key in _values(route, id, arguments)]
+            keys = [key for route in routes for key in values_at(route, id, arguments)]
         except (TypeError, LookupError):  # the routes are those of another version
             keys = []
         return self.roles[min([_group_of(key, len(self.roles)) for key in keys], default=0)]
-
-
-def _values(route: Sequence[Any], id: str, arguments: Sequence[object]) -> list[Any]:
-    """Return the values of a call that a route leads to."""
-    match route:
-        case ("item", whole, place):
-            return [one[place] for one in _values(whole, id, arguments)]
-        case ("arguments",):
-            return [arguments]
-        case ("each", whole):
-            return [item for one in _values(whole, id, arguments) for item in one]
-        case ("tuple", *items):
-            return [*product(*(_values(item, id, arguments) for item in items))]
-        case ("const", value):
-            return [value]
-    return [id]

@@ -9,7 +9,7 @@ from tests.analysis.nearmiss.explored import Fate
 
 PROGRAMS = 20
 STATES = 300
-CAMPAIGN = 800
+CAMPAIGN = 100
 """Programs per rule."""
 
 

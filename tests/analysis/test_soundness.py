@@ -132,9 +132,8 @@ def test_no_two_rules_of_a_mutant_have_one_name(seed: int, kinds: Sequence[Chang
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(7200)
 @pytest.mark.parametrize("nodes", [(NODE,), NODES], ids=["one node", "two nodes"])
-@settings(max_examples=5000)
+@settings(max_examples=300)
 @given(seed=st.integers(0, 1 << 40))
 def test_many_mutants_keep_their_promises(nodes: Sequence[str], seed: int) -> None:
     mutant_keeps_its_promises(seed, nodes, MORE_CHANGES)

@@ -210,6 +210,16 @@ def test_a_quiet_watch_sends_comments_and_ends_with_its_caller(replica, monkeypa
     assert replica.call("/shelf/watch?item=none").status == 503
 
 
+def test_an_event_source_is_not_told_to_give_up(replica, monkeypatch):
+    url, events = "/shelf/watch?item=none", {"accept": "text/event-stream"}
+    lost = replica.run(request(asgi(replica.node), url, headers=events | {"last-event-id": "?"}))
+    assert lost.status == 200 and lost.text.startswith("event: error\nid: ")
+    monkeypatch.setattr("bloomish.runtime.api.events.STREAMS", 0)
+    away = replica.run(request(asgi(replica.node), url, headers=events))
+    assert away.status == 200 and away.text.startswith('event: error\ndata: {"error": "unavail')
+    assert replica.run(request(asgi(replica.node), "/nothing", headers=events)).status == 404
+
+
 @pytest.mark.parametrize("service", [str, connect])
 def test_mounted_in_fastapi_it_connects_at_the_first_request(replica, service):
     app, api = FastAPI(), asgi(service(replica.file), timeout=60)

@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bloomish.cli.main import run
+from bloomish.runtime.api.server import _listen
 from tests.api.served import served
 
 NOTES = """
@@ -114,3 +115,9 @@ def test_two_services_behind_tls_and_a_check(folder):
         assert 'src="/yours/-/page.js"' in api.get("/yours/").text
         watching = api.get("/mine/read/watch", stream=True)
     assert watching.text.count("milk") == 1  # Ctrl-C has ended the stream in order
+
+
+def test_a_response_does_not_wait_for_an_acknowledgement():
+    with _listen("127.0.0.1", 0) as listener, socket.create_connection(listener.getsockname()):
+        with listener.accept()[0] as accepted:
+            assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)

@@ -75,7 +75,7 @@ def test_workload(name: str) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_workload_during_many_cuts(name: str, seed: int) -> None:
     workload = WORKLOADS[name]

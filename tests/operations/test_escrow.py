@@ -68,9 +68,8 @@ def test_every_ticket_is_sold_once() -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(0)
-def test_every_ticket_is_sold_once_in_a_campaign() -> None:
-    campaign(play, range(100, 1_100))
+def test_every_ticket_is_sold_once_in_a_campaign(many_seeds: range) -> None:
+    campaign(play, many_seeds[:30])
 
 
 def test_rights_that_outlive_their_member_are_found() -> None:

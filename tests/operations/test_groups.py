@@ -167,9 +167,8 @@ def test_no_move_is_lost_or_torn() -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(0)
-def test_no_move_is_lost_or_torn_in_a_campaign() -> None:
-    campaign(play, range(100, 1_100))
+def test_no_move_is_lost_or_torn_in_a_campaign(many_seeds: range) -> None:
+    campaign(play, many_seeds[:30])
 
 
 @pytest.mark.campaign

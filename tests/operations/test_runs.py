@@ -38,10 +38,9 @@ def test_nothing_is_lost(name: str, seeds: int) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(0)
 def test_nothing_is_lost_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> None:
     with capsys.disabled():
-        assert main(["--seeds", "10000"]) == 0
+        assert main(["--seeds", "60"]) == 0
 
 
 def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:

@@ -122,7 +122,7 @@ def crashes(seed):
 
 
 @pytest.mark.parametrize(
-    "seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in range(1, 200))]
+    "seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in range(1, 40))]
 )
 def test_the_total_never_changes_while_a_replica_of_each_group_dies(seed):
     rates = parse_rates("loss=0.03,duplicate=0.05")

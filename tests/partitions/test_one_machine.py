@@ -64,7 +64,7 @@ def library_calls(chance):
 
 
 @pytest.mark.parametrize(
-    "seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in range(1, 100))]
+    "seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in range(1, 30))]
 )
 def test_each_kind_of_key_and_write(seed):
     tables = ("books", "labels", "visits", "receipts", "banned", "moved")

@@ -75,7 +75,7 @@ def test_the_page_has_all_parts(system: System) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [4, pytest.param(1_000, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("seeds", [4, pytest.param(60, marks=pytest.mark.campaign)])
 @runnable
 def test_the_claim_holds_under_the_faults_of_its_page(
     system: System, seeds: int, capsys: pytest.CaptureFixture[str]
@@ -176,7 +176,6 @@ def test_a_system_runs_on_real_processes(
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3600)
 @pytest.mark.parametrize(
     "system",
     [

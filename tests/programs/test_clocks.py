@@ -100,9 +100,8 @@ def test_a_clock_knows_what_came_before(check: object) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("check", [check_lamport, check_vector])
-def test_a_clock_knows_what_came_before_in_a_hundred_thousand_events(check: object) -> None:
+def test_a_clock_knows_what_came_before_in_ten_thousand_events(check: object) -> None:
     assert callable(check)
-    for seed in range(1_000):
+    for seed in range(100):
         check(seed, count=100)

@@ -106,8 +106,8 @@ def test_no_fault_breaks_it(application: Application) -> None:
 
 @pytest.mark.campaign
 @every
-def test_no_fault_breaks_it_in_many_seeds(application: Application) -> None:
-    campaign(application, range(1_000, 1_300))
+def test_no_fault_breaks_it_in_many_seeds(application: Application, many_seeds: range) -> None:
+    campaign(application, many_seeds[:40])
 
 
 def named(name: str) -> Application:

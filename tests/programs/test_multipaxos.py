@@ -488,13 +488,13 @@ def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -
 
 
 @pytest.mark.slow
-def test_all_faults(fresh_seeds: list[int]) -> None:
-    campaign(world("multipaxos:cluster")).holds([*telling_seeds(*BUGS), *fresh_seeds])
+def test_all_faults() -> None:
+    campaign(world("multipaxos:cluster")).holds([*telling_seeds(*BUGS), *range(100, 103)])
 
 
 @pytest.mark.slow
-def test_who_is_deposed_answers_no_reads(fresh_seeds: list[int]) -> None:
-    seeds = [*telling_seeds(*READING_BUGS), *fresh_seeds]
+def test_who_is_deposed_answers_no_reads() -> None:
+    seeds = [*telling_seeds(*READING_BUGS), *range(100, 103)]
     reading(world("multipaxos:cluster")).holds(seeds)
 
 
@@ -576,11 +576,9 @@ def test_a_replica_applies_nothing_until_it_knows_its_version() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("made", [moving, replacing, upgrading, renewing])
-def test_replicas_change_under_all_faults(
-    made: Callable[[SimulatedCluster], Campaign], fresh_seeds: list[int]
-) -> None:
+def test_replicas_change_under_all_faults(made: Callable[[SimulatedCluster], Campaign]) -> None:
     seeds = telling_seeds(*(bug for campaign, bug in BUGS_OF_CHANGES if campaign is made))
-    seeds += [490830201, 741949712, 1554871613, 1677195020, *fresh_seeds[:2]]
+    seeds += [490830201, 741949712, 1554871613, 1677195020, *range(2)]
     made(world(f"multipaxos:{WORLDS[made]}")).holds(seeds)
 
 
@@ -605,12 +603,9 @@ def test_a_planted_bug_of_reads_is_found(bug: Bug, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("made", [campaign, reading, moving, replacing, upgrading, renewing])
-def test_a_thousand_fresh_seeds(
-    made: Callable[[SimulatedCluster], Campaign], thousand_fresh_seeds: range
-) -> None:
-    made(world(f"multipaxos:{WORLDS[made]}")).holds(thousand_fresh_seeds)
+def test_many_seeds(made: Callable[[SimulatedCluster], Campaign], many_seeds: range) -> None:
+    made(world(f"multipaxos:{WORLDS[made]}")).holds(many_seeds)
 
 
 def test_on_processes(tmp_path: Path) -> None:

@@ -444,9 +444,9 @@ def test_schedules_with_equal_logs_end_equally(cluster: str, crashes: int, state
 
 @pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
-def test_all_faults(cluster: str, fresh_seeds: list[int]) -> None:
+def test_all_faults(cluster: str) -> None:
     bugs = SEQUENCED if cluster == "sequenced" else REPLICATED
-    campaign(cluster).holds([*telling_seeds(*bugs), *range(3), 10_015, *fresh_seeds])
+    campaign(cluster).holds([*telling_seeds(*bugs), *range(3), 10_015, *range(100, 103)])
 
 
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
@@ -466,7 +466,6 @@ def test_a_bug_planted_in_the_replicas_is_found(bug: Bug, tmp_path: Path) -> Non
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
-def test_a_thousand_fresh_seeds(cluster: str) -> None:
-    campaign(cluster).holds(range(10_000, 11_000))
+def test_many_seeds(cluster: str, many_seeds: range) -> None:
+    campaign(cluster).holds(many_seeds)

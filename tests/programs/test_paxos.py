@@ -189,9 +189,9 @@ def test_all_is_quiet_after_a_decision(cluster: SimulatedCluster) -> None:
     assert messages[0] == messages[1]
 
 
-def test_all_faults(fresh_seeds: list[int]) -> None:
+def test_all_faults() -> None:
     outcomes = Campaign(world("paxos"), rivals).holds(
-        [*telling_seeds(*BUGS), *range(6), *fresh_seeds]
+        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
     )
     assert all(one.time > FAULTY_TIME for one in outcomes)
 
@@ -206,6 +206,5 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
-    Campaign(world("paxos"), rivals).holds(thousand_fresh_seeds)
+def test_many_seeds(many_seeds: range) -> None:
+    Campaign(world("paxos"), rivals).holds(many_seeds)

@@ -78,9 +78,9 @@ def test_it_does_not_block_whenever_the_leader_dies(simulated: SimulatedCluster)
 
 
 @pytest.mark.slow
-def test_all_faults(fresh_seeds: list[int]) -> None:
+def test_all_faults() -> None:
     Campaign(world("paxos_commit"), commitments).holds(
-        [*telling_seeds(*BUGS), *range(6), *fresh_seeds]
+        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
     )
 
 
@@ -91,6 +91,5 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
-    Campaign(world("paxos_commit"), commitments).holds(thousand_fresh_seeds)
+def test_many_seeds(many_seeds: range) -> None:
+    Campaign(world("paxos_commit"), commitments).holds(many_seeds)

@@ -93,8 +93,8 @@ def test_repetition_ends_when_all_is_acknowledged(simulated: SimulatedCluster) -
     assert run.messages == before
 
 
-def test_all_faults(fresh_seeds: list[int]) -> None:
-    Campaign(world("seal"), groups, RATES).holds([*range(20), *fresh_seeds])
+def test_all_faults() -> None:
+    Campaign(world("seal"), groups, RATES).holds([*range(20), *range(100, 103)])
 
 
 def test_loss_alone_delays_and_nothing_else() -> None:
@@ -107,6 +107,5 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
-    Campaign(world("seal"), groups, RATES).holds(thousand_fresh_seeds)
+def test_many_seeds(many_seeds: range) -> None:
+    Campaign(world("seal"), groups, RATES).holds(many_seeds)

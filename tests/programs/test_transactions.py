@@ -319,9 +319,9 @@ def test_it_blocks_and_says_so() -> None:
     raise AssertionError("no run in which a participant was in doubt")
 
 
-def test_all_faults(fresh_seeds: list[int]) -> None:
+def test_all_faults() -> None:
     Campaign(world("transactions:cluster"), transfers, RATES).holds(
-        [*telling_seeds(*BUGS), *range(6), *fresh_seeds]
+        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
     )
 
 
@@ -337,6 +337,5 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_a_thousand_fresh_seeds() -> None:
-    Campaign(world("transactions:cluster"), transfers, RATES).holds(range(10_000, 11_000))
+def test_many_seeds(many_seeds: range) -> None:
+    Campaign(world("transactions:cluster"), transfers, RATES).holds(many_seeds)

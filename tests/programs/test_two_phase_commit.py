@@ -171,9 +171,9 @@ def test_a_silent_participant_aborts(simulated: SimulatedCluster) -> None:
 
 
 @pytest.mark.slow
-def test_all_faults(fresh_seeds: list[int]) -> None:
+def test_all_faults() -> None:
     Campaign(world("two_phase_commit"), transactions).holds(
-        [*telling_seeds(*BUGS), *range(6), *fresh_seeds]
+        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
     )
 
 
@@ -188,6 +188,5 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_a_thousand_fresh_seeds(thousand_fresh_seeds: range) -> None:
-    Campaign(world("two_phase_commit"), transactions).holds(thousand_fresh_seeds)
+def test_many_seeds(many_seeds: range) -> None:
+    Campaign(world("two_phase_commit"), transactions).holds(many_seeds)

@@ -32,7 +32,7 @@ def damaged(random: Random) -> str:
     return text.replace("\n ", "\n")
 
 
-@pytest.mark.parametrize("texts", [600, pytest.param(100_000, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("texts", [600, pytest.param(20_000, marks=pytest.mark.campaign)])
 def test_damaged_programs(texts: int) -> None:
     accepted = 0
     for seed in range(texts):

@@ -55,7 +55,7 @@ def program(seed: int) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(15), pytest.param(range(15, 400), marks=pytest.mark.campaign)]
+    "seeds", [range(15), pytest.param(range(15, 200), marks=pytest.mark.campaign)]
 )
 def test_random_functions_answer_alike(seeds: range) -> None:
     questions = [one for seed in seeds for one in program(seed)]

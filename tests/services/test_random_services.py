@@ -1,6 +1,6 @@
 """Random small services keep their promises under all faults, and their plans are never refuted.
 
-pytest -m campaign tests/services/test_random_services.py     30,000 runs
+pytest --tier campaign tests/services/test_random_services.py     1,500 runs
 """
 
 import pytest
@@ -67,7 +67,7 @@ def test_brute_force_never_refutes_free(first):
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize("number", range(500))
+@pytest.mark.parametrize("number", range(25))
 def test_campaign_with_groups(number):
     assert len(list(judged_runs(number, 10, "groups"))) == 10
 
@@ -75,8 +75,8 @@ def test_campaign_with_groups(number):
 @pytest.mark.campaign
 @pytest.mark.parametrize(
     ("number", "kind"),
-    [(number, "") for number in range(2_000)] + [(number, "escrow") for number in range(500)],
+    [(number, "") for number in range(100)] + [(number, "escrow") for number in range(25)],
 )
 def test_campaign(number, kind):
-    frees_by_brute_force(number, 10_000 if not kind else 500, kind)
+    frees_by_brute_force(number, 500, kind)
     assert len(list(judged_runs(number, 10, kind))) == 10

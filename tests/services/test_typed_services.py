@@ -57,6 +57,21 @@ def agrees_with_one_machine(seed, kind):
         raise
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.slow(quick=["0", "1", "2", "3"])
+@pytest.mark.parametrize("seed", range(12))
 def test_a_service_agrees_with_one_machine(seed):
     agrees_with_one_machine(seed, "")
+
+
+@pytest.mark.slow(quick=["10"])
+@pytest.mark.parametrize("seed", [0, 1, 10])
+def test_a_partitioned_service_agrees_with_one_machine(seed):
+    agrees_with_one_machine(seed, "groups")
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("kind", ["", "groups"])
+@pytest.mark.parametrize("tens", range(10))
+def test_many_services_agree_with_one_machine(tens, kind, many_seeds):
+    for seed in many_seeds[10 * tens :][:10]:
+        agrees_with_one_machine(seed, kind)

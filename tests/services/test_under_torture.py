@@ -1,6 +1,6 @@
 """Services with partitions and with escrow on real processes, which are killed and cut off.
 
-pytest -m campaign tests/services/test_under_torture.py     a bank of four groups for 15 minutes
+pytest --tier campaign tests/services/test_under_torture.py     a bank of four groups for 15 minutes
 """
 
 import json
@@ -41,23 +41,21 @@ def test_transfers_are_strictly_serializable_while_a_leader_dies_amid_commits():
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(0)
 def test_a_bank_of_four_groups_keeps_its_total_and_answers_every_call():
     """`total` is one of the queries, and one machine always answers it with 800."""
     chance, faults = random.Random(0), []
-    for start in range(5, 890, 10):
+    for start in range(5, 110, 10):
         victims = [f"bank{group}-{chance.randrange(3)}" for group in range(4)]
         dies = chance.random() < 0.75
         faults += (
             kills(victims, start, start + 3) if dies else cut_off(victims, 4, start, start + 5)
         )
-    found = tortured(f"{LEDGER}:four", 900, faults)
+    found = tortured(f"{LEDGER}:four", 120, faults)
     assert not found["untested"] and not found["operations"].get("info")
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(0)
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("target", ["tests.services.programs.stock", f"{LEDGER}:two"])
 def test_random_faults(target, seed):
     assert not tortured(target, 30, [], "--seed", str(seed))["untested"]

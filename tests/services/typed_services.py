@@ -67,7 +67,7 @@ TYPES = {
     "datetime": ("datetime(2030, 1, 31, tzinfo=UTC)", []),
     "timedelta": ("timedelta(days=1)", []),
     "int | None": ("1", ["int"]),
-    "list[str]": ('["a"]', ["tuple[str, str]"]),
+    "list[str]": ('("a",)', ["tuple[str, str]"]),
     "Any": ("1", ["int", "float", "str", "list[int]"]),
 }
 SPLITTING = ["int", "str", "bytes", "UUID", "date", "Colour", "Point"]
@@ -108,6 +108,7 @@ WRITES = [
     "total.add(K, -1) <+ @",
     "total.add(k, -1) <+ @; total.add(j, 1) <+ @",
     "total.add(K, count()) <+ @ & each(y, vs)",
+    "total.add(K, size(vs) * 3 % 2 - div(size(ks), 2)) <+ @",
     "total(K, n) <- @ & total(K, n)",
     "marks(K, {V}) <+ @",
     "marks(K, {V}) <- @",
@@ -125,6 +126,7 @@ TESTS = [
     "picked(K, V)",
     "total(K, n) & (n < 0)",
     "marks(K, m) & m.contains(V)",
+    "either(K == j, size(vs) / 2 > 0.5)",
     "(K == j) & not_(size(vs) > 1)",
 ]
 ANSWERS = [
@@ -136,6 +138,9 @@ ANSWERS = [
     ("k={key}, m=SetUnion({value})", ["(K, {V}) <= @", "(K, {t}) <= @ & pairs(K, t)"]),
     ("k={key}, m=SetUnion({value})", ["(k, {v}) <= @", "(j, {VALUE}) <= @"]),
     ("m=MapUnion({key}, Max(int))", ["({K: n}) <= @ & total(K, n)", "({K: 1}) <= @"]),
+    ("n=float", ["(avg(n)) <= @ & lines(K, n, _)", "(sum_(n)) <= @ & total(K, n)"]),
+    ("v={value}, m=Min(int)", ["(argmin(t, by=n), 1) <= @ & lines(K, n, t)", "(V, size(vs)) <= @"]),
+    ("m=Bool, k={key}", ["(k == j, K) <= @", "(False, K) <= @"]),
     ("vs=list[{value}]", ["(collect(t)) <= @ & pairs(K, t)", "(vs) <= @"]),
 ]
 SCRATCHES = [
@@ -172,6 +177,7 @@ class Writer:
     def lines(self):
         chance = self.chance
         lines = ['partition(by="k", groups=2)'] * self.is_split
+        lines += ["time_limit(seconds=5)"] * (chance.random() < 0.2)
         lines += [f"{name} = {self.typed(text)}" for name, text in TABLES.items()]
         has_invariant = chance.random() < 0.6
         # With groups, an old violation excuses fewer calls than on one machine.

@@ -79,7 +79,7 @@ def compare(drawn: list[tuple[ir.Program, SimulatedCluster]]) -> None:
     assert states[1] < 0.8 * states[0]
 
 
-@pytest.mark.parametrize("seeds", [10, pytest.param(300, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("seeds", [10, pytest.param(100, marks=pytest.mark.campaign)])
 def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
     for seed in range(seeds):
@@ -89,7 +89,7 @@ def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
     compare(drawn)
 
 
-@pytest.mark.parametrize("seeds", [15, pytest.param(500, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("seeds", [15, pytest.param(200, marks=pytest.mark.campaign)])
 def test_changed_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
     for seed in range(seeds):

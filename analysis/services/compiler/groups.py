@@ -31,7 +31,7 @@ from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, all_rows
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
-from bloomish.analysis.services.compiler.trials import is_tried_first
+from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.checks.origins import ARGUMENTS, Origin
 from bloomish.checks.partition import Partitioning, Reach, Rows
@@ -139,6 +139,8 @@ class _Compiler:
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
             self.find_keys(name, reach, "route")
+            if is_tried := may_take_long(service, self.views, name):
+                out.state("may_take_long", (name,))
             if operation.kind == "query" and not reach.several:
                 self.find_keys(name, reach, "read")
                 Calls(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
@@ -146,8 +148,7 @@ class _Compiler:
             self.find_keys(name, reach, "claimed")
             touch(out, name, reach.keys)
             Calls(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
-            if is_tried_first(service, self.views, name):
-                out.state("tried_first", (name,))
+            if is_tried:
                 Calls(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
             if reach.several or operation.kind == "timer":
                 self.commit(name, reach)
@@ -166,7 +167,7 @@ class _Compiler:
         if where == "claimed" and reach.several and reach.anchor is not None:
             self.out.rule(atom(serving("claimed.anchor"), _TAG, reach.anchor.value), call)
         if where == "route":
-            self.out.state("routes", *((name, _route(k.value, k.ranging)) for k in reach.keys))
+            self.out.state("routes", *((name, k.route) for k in reach.keys))
 
     def commit(self, name: str, reach: Reach) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""
@@ -229,19 +230,3 @@ def _is(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
 
     yield from (transform.literal(one, renamed) for one in origin.ranging)
     yield test("==", column, transform.expr(origin.value, renamed))
-
-
-def _route(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> tuple[object, ...]:
-    """Return how a client gets from a call to the values of an origin; see `routes.py`."""
-    match value:
-        case ir.Const(constant):
-            return ("const", constant)
-        case ir.TupleExpr(items):
-            return ("tuple", *(_route(item, ranging) for item in items))
-        case ir.Field(whole, place, _):
-            return ("item", _route(whole, ranging), place)
-    for each in ranging:
-        if each.items[0] == value:
-            element = ("each", _route(each.source, ranging))
-            return element if len(each.items) == 1 else ("item", element, 0)
-    return ("id",) if value == CALL else ("arguments",)

@@ -20,7 +20,7 @@ from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
-from bloomish.analysis.services.compiler.trials import is_tried_first
+from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import DUE, Write, Written, part
@@ -81,8 +81,8 @@ class _Compiler:
                     self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
                 )
                 add_spending(out, calls.writes, self.escrowed, early=False)
-            if is_tried := is_tried_first(service, self.views, name):
-                out.state("tried_first", (name,))
+            if is_tried := may_take_long(service, self.views, name):
+                out.state("may_take_long", (name,))
             if operation.kind == "query" or name in self.free:
                 calls = Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
                 add_spending(out, calls.writes, self.escrowed, early=True)

@@ -1,4 +1,4 @@
-"""Sweeps over many programs: a fixed sample always runs, and the rest with `pytest -m campaign`."""
+"""Sweeps over many programs: a fixed sample always runs, and the rest are campaigns."""
 
 from __future__ import annotations
 

@@ -228,9 +228,8 @@ def _goes_wrong(target: str, seed: int) -> bool:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_a_thousand_fresh_seeds(three: str) -> None:
-    for seed in range(10_000, 11_000):
+def test_many_seeds(three: str, many_seeds: range) -> None:
+    for seed in many_seeds:
         collect(three, seed)
 
 

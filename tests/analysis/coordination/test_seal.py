@@ -624,8 +624,7 @@ def test_a_cart_of_two_devices_has_one_receipt(tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
 @pytest.mark.parametrize("run", [run_word_count, run_cart])
-def test_a_thousand_fresh_seeds(run: Callable[[int], None]) -> None:
-    for seed in range(10_000, 11_000):
+def test_many_seeds(run: Callable[[int], None], many_seeds: range) -> None:
+    for seed in many_seeds:
         run(seed)

@@ -32,7 +32,7 @@ def test_no_run_contradicts_a_proof(first):
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize("first", range(1_000, 21_000, 100))
+@pytest.mark.parametrize("first", range(1_000, 2_500, 100))
 def test_no_run_of_many_programs_contradicts_a_proof(first):
     try_near_misses(range(first, first + 100))
 

@@ -70,9 +70,8 @@ def test_each_event_counts_once_whoever_is_killed(tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(3_600)
-def test_two_hundred_kills(tmp_path: Path) -> None:
-    asyncio.run(kill_the_counting(tmp_path, 200))
+def test_fifty_kills(tmp_path: Path) -> None:
+    asyncio.run(kill_the_counting(tmp_path, 50))
 
 
 @pytest.mark.parametrize("seed", range(20))

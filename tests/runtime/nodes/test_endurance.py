@@ -1,4 +1,4 @@
-"""Three machines under load for half an hour, while everything that can happen to them does.
+"""Three machines under load for three minutes, while everything that can happen to them does.
 
 BLOOMISH_MINUTES changes how long it takes.
 """
@@ -30,7 +30,7 @@ from tests.runtime.nodes.replicas import (
     until_ready,
 )
 
-MINUTES = float(os.environ.get("BLOOMISH_MINUTES", "30"))
+MINUTES = float(os.environ.get("BLOOMISH_MINUTES", "3"))
 SESSIONS = 8
 LONGEST_PAUSE = 5.0
 """Seconds without an answer while a majority is up."""

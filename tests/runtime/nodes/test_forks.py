@@ -28,7 +28,7 @@ from bloomish import connect, join
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE
 
-pytestmark = pytest.mark.campaign
+pytestmark = pytest.mark.hosted
 CALLS = 8
 
 

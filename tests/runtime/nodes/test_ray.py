@@ -21,7 +21,7 @@ from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.cluster.cluster import RunningCluster
 from tests.runtime.nodes.support import async_test
 
-pytestmark = [pytest.mark.campaign, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.hosted
 
 BANK = Path(__file__).parents[2] / "services" / "programs" / "two_groups.py"
 ON_LOOPBACK = {

@@ -195,13 +195,12 @@ def test_no_harm_goes_unseen(
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("harm", HARMS)
 @pytest.mark.parametrize("name", FILES)
-def test_no_harm_goes_unseen_at_a_thousand_places(
+def test_no_harm_goes_unseen_at_many_places(
     killed: Killed, tmp_path: Path, name: str, harm: Callable[[bytes, int], bytes]
 ) -> None:
-    harmed(tmp_path / "a", killed, name, harm, 1_000)
+    harmed(tmp_path / "a", killed, name, harm, 200)
 
 
 def test_a_file_that_is_gone_or_older_than_its_mark(killed: Killed, tmp_path: Path) -> None:

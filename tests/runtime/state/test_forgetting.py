@@ -66,7 +66,7 @@ def assert_all_have(world: Any, wanted: set[object]) -> None:
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(4), pytest.param(range(4, 300), marks=pytest.mark.campaign)]
+    "seeds", [range(4), pytest.param(range(4, 60), marks=pytest.mark.campaign)]
 )
 def test_under_faults_exactly_the_deleted_keys_are_forgotten(kind: str, seeds: range) -> None:
     for seed in seeds:

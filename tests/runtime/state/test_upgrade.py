@@ -19,7 +19,7 @@ NAMES = sorted(SharedState.nodes)
 
 @pytest.mark.campaign
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+@pytest.mark.parametrize("release", ["0.2.0", "0.5.0"])
 def test_a_new_client_works_before_during_and_after_an_update(release, tmp_path):
     commit = json.loads((HERE / release / "release.json").read_text())["commit"]
     old, file = check_out(commit, tmp_path / "old"), cluster_file(SharedState, tmp_path)

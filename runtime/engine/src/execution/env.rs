@@ -30,8 +30,12 @@ pub struct Externals {
     pub limits: Limits,
 }
 
-/// The id of a call that takes too long, and the message of its failure.
-pub type Overdue = (String, String);
+/// A call that takes too long, and the rule in which its time ran out.
+pub struct Overdue {
+    id: String,
+    pub rule: usize,
+    pub message: String,
+}
 
 pub struct Env<'a> {
     pub interner: &'a mut Interner,
@@ -143,8 +147,8 @@ impl Env<'_> {
         from_python(self.interner, &value)
     }
 
-    /// Charge a call with the time since the last look. Return why it fails, if it is overdue.
-    pub fn charge(&mut self, call: Word) -> Option<String> {
+    /// Charge a call with the time since the last look. Return it, if it is overdue.
+    pub fn charge(&mut self, call: Word, rule: usize) -> Option<&Overdue> {
         let (py, interner) = (self.py, &*self.interner);
         let stopwatch = self.externals.stopwatch.bind(py);
         let ask = |what| stopwatch.call_method1(what, (to_python(py, interner, call)?,));
@@ -153,14 +157,14 @@ impl Env<'_> {
             return None;
         }
         let message = ask("message").map_or_else(|error| error.to_string(), |one| one.to_string());
-        self.overdue.push((self.repr(call), message.clone()));
-        Some(message)
+        self.overdue.push(Overdue { id: self.repr(call), rule, message });
+        self.overdue.last()
     }
 
-    /// Return why a call fails, if it is known to be overdue.
-    pub fn known_overdue(&self, call: Word) -> Option<&str> {
+    /// Return a call, if it is known to be overdue.
+    pub fn known_overdue(&self, call: Word) -> Option<&Overdue> {
         let id = self.repr(call);
-        self.overdue.iter().find(|one| one.0 == id).map(|one| one.1.as_str())
+        self.overdue.iter().find(|one| one.id == id)
     }
 
     /// Tell Python that a lenient rule has left out a match.

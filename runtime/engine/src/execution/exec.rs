@@ -7,7 +7,7 @@
 //! result never depends on the order of the literals.
 
 use crate::execution::batch::{Batch, Column, Found, Registers, Trail};
-use crate::execution::env::Env;
+use crate::execution::env::{Env, Overdue};
 use crate::execution::eval::{self, Eval};
 use crate::plan::expr::Expr;
 use crate::plan::program::{RulePlan, RULES};
@@ -408,10 +408,7 @@ impl Exec<'_, '_> {
         let rows = self.matched(batch, lane);
         let of_call = rows.iter().find(|(literal, ..)| self.job.calls.contains(literal));
         let call = of_call.map(|&(_, relation, id)| self.relations[relation].row(id)[0]);
-        match call.and_then(|call| self.env.charge(call)) {
-            Some(message) => Err(Fail::beyond(self.job.rule, &message)),
-            None => Ok(()),
-        }
+        in_time(call.and_then(|call| self.env.charge(call, self.job.rule)))
     }
 
     /// Fail at once for a call that has taken too long before. The node probes a failed tick often.
@@ -421,8 +418,7 @@ impl Exec<'_, '_> {
             let Step::Rows(atom) = step else { continue };
             if self.job.calls.contains(&atom.literal) {
                 let mut rows = self.relations[atom.relation].rows();
-                let message = rows.find_map(|row| self.env.known_overdue(row[0]));
-                return message.map_or(Ok(()), |one| Err(Fail::beyond(self.job.rule, one)));
+                return in_time(rows.find_map(|row| self.env.known_overdue(row[0])));
             }
         }
         Ok(())
@@ -532,6 +528,11 @@ impl Exec<'_, '_> {
         rows.sort_by_key(|(atom, _)| atom.literal);
         rows.into_iter().map(|(atom, id)| (atom.literal, atom.relation, id)).collect()
     }
+}
+
+/// Fail if there is an overdue call.
+fn in_time(overdue: Option<&Overdue>) -> Run<()> {
+    overdue.map_or(Ok(()), |call| Err(Fail::beyond(call.rule, &call.message)))
 }
 
 /// Return a value in the form of a column's type, or unchanged if there is no type.

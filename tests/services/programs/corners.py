@@ -1,0 +1,81 @@
+"""Services in which two features meet."""
+
+from decimal import Decimal
+from enum import Enum
+
+from bloomish import (
+    Key, Service, SetUnion, _, counter, each, index, invariant, notin, operation, partition, query,
+    table, variables,
+)
+
+account, item, items, n, order, plan, to = variables("account item items n order plan to")
+
+
+class Plan(Enum):
+    BASIC = "basic"
+
+
+class Corners(Service):
+    lines = table(order=Key(str), number=Key(int), item=str)
+    sold = counter(item=str)
+    quota = table(plan=Key(Plan), price=Decimal)
+
+    place = operation(items=list[str]).returns(number=int, item=str)
+    buy = operation(items=list[str], ordered=True)
+    add = operation(item=str, n=int, ordered=True)
+    offer = operation(plan=Plan, price=int)
+    withdraw = operation(plan=Plan, price=int)
+    lift = operation(plan=str)
+    letters = query(items=list[str]).returns(n=int, found=SetUnion(str))
+
+    lines(order, index(item), item) <+ place(items) & place.id(order) & each(item, items)
+    place.answer(index(item), item) <= place(items) & each(item, items)
+    sold.add(item, 1) <+ buy(items) & each(item, items)
+    sold.add(item, n) <+ add(item, n)
+    quota(plan, n) <+- offer(plan, n)
+    quota(plan, n) <- withdraw(plan, n)
+    quota(plan, n) <- lift(plan) & quota(plan, n)
+    letters.answer(0, {item}) <= letters(items) & each(item, items)
+
+
+class Marking(Service):
+    """The answer of a transfer has two rows with a lattice."""
+
+    balance = counter(account=str)
+    overdrawn = invariant(account=str)
+    transfer = operation(account=str, to=str, n=int).returns(account=str, marks=SetUnion(str))
+
+    overdrawn(account) <= balance(account, n) & (n < 0)
+    transfer.refuse("same account") <= transfer(account, account, _)
+    balance.add(account, -n) <+ transfer(account, _, n)
+    balance.add(to, n) <+ transfer(_, to, n)
+    transfer.answer(account, {"debited"}) <= transfer(account, _, _)
+    transfer.answer(to, {"credited"}) <= transfer(_, to, _)
+
+
+class Hopeless(Service):
+    seen = table(n=int)
+    see = operation(n=int)
+
+    see.refuse("always") <= see(_)
+    seen(n) <+ see(n)
+
+
+class SplitBank(Service):
+    """A commit carries rows of `opened`, but the invariant's other rule also needs `owned`."""
+
+    partition(by="account", groups=2)
+    balance = counter(account=str)
+    opened = table(account=str)
+    owned = table(account=str)
+    broken = invariant(account=str)
+    open_account = operation(account=str)
+    transfer = operation(account=str, to=str, n=int)
+
+    broken(account) <= balance(account, n) & (n < 0)
+    broken(account) <= opened(account) & notin(owned(account))
+    opened(account) <+ open_account(account)
+    owned(account) <+ open_account(account)
+    transfer.refuse("unknown") <= transfer(account, _, _) & notin(opened(account))
+    balance.add(account, -n) <+ transfer(account, _, n)
+    balance.add(to, n) <+ transfer(_, to, n)

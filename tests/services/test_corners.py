@@ -1,0 +1,72 @@
+"""The right values of calls in which two features meet."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from bloomish import Cluster, Failed, Refused, compile, simulate
+from bloomish.analysis.services import lock_file
+from bloomish.analysis.services.plan import plan_of
+from bloomish.targets.load import load
+from tests.services.programs import corners
+
+in_corners = simulate(Cluster(shop=corners.Corners * 1), seeds=1, faults="none")
+
+
+@in_corners
+def test_calls_that_share_a_tick_are_ranked_apart_and_lists_name_their_keys(run):
+    start = run.ask("shop-0", "buy", ["first"]).token.position
+    bought = [run.call("shop-0", "buy", [f"item {n}"]) for n in range(8)]
+    assert max(call.result().token.position for call in bought) <= start + 2
+    placed = [run.call("shop-0", "place", [one]) for one in ("jam", "tea")]
+    assert [call.result().rows for call in placed] == [[(0, "jam")], [(0, "tea")]]
+    assert run.ask("shop-0", "letters", ["a", "b"]).rows == [(0, frozenset("ab"))]
+
+
+@in_corners
+def test_a_drop_takes_narrower_and_wider_values_than_its_columns(run):
+    for drop in (("withdraw", "basic", 5), ("lift", "basic")):
+        run.ask("shop-0", "offer", "basic", 5)
+        run.ask("shop-0", "withdraw", "basic", 6)
+        run.ask("shop-0", "lift", "no such plan")
+        run.go(0.5)
+        assert len(run.rows("shop-0", "quota")) == 1
+        run.ask("shop-0", *drop)
+        run.go(0.5)
+        assert not run.rows("shop-0", "quota")
+
+
+@in_corners
+def test_why_knows_the_limit_of_a_counter(run):
+    run.ask("shop-0", "add", "tea", 2**62)
+    with pytest.raises(Failed, match="beyond"):
+        run.ask("shop-0", "add", "tea", 1)
+    assert "would go beyond 2**62" in run.why("shop-0", 'add("tea", 1)')
+
+
+@simulate(Cluster(bank=corners.SplitBank * 1), seeds=1, faults="none")
+def test_no_other_rule_of_an_invariant_excuses_a_commit(run):
+    for account in "de":
+        run.ask("bank0-0", "open_account", account)
+    for pair in ("ed", "de"):
+        with pytest.raises(Refused, match="broken"):
+            run.ask("bank0-0", "transfer", *pair, 100)
+
+
+def test_no_class_rests_on_a_call_that_cannot_succeed():
+    assert plan_of(compile(corners.Marking)).decisions["transfer"].reason.startswith("not proved")
+    hopeless = plan_of(compile(corners.Hopeless)).decisions["see"]
+    assert hopeless.word == "ordered" and "can succeed" in hopeless.reason
+
+
+@pytest.mark.parametrize(("name", "is_kept"), [("Marking", 0), ("Corners", 0), ("Hopeless", 1)])
+def test_a_lock_file_does_not_keep_a_class_that_was_wrong(tmp_path, caplog, name, is_kept):
+    (source := tmp_path / "locked_corners.py").write_text(Path(corners.__file__).read_text())
+    (service,) = load(f"{source}:{name}").programs
+    file, _ = lock_file.save(service, plan_of(service).decisions)
+    assert plan_of(service).file
+    written = json.loads(file.read_text())
+    del written["services"][name]["prover"]  # as in release 0.5.0
+    file.write_text(json.dumps(written))
+    assert bool(plan_of(service).file) == is_kept != ("is ignored" in caplog.text)

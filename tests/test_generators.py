@@ -1,0 +1,121 @@
+"""Lists the features of the language that no generator of services, or of programs, uses.
+
+Most faults lie where two features meet, and only a generator tries many such places.  A new node,
+operator, aggregate or type counts as a feature at once, so it must join a generator or these lists.
+"""
+
+import dataclasses
+import typing
+from contextlib import suppress
+
+import pytest
+
+from bloomish import ProgramError, compile, ir
+from bloomish.ir.scalars import BY_NAME
+from bloomish.lattices.structure import ARITY
+from tests.analysis.proofs.generator import near_miss
+from tests.runtime.randomprograms import case
+from tests.services.random_services import service
+from tests.services.typed_services import generated
+
+UNUSED_BY_SERVICES = """
+    Antichain Default GCounter LWWRegister Lex MVRegister ORSet PNCounter Pair Renamed VectorClock
+    and own-lattice task |
+"""
+UNUSED_BY_PROGRAMS = """
+    / Antichain Default Enum GCounter List Literal ORSet Optional PNCounter Pair Renamed UUID When
+    bytes date datetime eventually record timedelta unary:- |
+"""
+
+
+def _words(cls, field):
+    return typing.get_args(typing.get_type_hints(cls)[field])
+
+
+NODES = {one.__name__ for one in typing.get_args(ir.Expr | ir.Literal)}
+SHARED = {
+    *NODES,
+    *_words(ir.Binary, "op"),
+    *(f"unary:{one}" for one in _words(ir.Unary, "op")),
+    *(f"{one}()" for one in typing.get_args(ir.AggregateName)),
+    *"index(per) notin facts <+ <- <+- table scratch const invariant Default Renamed".split(),
+    *"int float str bytes bool Address Any Optional List Enum Literal tuple record".split(),
+    *BY_NAME,
+    *ARITY,
+    "own-lattice",
+}
+OF_PROGRAMS = {
+    "Here",
+    "TickNumber",
+    "Random",
+    "<~",
+    "durable",
+    *{*typing.get_args(ir.Kind)} - SHARED,
+}
+OF_SERVICES = {
+    *_words(ir.Operation, "kind"),
+    *"late ordered first counter escrow partition time_limit".split(),
+}
+
+
+def features(node):
+    """Yield the features of a program, or of any part of one."""
+    if isinstance(node, tuple):
+        for part in node:
+            yield from features(part)
+    elif dataclasses.is_dataclass(node) and not isinstance(node, ir.Span):
+        yield type(node).__name__
+        yield from (name for name, is_used in _own(node).items() if is_used)
+        for field in dataclasses.fields(node):
+            yield from features(getattr(node, field.name))
+
+
+def _own(node):
+    match node:
+        case ir.Binary(op) | ir.Rule(op=op):
+            return {op: True}
+        case ir.Unary(op):
+            return {f"unary:{op}": True}
+        case ir.Aggregate(name, _, by):
+            return {f"{name}()": True, "index(per)": name == "index" and by}
+        case ir.Atom(negated=negated):
+            return {"notin": negated}
+        case ir.Facts():
+            return {"facts": True}
+        case ir.Collection(kind=kind, durable=durable, was=was):
+            return {kind: True, "durable": durable, "Renamed": was}
+        case ir.Column(default=default, was=was):
+            return {"Default": default, "Renamed": was}
+        case ir.Plain(name, choices=choices, members=members):
+            return {name: True, "Enum": members, "Literal": choices and not members}
+        case ir.TupleOf(record=record):
+            return {"record" if record else "tuple": True}
+        case ir.Lattice(name):
+            return {name: True, "own-lattice": name not in ARITY}
+        case ir.Operation(kind=kind, late=late, ordered=ordered, first=first):
+            return {kind: True, "late": late, "ordered": ordered, "first": first}
+        case ir.Counter(escrow=escrow):
+            return {"counter": True, "escrow": escrow}
+        case ir.Service(partition=partition, seconds=seconds):
+            return {"partition": partition, "time_limit": seconds}
+    return {}
+
+
+def unused(wanted, programs):
+    return sorted(wanted.difference(*map(features, programs)))
+
+
+def test_what_no_generated_service_uses():
+    classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
+    classes += [generated(seed)[1] for seed in range(40)] + [generated(0, "groups")[1]]
+    wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
+    assert unused(wanted, [compile(one).program for one in classes]) == UNUSED_BY_SERVICES.split()
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_what_no_generated_program_uses():
+    programs = [case(seed).program for seed in range(60)]
+    for seed in range(60):
+        with suppress(ProgramError):
+            programs.append(near_miss(seed)[0])
+    assert unused(SHARED | OF_PROGRAMS, programs) == UNUSED_BY_PROGRAMS.split()
