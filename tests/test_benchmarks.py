@@ -85,6 +85,7 @@ def test_what_a_group_logs_is_shown_to_who_waits(monkeypatch: pytest.MonkeyPatch
     assert "turn 2 of 5" not in result.stdout
 
 
+@pytest.mark.slow
 def test_what_is_ended_early_leaves_nothing_behind(tmp_path: Path) -> None:
     """SIGTERM has the same effect as Ctrl-C."""
     with subprocess.Popen(
@@ -170,6 +171,7 @@ def test_the_fields_of_a_protocol_buffer() -> None:
     assert fields[2] == 5 and etcd.numbers(bytes(fields[1])) == {3: 300}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("forgetful", [True, False])
 def test_cold_starts_reveal_who_forgets(forgetful: bool) -> None:
     system = System("a file", "tests.keys_in_a_file", settings={"forgetful": forgetful})
@@ -177,6 +179,7 @@ def test_cold_starts_reveal_who_forgets(forgetful: bool) -> None:
     assert (lost > 0) == forgetful
 
 
+@pytest.mark.slow
 def test_a_service_with_pysyncobj_writes_and_remembers(tmp_path: Path) -> None:
     try:
         system = pysyncobj("0.3.17", **TUNED)

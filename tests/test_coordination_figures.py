@@ -11,6 +11,7 @@ from benchmarks import coordination
 LOG, SEAL, LATTICE = coordination.VARIANTS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "answered"),
     [(LOG, (0, 10, 0)), (SEAL, (0, 0, 0)), (LATTICE, (10, 10, 0))],
@@ -25,6 +26,7 @@ def test_who_answers_while_cut(
     assert all(row.met for row in rows[3:])
 
 
+@pytest.mark.slow
 def test_under_load_no_receipts_differ() -> None:
     throughput, _, _, messages, differing = asyncio.run(coordination._under_load(LATTICE, 0.5))
     assert throughput.ours > 0

@@ -18,6 +18,7 @@ NAMES = [str(page.relative_to(ROOT)) for page in PAGES]
 WORKING = [name for name in NAMES if "reference/errors/" not in name]
 
 
+@pytest.mark.slow(quick=["README.md"])
 @pytest.mark.parametrize("page", [ROOT / name for name in WORKING], ids=WORKING)
 @pytest.mark.timeout(300)  # the guide for operators starts a dozen nodes
 def test_what_the_page_shows_works(page: Path, tmp_path: Path) -> None:

@@ -114,6 +114,7 @@ def test_an_empty_history_is_no_success(command, given):
     assert '"verdict": "unknown"' in command("history", "-", "--format", "json", given=given)[1]
 
 
+@pytest.mark.slow
 def test_a_feed_from_a_spreadsheet_keeps_the_declared_types_of_sql(folder):
     (folder / "m.sql").write_text(
         "CREATE TABLE t (id INTEGER PRIMARY KEY, zip TEXT, age INTEGER, vip BOOLEAN);\n"
@@ -125,6 +126,7 @@ def test_a_feed_from_a_spreadsheet_keeps_the_declared_types_of_sql(folder):
     assert "NOTE: standard input:1: skipped as a title" in said
 
 
+@pytest.mark.slow
 def test_a_feed_without_rows_is_no_success():
     status, _, said = process("run", "shop.py", "--feed", "put=-", "--until-quiet")
     assert status == 1 and "standard input: there are no rows" in said

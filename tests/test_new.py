@@ -19,6 +19,7 @@ def project(tmp_path_factory):
     return folder
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "command",
     ["pytest -q", "ruff check .", "ruff format --check .", "mypy --follow-imports=silent ."],

@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 
 ROOT = Path(__file__).parent.parent
@@ -77,6 +79,7 @@ def missing(paragraph: str) -> Iterator[str]:
     yield from (name for name in RULE.findall(paragraph) if name not in RULES)
 
 
+@pytest.mark.slow
 def test_references_lead_somewhere() -> None:
     found = [
         f"{path.relative_to(ROOT)}: {reference!r} in {' '.join(paragraph.split())[:80]!r}"

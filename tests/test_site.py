@@ -24,7 +24,8 @@ import pytest
 from bloomish.cli.book.systems import systems
 from tests.pages import ROOT
 
-pytestmark = pytest.mark.timeout(400)  # any test may be the one that builds the site
+# Any test may be the one that builds the site.
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 REQUESTS = "return performance.getEntriesByType('resource').map(one => one.name)"
 SHOWS = """

@@ -36,6 +36,7 @@ def test_negation_and_comparison(cart: Catalog) -> None:
     assert {row[1] for row in sends.rows} == {"shopper.act_1", "shopper.checkout_1"}
 
 
+@pytest.mark.slow
 def test_a_question_without_variables_is_yes_or_no(
     cart: Catalog, capsys: pytest.CaptureFixture[str]
 ) -> None:

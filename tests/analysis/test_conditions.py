@@ -722,6 +722,7 @@ class FromAllNodes(Program):
     absent(b) <= expected(b, n) & had(b, n) & notin(items(b, "node-1"))
 
 
+@pytest.mark.slow
 def test_a_manifest_must_announce_every_row() -> None:
     for program in (CompleteByAFact, Uncounted, OneOfTwoBatches, FromAllNodes):
         assert word(program, "absent") == "needs coordination", program
@@ -767,6 +768,7 @@ class Shrinking(Program):
     answered(k, count(v)) <= mine.kept(k, v) & mine.closed(k)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", [BesideAFact, OfOthers, Shrinking])
 def test_a_seal_promises_nothing_else(program: type[Program]) -> None:
     assert check(program).verdict("answered").word == "needs coordination"

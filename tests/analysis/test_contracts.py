@@ -101,6 +101,7 @@ def asking() -> Report:
     return check(Asking)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "collection",
     ["total", "direct", "missing", "stored", "first", "one", "through", "grown"],
@@ -117,6 +118,7 @@ def test_what_is_not_asked_of_the_partition_is_flagged(collection: str) -> None:
     assert asking().verdict(collection).word == "needs coordination"
 
 
+@pytest.mark.slow
 def test_the_explanation_names_the_rule() -> None:
     (derivation,) = [d for d in check(Asking, explain=True).derivations if d.rule == "missing_1"]
     assert ("R14", "all rows of rows have arrived") in {(s.rule, s.text) for s in derivation.steps}

@@ -499,11 +499,13 @@ def sent_once(program: object) -> tuple[int, int]:
     return sum(p.kind == "sent once" for p in report.points), len(report.notes)
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("program", programs(Told, Ticked, TooEarly))
 def test_a_lost_row_that_some_nodes_have_needs_coordination(program: type[Program]) -> None:
     assert sent_once(program) == (1, 0)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", programs(InMemory))
 def test_a_row_that_its_receiver_forgets_needs_coordination(program: type[Program]) -> None:
     (point,) = check(program).points
@@ -525,6 +527,7 @@ def test_a_lost_row_that_nobody_has_is_noted(program: type[Program]) -> None:
     assert sent_once(program) == (0, 1)
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("program", programs(Certain))
 def test_rows_that_come_again_are_not_named(program: type[Program]) -> None:
     assert sent_once(program) == (0, 0)
@@ -680,6 +683,7 @@ def ends_with_a_crash(program: type[Program]) -> set[object]:
     }
 
 
+@pytest.mark.slow(quick=7)
 @pytest.mark.parametrize("program",
     programs(Told, Ticked, TooEarly, InMemory, OneTickLater, OneReceiver),
 )

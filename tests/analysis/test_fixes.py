@@ -43,6 +43,7 @@ NODES = ("a", "b")
 MODULE = fixable.__name__
 
 
+@pytest.mark.slow(quick=6)
 @pytest.mark.parametrize(
     ("program", "texts"),
     [
@@ -143,6 +144,7 @@ def test_the_cheapest_fix_that_keeps_the_meaning_stands_first(
         assert [fix.text for fix in point.fixes][: len(texts)] == texts
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("program", "costs"),
     [

@@ -189,6 +189,7 @@ def test_a_large_program_is_opened_part_by_part(browser: Any, tmp_path: Path) ->
     assert not browser.find_elements("css selector", '.box[data-id="replica.switch"]')
 
 
+@pytest.mark.slow
 def test_a_program_of_300_rules_can_be_searched(browser: Any, tmp_path: Path) -> None:
     opened(browser, picture_of(modules(300)), tmp_path)
     frame = browser.find_element("id", "sheet").rect

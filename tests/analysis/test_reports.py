@@ -66,6 +66,7 @@ def test_a_guarded_protocol_is_one_line() -> None:
     assert summary == "18 verdicts, none needs coordination"
 
 
+@pytest.mark.slow
 def test_a_large_program_has_a_report_that_fits_on_a_screen(tmp_path: Path) -> None:
     names = [f"t{number}" for number in range(100)]
     lines = [

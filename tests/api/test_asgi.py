@@ -73,6 +73,7 @@ def replica(tmp_path_factory):
         runner.run(node.close())
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(
     "how",
     [
@@ -243,6 +244,7 @@ def test_a_service_that_is_down_is_unavailable(tmp_path):
     assert response.status == 503 and "missing.toml" in response.text
 
 
+@pytest.mark.slow
 def test_it_launches_a_class_keeps_its_data_and_stops_its_nodes(tmp_path):
     api, before = asgi(Bakery, data=tmp_path, timeout=60), psutil.Process().children()
 
@@ -275,6 +277,7 @@ def test_wrong_arguments(service, options, said):
         asgi(service, **options)
 
 
+@pytest.mark.slow
 def test_only_the_api_needs_the_extra():
     code = f"""
 import sys

@@ -271,6 +271,7 @@ def test_a_page_of_another_site_cannot_call(api, page):
     assert api.get("/shelf?item=stolen").json() == {"rows": []}
 
 
+@pytest.mark.slow
 def test_the_page_and_the_api_go_on_without_a_replica(api, page):
     children = psutil.Process(api.process.pid).children()
     (replica,) = (one for one in children if "bakery-2" in one.cmdline())

@@ -57,6 +57,7 @@ TLS = "--api-cert cert.pem --api-cert-key key.pem"
 CHECK = "--api-authorize api_notes.py:authorize"
 
 
+@pytest.mark.slow(quick=8)
 @pytest.mark.parametrize(
     ("options", "said"),
     [

@@ -40,6 +40,7 @@ def _shipped() -> list[ir.Program]:
 PROGRAMS = [cls.ir for cls in examples.PROGRAMS] + _shipped()
 
 
+@pytest.mark.slow(quick=21)
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda program: program.name)
 def test_a_printed_program_compiles_to_the_same(program: ir.Program, tmp_path: Path) -> None:
     text = program_text(program)
@@ -73,11 +74,13 @@ def _others() -> dict[str, str]:
 OTHERS = _others()
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("path", DEDALUS, ids=lambda path: path.stem)
 def test_printed_dedalus_says_the_same(path: Path, tmp_path: Path) -> None:
     assert says_the_same(path, tmp_path).notation == "dedalus"
 
 
+@pytest.mark.slow(quick=11)
 @pytest.mark.parametrize("name", OTHERS)
 def test_other_notations_are_printed_as_programs_that_say_the_same(
     name: str, tmp_path: Path

@@ -29,6 +29,7 @@ plain = st.one_of(
 values = st.recursive(plain, lambda inner: st.lists(inner, max_size=3).map(tuple), max_leaves=6)
 
 
+@pytest.mark.slow
 @given(values, values)
 def test_the_order_is_total_and_tells_all_values_apart(a: Any, b: Any) -> None:
     one, two = order_key(a), order_key(b)

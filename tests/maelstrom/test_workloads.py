@@ -61,6 +61,7 @@ def test_every_workload_has_a_solution() -> None:
     assert SOLUTIONS.keys() == WORKLOADS.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WORKLOADS)
 @pytest.mark.sample(
     "echo", "unique-ids", "broadcast", "g-set", "pn-counter", "lin-kv", "kafka", "txn-list-append"
@@ -98,11 +99,13 @@ def test_the_analyzer_knows_which_programs_need_coordination(name: str) -> None:
         assert bool(flagged) == solution.coordinate
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", [name for name, one in SOLUTIONS.items() if one.coordinate])
 def test_without_their_coordination_these_programs_answer_wrongly(name: str) -> None:
     assert wrong(replace(SOLUTIONS[name], coordinate=False).compiled, name) != []
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("name", ["broadcast", "g-set", "pn-counter"])
 def test_without_durable_channels_messages_get_lost(name: str) -> None:
     compiled = SOLUTIONS[name].compiled
@@ -128,6 +131,7 @@ def test_a_program_that_does_not_answer_is_wrong() -> None:
 # ------------------------------------------------ the broadcast challenge, with its targets
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "most_messages", "median", "longest"),
     [("broadcast", 30, 0.4, 0.6), ("broadcast_batched", 20, 1.0, 2.0)],

@@ -39,6 +39,7 @@ def test_a_running_store_shrinks_without_further_commits(tmp_path: Path) -> None
     assert [number for number, _ in stored(Blobs, tmp_path).tables()["blobs"]] == [0]
 
 
+@pytest.mark.slow
 def test_a_file_of_an_older_release_shrinks_at_the_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -14,7 +14,6 @@ from tests.operations.machines import Machine, Software
 from tests.operations.runs import Run
 from tests.operations.workloads import Workload
 
-pytestmark = pytest.mark.slow
 FIRST = 24
 """How many tickets there are in the beginning."""
 
@@ -63,6 +62,7 @@ def play(seed: int) -> Counter[str]:
     return Sale(tickets(), software(), seed).run()
 
 
+@pytest.mark.slow
 def test_every_ticket_is_sold_once() -> None:
     campaign(play, range(4), "sold early")
 
@@ -72,6 +72,7 @@ def test_every_ticket_is_sold_once_in_a_campaign(many_seeds: range) -> None:
     campaign(play, many_seeds[:30])
 
 
+@pytest.mark.slow
 def test_rights_that_outlive_their_member_are_found() -> None:
     def planted(rule: ir.Rule) -> ir.Rule:
         kept = (one for one in rule.body if getattr(one, "collection", "") != "serving.members")

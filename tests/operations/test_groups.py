@@ -21,7 +21,6 @@ from tests.operations.machines import Machine, Machines, Software
 from tests.operations.runs import STEPS, Run
 from tests.operations.workloads import Workload
 
-pytestmark = pytest.mark.slow
 ACCOUNTS = range(2, 6)
 PAUSE, LOOK = 3.0, 0.01
 
@@ -162,6 +161,7 @@ def play(seed: int) -> Counter[str]:
     return Operator(seed).run()
 
 
+@pytest.mark.slow
 def test_no_move_is_lost_or_torn() -> None:
     campaign(play, range(2))
 

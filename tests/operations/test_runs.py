@@ -16,11 +16,11 @@ from tests.operations.machines import Software
 from tests.operations.runs import STEPS, Run, play, software
 from tests.operations.workloads import WORKLOADS
 
-pytestmark = pytest.mark.slow
 LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
 """What a run waits for in vain if a write is lost."""
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("name", "seeds"), [("coordinated", 150), ("shared_state", 25), ("service", 25)]
@@ -105,6 +105,7 @@ def _durable(program: ir.Program) -> list[str]:
     return [one.name for one in program.collections if one.durable]
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("plant", "name", "seed", "symptom"),
     [

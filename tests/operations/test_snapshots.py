@@ -76,6 +76,7 @@ def test_a_snapshot_is_the_state_when_it_was_offered_although_the_log_goes_on(wh
     assert giver.node.contents("kept") == []
 
 
+@pytest.mark.slow
 def test_a_taker_does_not_mix_the_copies_of_a_giver_that_has_restarted() -> None:
     taker = Scripted(Replica, B, ROSTERS)
     first, second = Giver(STORE), Giver(STORE[::-1], "second")

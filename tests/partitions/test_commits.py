@@ -30,6 +30,7 @@ def stalled(until, more=""):
     return run
 
 
+@pytest.mark.slow
 def test_a_transfer_takes_effect_in_both_groups_or_in_neither():
     run = opened(Run(Bank, 3))
     for node in ("s0-0", "s1-1", "s2-2"):
@@ -121,6 +122,7 @@ def crashes(seed):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in range(1, 40))]
 )

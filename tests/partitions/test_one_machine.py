@@ -63,6 +63,7 @@ def library_calls(chance):
     yield from (("send", one, [(book, B) for book in range(4)]) for one in (A, B2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in range(1, 30))]
 )

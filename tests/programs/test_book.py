@@ -45,7 +45,7 @@ runnable = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @named
 def test_the_page_shows_what_happens(system: System, capsys: pytest.CaptureFixture[str]) -> None:
     """Run the commands of the page. `bloomish book` fails if the broken program does not break."""
@@ -74,7 +74,7 @@ def test_the_page_has_all_parts(system: System) -> None:
     assert any("http://book.mixu.net/distsys/" in line for line in lines), "name the chapter"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("seeds", [4, pytest.param(60, marks=pytest.mark.campaign)])
 @runnable
 def test_the_claim_holds_under_the_faults_of_its_page(
@@ -98,7 +98,7 @@ def expects_what_breaks(system: System) -> bool:
     return any(re.search(rf"\b{name}\s*\(", path.read_text()) for path in system.story_files)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     "system",
     [one for one in SYSTEMS if one.has("system") and expects_what_breaks(one)],

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from bloomish import launch
 
 TARGET = "bloomish.programs.chat"
 
 
+@pytest.mark.slow
 def test_everybody_hears_what_one_says() -> None:
     async def talk() -> None:
         async with launch(TARGET) as cluster:
@@ -26,6 +29,7 @@ def test_everybody_hears_what_one_says() -> None:
     asyncio.run(asyncio.wait_for(talk(), 60))
 
 
+@pytest.mark.slow
 def test_a_client_is_welcomed_once_and_then_asks_no_more() -> None:
     async def join() -> None:
         async with launch(TARGET) as cluster:

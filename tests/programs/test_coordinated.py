@@ -98,7 +98,7 @@ def campaign(application: Application, seeds: Sequence[int]) -> None:
         assert world.rejected_rows == 0, f"seed {seed}"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @every
 def test_no_fault_breaks_it(application: Application) -> None:
     campaign(application, range(2))
@@ -169,7 +169,7 @@ def test_what_is_collected_is_what_no_root_reaches() -> None:
     assert swept > 4
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @every
 def test_nothing_goes_wrong_in_the_story(application: Application) -> None:
     """Run the story in which the program alone went wrong, in the same world and in others."""
@@ -202,7 +202,7 @@ def test_exploration(application: Application) -> None:
             assert len({outcome.rows(node, name) for node in replicas}) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", ["bank", "concatenation", "garbage", "promotion", "word_count"])
 @pytest.mark.sample("bank", "word_count")
 def test_replicas_agree_on_processes(name: str) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import random
 
 import networkx as nx
+import pytest
 
 from bloomish import launch
 from bloomish.runtime.cluster.cluster import RunningCluster
@@ -13,6 +14,7 @@ from bloomish.runtime.cluster.cluster import RunningCluster
 SECONDS = 90
 
 
+@pytest.mark.slow
 def test_closure_of_a_link_table_split_over_three_nodes() -> None:
     rng = random.Random(7)
     graph = nx.gnm_random_graph(30, 45, seed=7, directed=True)
@@ -56,6 +58,7 @@ async def distances(cluster: RunningCluster) -> dict[tuple[str, str], int]:
     return found
 
 
+@pytest.mark.slow
 def test_shortest_paths_settle_and_a_cheaper_link_makes_them_shorter() -> None:
     links = [(0, 1, 4), (1, 2, 1), (2, 3, 7), (0, 3, 20)]
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from bloomish import launch
 
 TARGET = "bloomish.programs.kvs"
@@ -28,6 +30,7 @@ def test_what_is_put_is_acknowledged_and_got() -> None:
     asyncio.run(asyncio.wait_for(session(), 60))
 
 
+@pytest.mark.slow
 def test_of_the_puts_that_share_a_tick_the_latest_request_wins() -> None:
     async def session() -> None:
         async with launch(TARGET) as cluster, cluster.connect("client-0") as client:

@@ -218,6 +218,7 @@ def take_in(run: World, replica: str) -> None:
         run.insert("replica-2", "add", [(replica, disk)])
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     "faults",
     [
@@ -462,6 +463,7 @@ def test_commands_and_images_wait_while_the_replica_is_busy_and_no_longer() -> N
     assert replica.contents("store") == [("k", "a")]
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("mib", [64, pytest.param(1024, marks=pytest.mark.campaign)])
 def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -> None:
@@ -487,7 +489,6 @@ def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -
     assert stores(run)[0] == stores(run)[1]
 
 
-@pytest.mark.slow
 def test_all_faults() -> None:
     campaign(world("multipaxos:cluster")).holds([*telling_seeds(*BUGS), *range(100, 103)])
 
@@ -582,7 +583,7 @@ def test_replicas_change_under_all_faults(made: Callable[[SimulatedCluster], Cam
     made(world(f"multipaxos:{WORLDS[made]}")).holds(seeds)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("made", "bug"), BUGS_OF_CHANGES, ids=["several", "amnesia", "versions"])
 def test_a_planted_bug_of_changes_is_found(
     made: Callable[[SimulatedCluster], Campaign], bug: Bug, tmp_path: Path
@@ -590,13 +591,13 @@ def test_a_planted_bug_of_changes_is_found(
     assert found(made(planted(bug, f"multipaxos:{WORLDS[made]}", tmp_path)), bug) is not None
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("bug", READING_BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_of_reads_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(reading(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None
@@ -608,6 +609,7 @@ def test_many_seeds(made: Callable[[SimulatedCluster], Campaign], many_seeds: ra
     made(world(f"multipaxos:{WORLDS[made]}")).holds(many_seeds)
 
 
+@pytest.mark.slow
 def test_on_processes(tmp_path: Path) -> None:
     """The leader is killed between commands. Every replica has each word exactly once."""
 

@@ -101,6 +101,7 @@ def test_the_commands_of_a_new_disk_are_no_repetitions(cluster: str) -> None:
     assert run.rows("speaker-0", "order.outstanding") == []
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("cluster", ["alone", "three", "replicated"])
 def test_equal_commands_of_two_ticks_are_two(cluster: str) -> None:
     """Each delivery is an event, even if two equal ones follow each other directly."""
@@ -242,6 +243,7 @@ def test_replicas_may_submit_too() -> None:
     assert registers(run) in (["ab"] * 2, ["ba"] * 2)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("cluster", ["race_alone", "race", "replicated_race"])
 def test_a_command_that_cannot_be_carried_out_is_passed_over_everywhere(cluster: str) -> None:
     """No node stops, and the command does not come again."""
@@ -256,6 +258,7 @@ def test_a_command_that_cannot_be_carried_out_is_passed_over_everywhere(cluster:
     assert run.rows("claimer-0", "order.outstanding") == [] and run.violations == []
 
 
+@pytest.mark.slow
 def test_commands_that_fail_together_are_passed_over_one_by_one() -> None:
     for cluster in ("race", "replicated_race"):
         run = started(cluster, "partition claimer-0|replica-0,replica-1 0.2-0.4")
@@ -271,6 +274,7 @@ def test_commands_that_fail_together_are_passed_over_one_by_one() -> None:
 # ------------------------------------------------------------------ prices
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("cluster", "per_command"), [("alone", 2), ("three", 6)])
 def test_messages_per_command_with_a_sequencer(cluster: str, per_command: int) -> None:
     """Submission and acceptance, and an entry and a receipt for every other replica: 2n."""
@@ -282,6 +286,7 @@ def test_messages_per_command_with_a_sequencer(cluster: str, per_command: int) -
     assert run.messages - before == 50 * per_command
 
 
+@pytest.mark.slow
 def test_messages_of_a_batch_with_consensus() -> None:
     """Each slot costs accept, vote and decision for every other replica.
 
@@ -320,6 +325,7 @@ def test_a_leader_takes_its_own_commands_without_a_message() -> None:
     assert run.messages - quiet.messages == 3 * 2 + told
 
 
+@pytest.mark.slow
 def test_nothing_is_remembered_for_ever() -> None:
     for cluster in ("three", "replicated"):
         run = started(cluster)
@@ -342,6 +348,7 @@ def test_nothing_is_remembered_for_ever() -> None:
         assert run.rows("speaker-0", "order.reserved") == [(1 + BLOCK,)]  # written to disk once
 
 
+@pytest.mark.slow
 def test_what_is_under_way_at_once_is_bounded() -> None:
     """So commands that gather without a leader do not come in one large frame."""
     run = started("replicated", f"partition speaker-0|{','.join(REPLICAS)} 0.2-0.4")
@@ -442,18 +449,20 @@ def test_schedules_with_equal_logs_end_equally(cluster: str, crashes: int, state
 # ------------------------------------------------------------------ campaigns
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_all_faults(cluster: str) -> None:
     bugs = SEQUENCED if cluster == "sequenced" else REPLICATED
     campaign(cluster).holds([*telling_seeds(*bugs), *range(3), 10_015, *range(100, 103)])
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_loss_alone_delays_and_nothing_else(cluster: str) -> None:
     Campaign(world(f"ordering:{cluster}"), words, FaultRates(loss=0.4), 5_000).holds(range(2))
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("bug", SEQUENCED, ids=lambda bug: bug.name)
 def test_a_bug_planted_in_the_sequencer_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign("sequenced", tmp_path, bug), bug) is not None

@@ -200,6 +200,7 @@ def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("paxos"), rivals, FaultRates(loss=0.4)).holds(range(3))
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(Campaign(planted(bug, "paxos", tmp_path), rivals), bug) is not None

@@ -61,7 +61,7 @@ def printed(made: Coordinated, file: Path) -> str:
     return text
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @every
 def test_what_is_printed_is_short_and_the_same(application: Application, tmp_path: Path) -> None:
     made = coordinated(application.target)
@@ -73,6 +73,7 @@ def test_what_is_printed_is_short_and_the_same(application: Application, tmp_pat
     assert report.modes == made.after.modes
 
 
+@pytest.mark.slow(quick=2)
 @every
 def test_what_is_printed_runs(application: Application, tmp_path: Path) -> None:
     file = tmp_path / "printed.py"

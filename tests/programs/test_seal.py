@@ -93,6 +93,7 @@ def test_repetition_ends_when_all_is_acknowledged(simulated: SimulatedCluster) -
     assert run.messages == before
 
 
+@pytest.mark.slow
 def test_all_faults() -> None:
     Campaign(world("seal"), groups, RATES).holds([*range(20), *range(100, 103)])
 

@@ -153,7 +153,7 @@ def moments(simulated: SimulatedCluster, row: Transfer) -> list[int]:
     return sorted(time for time in times if time >= START - 1)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("row", [FITS, TOO_MUCH], ids=["fits", "too much"])
 def test_a_fall_at_every_step(simulated: SimulatedCluster, row: Transfer) -> None:
     """Every node crashes just after every such tick, and comes back."""
@@ -319,6 +319,7 @@ def test_it_blocks_and_says_so() -> None:
     raise AssertionError("no run in which a participant was in doubt")
 
 
+@pytest.mark.slow
 def test_all_faults() -> None:
     Campaign(world("transactions:cluster"), transfers, RATES).holds(
         [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
@@ -329,7 +330,7 @@ def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("transactions:cluster"), transfers, FaultRates(loss=0.4)).holds(range(3))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     campaign = Campaign(planted(bug, "transactions:cluster", tmp_path), transfers, RATES)

@@ -18,6 +18,7 @@ from tests.programs.applications import APPLICATIONS, FLAGGED, Application
 every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one.name)
 
 
+@pytest.mark.slow
 @every
 def test_the_verdicts(application: Application) -> None:
     report = check(application.target)
@@ -26,6 +27,7 @@ def test_the_verdicts(application: Application) -> None:
     assert points == application.points
 
 
+@pytest.mark.slow(quick=2)
 @every
 def test_the_command_says_so(application: Application, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["check", application.target]) == 1
@@ -40,7 +42,7 @@ def test_it_goes_wrong(application: Application) -> None:
     assert world.rejected_rows == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @every
 def test_exploration_finds_it(application: Application) -> None:
     """Two schedules of the same actions end differently, or violate an invariant."""
@@ -60,6 +62,7 @@ def test_exploration_finds_it(application: Application) -> None:
         assert len(outcomes(space)) > 1
 
 
+@pytest.mark.slow
 def test_the_points_are_the_same_with_every_hash_seed() -> None:
     def said(seed: str) -> str:
         command = [sys.executable, "-m", "bloomish", "check", "bloomish.programs.first_come_lock"]

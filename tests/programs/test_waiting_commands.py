@@ -53,6 +53,7 @@ def accept(node: Evaluator, first: int, end: int) -> None:
     node.frames()
 
 
+@pytest.mark.slow
 def test_an_accepted_command_costs_the_same_however_many_wait() -> None:
     def seconds(waiting: int) -> float:
         node = speaker(waiting)

@@ -17,6 +17,7 @@ def answers() -> dict[str, object]:
     return {name: answer for (name, _, _), answer in zip(CASES, found, strict=True)}
 
 
+@pytest.mark.slow(quick=44)
 @pytest.mark.parametrize(("name", "program", "query"), CASES, ids=[case[0] for case in CASES])
 def test_answers_as_pydatalog_does(
     name: str, program: str, query: str, answers: dict[str, object]

@@ -54,6 +54,7 @@ def program(seed: int) -> list[tuple[str, str]]:
     return [("\n".join(lines), f"q{number}(X,Y,Z)") for number in range(3)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [range(15), pytest.param(range(15, 200), marks=pytest.mark.campaign)]
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -51,6 +52,7 @@ def programs(draw: st.DrawFn) -> tuple[str, list[str]]:
     return "\n".join([*facts, *guard, *rules]), [query for _, query in chosen]
 
 
+@pytest.mark.slow
 @given(st.lists(programs(), min_size=6, max_size=10))
 @settings(max_examples=12, deadline=None, suppress_health_check=list(HealthCheck))
 def test_random_programs_answer_alike(cases: list[tuple[str, list[str]]]) -> None:

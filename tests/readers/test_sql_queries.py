@@ -19,6 +19,7 @@ QUERIES = [
 ]
 
 
+@pytest.mark.slow(quick=9)
 @pytest.mark.parametrize(("kind", "query"), QUERIES)
 def test_the_query_gives_what_duckdb_gives(kind: str, query: str) -> None:
     script = f"{SCHEMA}{ROWS}CREATE VIEW v AS {query};"
@@ -44,6 +45,7 @@ def inserted(table: str, rows: list[tuple[object, ...]]) -> str:
     return f"INSERT INTO {table} VALUES {values};\n" if rows else ""
 
 
+@pytest.mark.slow
 @given(t_rows, u_rows, st.lists(st.sampled_from(QUERIES), min_size=6, max_size=6, unique=True))
 @settings(max_examples=25, deadline=None, suppress_health_check=list(HealthCheck))
 def test_generated_data(

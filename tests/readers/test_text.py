@@ -84,6 +84,7 @@ def test_lines_and_files_have_a_limit(monkeypatch, tmp_path):
         read_text(file)
 
 
+@pytest.mark.slow
 @settings(derandomize=True, deadline=None)
 @given(st.text(st.characters(codec="utf-8", exclude_characters="\0\r\x1a\ufeff")))
 def test_unicode_text_stays_as_it_is(text):

@@ -80,6 +80,14 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
             await asyncio.wait_for(running.finish(found), 40)
 
 
+@pytest.mark.slow(
+    quick=[
+        "0.5.0-tables-killed",
+        "0.5.0-seats-killed",
+        "0.5.0-kiosk-killed",
+        "0.5.0-key_values-killed",
+    ]
+)
 @pytest.mark.parametrize(
     ("release", "name", "end"),
     [
@@ -104,6 +112,7 @@ def test_a_data_folder_opens_and_takes_writes(release, name, end, tmp_path):
     asyncio.run(open_and_write(SCENARIOS[name], folder, **writes))
 
 
+@pytest.mark.slow(quick=["0.5.0-one_desk"])
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("name", ["seats", "one_desk", "transfers"])
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

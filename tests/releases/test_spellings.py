@@ -91,6 +91,7 @@ def test_simulate_takes_a_cluster_and_options_in_its_target():
     assert got == [(7, 0)]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_launch_and_connect_with_a_directory_and_the_certificate_of_a_host(tmp_path):
     tls, directory = tmp_path / "certificates", tmp_path / "nodes.json"

@@ -48,6 +48,7 @@ def agree(case: Case) -> None:
         pytest.fail(f"{text(smallest)}\n{found}\n(first the reference, then the engine)")
 
 
+@pytest.mark.slow(quick=1)
 @needs_engine
 @pytest.mark.parametrize("batch", range(8))
 def test_engine_and_reference_agree(batch: int) -> None:
@@ -55,7 +56,7 @@ def test_engine_and_reference_agree(batch: int) -> None:
         agree(case(seed))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @needs_engine
 @pytest.mark.parametrize("without", ALONE)
 def test_engine_and_reference_agree_without(without: str) -> None:
@@ -63,6 +64,7 @@ def test_engine_and_reference_agree_without(without: str) -> None:
         agree(case(seed, ALONE[without]))
 
 
+@pytest.mark.slow
 @needs_engine
 @pytest.mark.parametrize("batch", range(4))
 def test_views_of_tables_that_grow_and_shrink(batch: int) -> None:
@@ -70,6 +72,7 @@ def test_views_of_tables_that_grow_and_shrink(batch: int) -> None:
         agree(case(seed, Features(views=True)))
 
 
+@pytest.mark.slow
 @needs_engine
 @settings(max_examples=50, deadline=None, suppress_health_check=SLOW_TO_DRAW)
 @given(drawn=cases())
@@ -77,6 +80,7 @@ def test_engine_and_reference_agree_as_hypothesis_draws(drawn: Case) -> None:
     assert disagreement(drawn) == ""
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("batch", range(4))
 def test_permuting_rules_facts_and_literals_changes_nothing(batch: int) -> None:
     for seed in range(1000 + 20 * batch, 1020 + 20 * batch):
@@ -86,6 +90,7 @@ def test_permuting_rules_facts_and_literals_changes_nothing(batch: int) -> None:
         assert found == "", f"{text(one)}\n{found}"
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None, suppress_health_check=SLOW_TO_DRAW)
 @given(drawn=cases(), seed=st.integers(0, 1000))
 def test_permuting_changes_nothing_as_hypothesis_draws(drawn: Case, seed: int) -> None:
@@ -113,6 +118,7 @@ def test_more_ticks_without_arrivals_change_nothing_once_the_node_is_quiet() -> 
     assert quiet > 50
 
 
+@pytest.mark.slow
 def test_the_generator_makes_every_kind_of_rule_and_event() -> None:
     seen: set[str] = set()
     rng = random.Random(0)

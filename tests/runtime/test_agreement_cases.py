@@ -367,7 +367,6 @@ def test_an_aggregate_without_a_row_has_not_fired() -> None:
     assert differs(Unknown, {}) == ""
 
 
-@pytest.mark.slow
 def test_a_rule_that_derives_rows_without_end_fails_its_tick(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -65,6 +65,7 @@ def test_random_bytes_are_refused(make: Make, frame: bytes) -> None:
     node.tick(0.0)
 
 
+@pytest.mark.slow(quick=1)
 @QUICK
 @given(body=loose, wire=st.sampled_from([*WIRES.values(), "nobody"]))
 def test_random_messagepack_is_refused_or_fits(make: Make, body: Any, wire: str) -> None:
@@ -76,6 +77,7 @@ def test_random_messagepack_is_refused_or_fits(make: Make, body: Any, wire: str)
     node.tick(0.0)
 
 
+@pytest.mark.slow(quick=1)
 @QUICK
 @given(cut=st.integers(0, 200), flips=st.lists(st.tuples(st.integers(0, 200), st.integers(0, 255))))
 def test_damaged_frames_are_refused_or_still_fit(

@@ -89,6 +89,7 @@ def judge(one: Case) -> int:
     return explained
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("features", [Features(), Features(lattices=False, functions=False)])
 def test_rows_are_those_of_the_evaluator_and_have_derivations(features: Features) -> None:
     assert sum(judge(case(seed, features)) for seed in range(60)) > 1_000

@@ -12,7 +12,6 @@ from click.testing import CliRunner
 from bloomish import Ok, Refused, launch
 from bloomish.cli.torture import torture
 
-pytestmark = pytest.mark.slow
 PATIENT = {"timeout": 60}
 
 
@@ -61,6 +60,7 @@ async def running(application, data):
         yield Replicas(cluster, nodes)
 
 
+@pytest.mark.slow
 def test_a_seat_is_sold_once_and_an_expired_hold_goes_to_whoever_waits(tmp_path):
     async def story():
         async with running("tickets", tmp_path) as shop:
@@ -79,6 +79,7 @@ def test_a_seat_is_sold_once_and_an_expired_hold_goes_to_whoever_waits(tmp_path)
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_the_last_item_is_sold_once_and_reviews_need_no_majority(tmp_path):
     async def story():
         async with running("shop", tmp_path) as shop:
@@ -94,6 +95,7 @@ def test_the_last_item_is_sold_once_and_reviews_need_no_majority(tmp_path):
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_name_is_given_once_and_posts_go_on_after_a_kill(tmp_path):
     async def story():
         async with running("feed", tmp_path) as feed:
@@ -150,6 +152,7 @@ def webhook(monkeypatch):
         server.shutdown()
 
 
+@pytest.mark.slow
 def test_the_next_leader_calls_the_webhook_with_the_same_key(tmp_path, webhook):
     async def story():
         async with running("scheduler", tmp_path) as jobs:
@@ -168,6 +171,7 @@ def test_the_next_leader_calls_the_webhook_with_the_same_key(tmp_path, webhook):
     assert first[1] == {"job": job, "result": "blue"} and others and others == [first] * len(others)
 
 
+@pytest.mark.slow
 def test_torture_judges_a_service():
     arguments = ["bloomish.programs.services.tickets", "--for", "4", "--patience", "5"]
     arguments += ["--schedule", "partition tickets-0|tickets-1,tickets-2 1-2", "--format", "json"]

@@ -66,6 +66,7 @@ class Alone:
         return outcome
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("which", "limit"), [("engine", 9_000), ("engine", 10**6), ("reference", 10**6)]
 )

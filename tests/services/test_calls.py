@@ -58,6 +58,7 @@ def until(holds):
         time.sleep(0.05)
 
 
+@pytest.mark.slow
 def test_an_empty_result_is_an_answer(desk):
     assert desk.ask("value_of", "nothing").rows == []
     assert desk.ask("insert", key="one", value=1).rows == []
@@ -258,6 +259,7 @@ def test_typed_methods(desk, tmp_path):
     compile(Path(tmp_path / "client.py").read_text(), "client.py", "exec")
 
 
+@pytest.mark.slow
 def test_the_printed_program_loads_with_the_same_rules(tmp_path):
     from bloomish.analysis.load import load_target
     from bloomish.targets.spec import TargetSpec
@@ -271,6 +273,7 @@ def test_the_printed_program_loads_with_the_same_rules(tmp_path):
     assert len(printed.rules) == len(made.rules)
 
 
+@pytest.mark.slow
 def test_given_keys_are_limited(tmp_path):
     with opened(tmp_path) as desk:  # of its own, because this fills its memory of given keys
         with pytest.raises(NodeUnavailable, match="remember"):

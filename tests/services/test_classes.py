@@ -63,6 +63,7 @@ def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
     assert free == {"restock", "tip"} and len(asked) < 4 * len(prover.calls)
 
 
+@pytest.mark.slow(quick=13)
 @pytest.mark.parametrize("name", KNOWN)
 def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
     monkeypatch.setattr(proving, "MANY", 1)
@@ -88,6 +89,7 @@ for cls in (c.Tournament, c.Shop, c.Scheduler, c.Cells, c.ErasingFeed):
 """
 
 
+@pytest.mark.slow
 def test_the_questions_are_the_same_under_every_hash_seed():
     def questions(seed):
         environment = os.environ | {"PYTHONHASHSEED": seed}

@@ -164,6 +164,7 @@ TRAPS = {
 }
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.sample(
     "rights time out",
     "rights are spent while they are given back",
@@ -178,10 +179,12 @@ def test_a_trap_is_caught(name, monkeypatch):
     assert promise in broken_promises(mistake(sound()), faults, story)
 
 
+@pytest.mark.slow
 def test_invented_calls_use_rights_up_and_keep_the_promises():
     fire_without_violations(sound(), "granted_1 covered_1 covered_2 short_1 returnable_1", 6)
 
 
+@pytest.mark.slow
 def test_invented_calls_find_a_trap():
     settings = under_all_faults(without_rule("short")(sound()))
     assert any(run_seed(settings, seed).violations for seed in range(60))

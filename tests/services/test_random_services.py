@@ -40,6 +40,7 @@ def frees_by_brute_force(number, states, kind=""):
     return len(plan.escrow if kind == "escrow" else plan.free)
 
 
+@pytest.mark.slow
 @pytest.mark.sample("0", "1", "2", "3", "4", "5")
 @pytest.mark.parametrize("number", range(12))
 def test_runs_under_all_faults(number):
@@ -55,11 +56,13 @@ def test_runs_with_groups():
     assert len(list(judged_runs(1, 3, "groups"))) == 3
 
 
+@pytest.mark.slow
 def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
     rules = "order.installed_1 order.log.wishes_1 accepted_1 forgotten_2"
     fire_without_violations(cluster_of(Traps), rules, 4)
 
 
+@pytest.mark.slow
 @pytest.mark.sample("0")
 @pytest.mark.parametrize("first", [0, 10, 20])
 def test_brute_force_never_refutes_free(first):

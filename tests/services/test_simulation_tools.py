@@ -30,6 +30,7 @@ def report(command, *args):
     return json.loads(done.stdout)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "seeds"), [("tickets", "12"), ("shop", "3"), ("tpcc", "3")])
 def test_sim_reaches_success_in_every_operation(name, seeds):
     found = report(sim, f"bloomish.programs.services.{name}", "--seeds", seeds, "--rows", "4")

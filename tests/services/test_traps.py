@@ -208,6 +208,7 @@ TRAPS = {
 }
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)

@@ -11,7 +11,6 @@ from click.testing import CliRunner
 
 from bloomish.cli.torture import torture
 
-pytestmark = pytest.mark.slow
 LEDGER = "tests.services.programs.ledger"
 
 
@@ -34,6 +33,7 @@ def cut_off(victims, groups, start, end):
     return [f"partition {','.join(victims)}|{others} {start}-{end}"]
 
 
+@pytest.mark.slow
 def test_transfers_are_strictly_serializable_while_a_leader_dies_amid_commits():
     faults = ["partition bank1-0|bank0-0,bank0-1,bank0-2 1-2", "crash bank0-0 1.5"]
     found = tortured(f"{LEDGER}:two", 4, faults, "--size", "bank1=1")

@@ -87,6 +87,7 @@ def state_of(rules: Rules, tables: machine.State, now: float = 0.0) -> State:
     return State(rules, Fetched(select, tables.tables, budget), budget, now=now)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "service",
     [Rooms, shop.Shop, tickets.Tickets, bank.Bank, feed.Feed, scheduler.Scheduler]
@@ -124,6 +125,7 @@ def test_an_answer_that_first_cuts_off_says_so() -> None:
     assert not found.holds and "not among the first 1" in found.steps[0].note
 
 
+@pytest.mark.slow
 def test_a_running_service_its_store_and_its_trace(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -72,6 +72,7 @@ def test_the_explorer_shows_how_replicas_come_to_differ(
     assert violation["schedule"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "losses", "status"), [("once", 0, 0), ("once", 1, 1), ("sure", 1, 0)]
 )

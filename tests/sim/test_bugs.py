@@ -9,6 +9,7 @@ import pytest
 from benchmarks.bugs import FIRST, LIMIT, PROTOCOLS, SMALLS, Small, first, run, search
 
 
+@pytest.mark.slow
 def test_the_quick_table() -> None:
     rows = list(run(quick=True))
     assert len(rows) >= 10 and len({row.name for row in rows}) == len(rows)
@@ -29,6 +30,7 @@ def test_at_least_fifteen_bugs_are_planted() -> None:
     assert len(names) == len(set(names)) >= 15
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("bug", SMALLS, ids=lambda bug: bug.name)
 def test_a_bug_is_found_and_its_repaired_twin_holds(bug: Small) -> None:
     assert first(bug.campaign(bug.wrong), bug.breaks, LIMIT) is not None

@@ -59,6 +59,7 @@ def claimed(program: object, collection: str = "", word: Word = "monotone") -> R
     )
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     "expected", [e for e in EXPECTED if e.word != "snapshot"], ids=lambda expected: expected.name
 )

@@ -29,6 +29,7 @@ def explored(expected: Expected, reduce: bool, states: int) -> WitnessSearch:
     return searched
 
 
+@pytest.mark.slow(quick=8)
 @pytest.mark.parametrize(
     "expected", [e for e in EXPECTED if e.word == FLAGGED], ids=lambda expected: expected.name
 )
@@ -43,7 +44,7 @@ def test_what_needs_coordination_has_two_schedules_that_end_differently(
         assert expected.collection in {one.collection for one in searched.witness.differences}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     "expected",
     [e for e in EXPECTED if e.word not in (FLAGGED, "snapshot")],

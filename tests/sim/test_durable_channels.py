@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from bloomish.runtime.simulation.random.testing import SimulatedRun, simulate
 
 COUNTING = f"{Path(__file__).parent / 'deliveries.py'}:cluster"
@@ -22,6 +24,7 @@ def load(run: SimulatedRun) -> None:
     run.quiet()
 
 
+@pytest.mark.slow
 @simulate(COUNTING, seeds=40, faults=FAULTS)
 def test_each_event_counts_once_at_each_node(run: SimulatedRun) -> None:
     load(run)

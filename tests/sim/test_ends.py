@@ -171,6 +171,7 @@ def test_word_count_on_processes_says_exact_totals_once(tmp_path: Path) -> None:
     assert lines == sorted(f'total("{job}", "{word}", {n})' for job, word, n in TOTALS)
 
 
+@pytest.mark.slow
 def test_word_count_on_processes_that_are_killed(tmp_path: Path) -> None:
     """A mapper and a reducer die before the end of the input, and come back from their disks."""
 
@@ -201,6 +202,7 @@ def test_word_count_on_processes_that_are_killed(tmp_path: Path) -> None:
     assert sorted(totals) == [("a", "x", 20), ("a", "y", 10)]
 
 
+@pytest.mark.slow
 def test_the_standard_input_ends_too() -> None:
     rows = "".join(f"[{n}]\n" for n in range(7))
     done = bloomish(
@@ -210,6 +212,7 @@ def test_the_standard_input_ends_too() -> None:
     assert done.stdout == "taker-0  total(7)\n", done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("verb", "status"), [("sim --seeds 3", 3), ("explore", 0)])
 def test_other_verbs_end_what_they_make_up(verb: str, status: int) -> None:
     """`sim` has nothing to test, because the program says nothing about what must hold."""

@@ -61,6 +61,7 @@ def compare(program: ir.Program, bounds: FaultBounds, samples: int) -> None:
                 assert held == expected, (name, tick.time, sorted(map(str, faults)))
 
 
+@pytest.mark.slow(quick=13)
 @pytest.mark.parametrize("seed", range(150))
 def test_random_programs(seed: int) -> None:
     nodes = ("a", "b", "c")[: 2 + seed % 2]
@@ -72,6 +73,7 @@ def test_random_programs(seed: int) -> None:
     )
 
 
+@pytest.mark.slow(quick=15)
 @pytest.mark.parametrize("seed", range(24))
 def test_a_run_has_the_rows_of_a_judge_that_shares_no_code_with_it(seed: int) -> None:
     """A verdict hides most wrong rows.  The run also takes its first ticks from the good one."""
@@ -156,6 +158,7 @@ def test_small_programs(path: Path) -> None:
     compare(read_dedalus([path]).program, bounds, samples=20)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("names", "nodes"),
     [

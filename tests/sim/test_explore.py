@@ -92,6 +92,7 @@ def test_a_node_that_cannot_go_on_is_named() -> None:
 # ------------------------------------------------------------------ known counts
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("name", "managers", "states"), [("three", 3, 288), ("five", 5, 8832)])
 def test_two_phase_commit_has_the_states_of_its_specification(
     name: str, managers: int, states: int
@@ -166,6 +167,7 @@ def test_bounds_are_told() -> None:
 PLAIN = Features(chance=False, failures=False, functions=False, periodic=False)
 
 
+@pytest.mark.slow(quick=12)
 @pytest.mark.parametrize(
     ("seed", "losses"),
     [*((seed, 0) for seed in (0, *range(2, 41))), (5466, 1)],  # 1 has too many states
@@ -270,6 +272,7 @@ def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert json.loads(capsys.readouterr().out)["bounded"] != []
 
 
+@pytest.mark.slow
 def test_nothing_is_claimed_where_no_schedule_came_to_its_end(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -39,6 +39,7 @@ def check_counterexample(attack: Attack, verdict: AttackResult) -> None:
         assert bool(missed) == (fewer == found.faults)
 
 
+@pytest.mark.slow(quick=5)
 @pytest.mark.parametrize("path", PROGRAMS, ids=lambda path: path.stem)
 def test_search_and_exhaustion_agree(path: Path) -> None:
     header = HEADER.match(path.read_text())
@@ -61,6 +62,7 @@ def test_search_and_exhaustion_agree(path: Path) -> None:
         assert word(exhaust(Attack(program, bounds))) == expected
 
 
+@pytest.mark.slow(quick=7)
 @pytest.mark.parametrize("seed", range(60))
 def test_the_search_agrees_with_a_judge_that_shares_no_code_with_it(seed: int) -> None:
     nodes = ("a", "b") if seed % 3 else ("a", "b", "c")

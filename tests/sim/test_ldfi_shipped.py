@@ -186,6 +186,7 @@ def test_an_explanation_leads_from_what_is_missing_to_the_loss() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_output_does_not_depend_on_the_hash_seed() -> None:
     import os
     import subprocess

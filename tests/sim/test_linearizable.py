@@ -701,6 +701,7 @@ def late(events: list[HistoryEvent], chance: random.Random) -> list[HistoryEvent
 # ----------------------------------------------------------------- speed
 
 
+@pytest.mark.slow
 def test_thousands_of_operations_take_seconds() -> None:
     for kind in MODELS:
         keys = [f"k{n}" for n in range(10)]

@@ -100,6 +100,7 @@ def simulated(name: str) -> SimulatedCluster:
     return cluster_of_target(load(f"{__file__}:{name}"))
 
 
+@pytest.mark.slow
 def test_constants_reach_the_input_through_other_rules_and_nodes() -> None:
     rows = [one.rows[0] for one in overlapping_inserts(simulated("market"), 2)]
     assert [row[0] for row in rows] == ["buy", "sell"]

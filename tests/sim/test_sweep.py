@@ -19,7 +19,7 @@ SPREAD = Path(__file__).parent / "spread.py"
 PROGRAMS = Path(__file__).parents[2] / "programs"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("name", ["once", "again", "counting"])
 @pytest.mark.parametrize(
     ("eot", "eff", "crashes", "mode"),
@@ -67,6 +67,7 @@ def test_a_limit_stops_and_claims_nothing(capsys: pytest.CaptureFixture[str]) ->
     assert capsys.readouterr().out.startswith("stopped:")
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("target", "eot", "eff", "crashes"),
     [
@@ -85,6 +86,7 @@ def test_coordinated_programs_withstand_every_loss(
     assert len(data["warnings"]) == 1 and "kept by one of them" in data["warnings"][0]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("eot", "status"), [(16, 0), (9, 3)])
 def test_a_certificate_needs_time_for_every_property(
     eot: int, status: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -79,6 +79,7 @@ def compare(drawn: list[tuple[ir.Program, SimulatedCluster]]) -> None:
     assert states[1] < 0.8 * states[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [10, pytest.param(100, marks=pytest.mark.campaign)])
 def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
@@ -89,6 +90,7 @@ def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
     compare(drawn)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [15, pytest.param(200, marks=pytest.mark.campaign)])
 def test_changed_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
@@ -134,6 +136,7 @@ def test_what_is_reached_decides() -> None:
     assert not any(node == "server-0" and name.endswith("put") for node, name in believed)
 
 
+@pytest.mark.slow
 def test_of_a_coordinated_program_its_own_verdicts_count() -> None:
     """The owner of a name is certain once claims are ordered; after that, order does not matter."""
     plain = str(PROGRAMS / "user_names.py")
@@ -151,6 +154,7 @@ def test_of_a_coordinated_program_its_own_verdicts_count() -> None:
     assert ends(full) == ends(pruned) and len(ends(full)) > 1
 
 
+@pytest.mark.slow
 def test_the_command_trusts_a_coordinated_program(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["explore", str(PROGRAMS / "user_names.py"), "--coordinate", "--duplicates", "0"]
     assert run([*arguments, "--format", "json"]) == 0

@@ -97,6 +97,7 @@ def test_a_lost_message_is_named(ask: Asker, tmp_path: Path) -> None:
     assert 'note("z")' in ask("why", 'cached("z")', "--program", str(tmp_path / "moved.py"))
 
 
+@pytest.mark.slow
 def test_an_inserted_log_is_one_step(ask: Asker) -> None:
     ask("sim", LOCK, "--coordinate", "--seed", "1", "--faults", "none", "--for", "600")
     printed = ask("why", "holds(_, 1)")

@@ -34,6 +34,7 @@ def test_what_needs_none_says_what_was_explored(capsys: pytest.CaptureFixture[st
     assert "states explored" in text
 
 
+@pytest.mark.slow
 def test_as_data(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["check", str(PROGRAMS / "kvs.py"), "--witness", "--states", "1500"]
     assert run([*arguments, "--format", "json"]) == 1
@@ -65,6 +66,7 @@ def witnesses(capsys: pytest.CaptureFixture[str], target: str) -> list[dict[str,
     return [one["witness"] for one in json.loads(capsys.readouterr().out) if one["witness"]]
 
 
+@pytest.mark.slow
 def test_a_witness_shows_the_fewest_messages_and_two_orders(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -76,6 +78,7 @@ def test_a_witness_shows_the_fewest_messages_and_two_orders(
         assert len({name for name in ("replica-0", "replica-1", "replica-2") if name in text}) == 1
 
 
+@pytest.mark.slow
 def test_a_row_that_is_sent_once_gets_lost(capsys: pytest.CaptureFixture[str]) -> None:
     target = f"{HERE / 'agreeing.py'}:once"
     texts = [str(one["second"]) for one in witnesses(capsys, target)]

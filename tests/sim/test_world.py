@@ -61,6 +61,7 @@ def test_a_schedule_replays_its_run() -> None:
     assert run_seed(settings, 1).trace_hash != run_seed(settings, 2).trace_hash
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("evaluator", ["auto", "reference"])
 def test_the_trace_hash_does_not_depend_on_the_hash_seed(evaluator: str) -> None:
     command = [sys.executable, "-m", "bloomish", "sim", str(PROGRAMS / "quorum.py"), "--seed", "3"]

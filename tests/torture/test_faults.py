@@ -27,6 +27,7 @@ SERVERS = ("replica-0", "replica-1", "replica-2")
 NODES = (*SERVERS, "client-0")
 
 
+@pytest.mark.slow
 @given(st.integers(), st.sampled_from([SERVERS, SERVERS[:1]]))
 def test_a_seed_is_a_schedule_that_can_be_written_down(
     seed: int, attacked: tuple[str, ...]
@@ -47,6 +48,7 @@ def test_a_seed_is_a_schedule_that_can_be_written_down(
     assert all(one.start <= other.start for one, other in pairwise(schedule))  # type: ignore[union-attr]
 
 
+@pytest.mark.slow
 def test_every_kind_comes() -> None:
     kinds = {
         one.kind for seed in range(5) for one in draw_process_faults(seed, SERVERS, NODES, 7.5)

@@ -80,6 +80,7 @@ def test_registers_and_locks_are_linearizable_under_faults(replicas: int, tmp_pa
     assert outcome.recovered is not None
 
 
+@pytest.mark.slow
 def test_in_a_minority_nobody_is_answered_and_in_a_majority_all_are(tmp_path: Path) -> None:
     """A partitioned cluster prefers consistency to availability (Gilbert and Lynch, 2002)."""
     what = settings(MULTIPAXOS, STORE_OPERATIONS, tmp_path, replica=5, client=2)
@@ -114,6 +115,7 @@ def test_reads_that_followers_answer_are_found(tmp_path: Path) -> None:
     pytest.fail("every follower's answer was up to date")
 
 
+@pytest.mark.slow
 def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_path: Path) -> None:
     target = str(CLUSTERS / "ordered_writes.py")
     what = settings(target, CLUSTERS / "one_place.ops", tmp_path)
@@ -133,6 +135,7 @@ def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_pa
 SPLIT = "partition replica-0,client-0|replica-1,replica-2,client-1 0.5-4"
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_found(tmp_path: Path) -> None:
     """Find one that needs no coincidence.  The others are for the simulator, which makes them."""
     (bug,) = (one for one in BUGS if one.name == "half for a majority")
@@ -159,6 +162,7 @@ def killed_server(kind: str, folder: Path) -> TortureSettings:
     return replace(what, schedule=planned, keys=40)
 
 
+@pytest.mark.slow
 def test_what_a_node_says_is_written_outlives_it(tmp_path: Path) -> None:
     outcome = run(killed_server("durable", tmp_path))
     assert outcome.status == 0, told(outcome)
@@ -167,11 +171,13 @@ def test_what_a_node_says_is_written_outlives_it(tmp_path: Path) -> None:
     assert sum(note.text == "server-0 is killed" for _, note in notes) == 2
 
 
+@pytest.mark.slow
 def test_what_does_not_reach_the_disk_is_lost_and_that_is_found(tmp_path: Path) -> None:
     outcomes = (run(killed_server("volatile", tmp_path), seed) for seed in range(4))
     assert any(found.judgements["register"].verdict == "no" for found in outcomes)
 
 
+@pytest.mark.slow
 def test_who_is_not_answered_in_time_goes_on_as_another(tmp_path: Path) -> None:
     target = f"{ONE_PLACE}:durable"
     what = settings(target, CLUSTERS / "one_place.ops", tmp_path)
@@ -185,6 +191,7 @@ def test_who_is_not_answered_in_time_goes_on_as_another(tmp_path: Path) -> None:
         assert [one.outcome for one in operations if one.process == process][-1] == "open"
 
 
+@pytest.mark.slow
 def test_no_progress_after_the_last_fault_is_a_failure(tmp_path: Path) -> None:
     what = settings(MULTIPAXOS, STORE_OPERATIONS, tmp_path)
     schedule = parse_schedule("crash replica-0 0.5; crash replica-1 0.6", what.declared.nodes)
@@ -216,6 +223,7 @@ def test_what_is_not_coordinated_is_found(name: str, tmp_path: Path) -> None:
     assert any("no" in {one.verdict for one in found.judgements.values()} for found in outcomes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["sequenced", "replicated"])
 @pytest.mark.sample("replicated")
 def test_what_goes_through_one_order_holds(name: str, tmp_path: Path) -> None:
@@ -244,6 +252,7 @@ def command(*arguments: str) -> tuple[int, str]:
     return int(result.return_value), result.output
 
 
+@pytest.mark.slow
 def test_the_command(tmp_path: Path) -> None:
     operations = str(CLUSTERS / "one_place.ops")
     arguments = [f"{ONE_PLACE}:durable", "--operations", operations, "--for", "1", "--runs", "2"]

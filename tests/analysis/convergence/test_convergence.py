@@ -22,6 +22,7 @@ def durable(program: type[Program]) -> ir.Program:
     )
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(
     ("program", "collection", "word"),
     [
@@ -45,6 +46,7 @@ def test_only_what_all_nodes_are_told_may_depend_on_the_order(
     assert check(program).verdict(collection).word == word
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize(
     ("program", "collection", "word"),
     [
@@ -86,7 +88,7 @@ SYSTEMS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @pytest.mark.sample("ObservedRemove", "Text", "Siblings", "GossipByChance", "Pull", "LastWriter")
 @pytest.mark.parametrize("program", SYSTEMS, ids=lambda program: program.__name__)
 def test_replicated_data_types_converge(program: type[Program]) -> None:
@@ -122,6 +124,7 @@ FALSE_FRIENDS = {
 }
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("program", FALSE_FRIENDS, ids=lambda program: program.__name__)
 def test_what_only_looks_convergent_is_flagged(program: type[Program]) -> None:
     for one in (program, durable(program)):

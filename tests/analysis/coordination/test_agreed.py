@@ -68,6 +68,7 @@ def agreed(world: World, table: str, *rows: tuple[int, int], seconds: float = 1)
     return first
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "log"), [(LEASES, "sequencer"), (TIMED_LEASES, "paxos")])
 def test_a_lease_is_granted_once_and_expires_without_a_message(text: str, log: str) -> None:
     found = made(text + CLIENT, log)
@@ -105,6 +106,7 @@ def test_each_match_of_each_command_draws_a_number_of_its_own() -> None:
     assert len(numbers) == 12 and all(0 <= number < 1 for number in numbers)
 
 
+@pytest.mark.slow
 def test_a_view_draws_anew_for_each_command() -> None:
     world = started(made(LOTTERY + CLIENT))
     agreed(world, "seen", (1, 1), (1, 2), (1, 3))

@@ -172,6 +172,7 @@ class ChargingMembers(Counting):
     count(key, old + number) <+- charged(key, number) & count(key, old) & allowed(key)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("counter", [Checking, Claiming, Charging, ChargingMembers])
 def test_parts_that_exclude_each_other_are_refused_and_other_transactions_are_not(
     counter: type[Program],

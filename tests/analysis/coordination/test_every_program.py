@@ -93,6 +93,7 @@ def test_what_came_before_the_end_counts() -> None:
     assert {*world.outputs("bidder-0", "price")} == {(1, 20)}
 
 
+@pytest.mark.slow
 def test_where_a_seal_does_not_help_there_is_a_log() -> None:
     (insertion,) = coordinate(asking.dispensed).plan.insertions
     assert insertion.mechanism == "local order"
@@ -107,7 +108,7 @@ EXPLORED = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("case", sampled(EXPLORED, 50, name=lambda case: f"{case[0]}-{case[1]}"))
 def test_schedules_that_decide_alike_end_alike(case: tuple[str, int]) -> None:
     """Insert two rows into every input, and explore as many schedules as the bounds allow."""

@@ -31,7 +31,7 @@ def _affected(report: Report) -> int:
     return sum(verdict.word == "needs coordination" for verdict in report.verdicts)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("seed", sampled({*ONCE_WORSE, *range(100)}, 32, ONCE_WORSE.__contains__))
 def test_a_plan_never_makes_a_program_worse(seed: int) -> None:
     check_plan(coordinate(mutant(seed), nodes=seed % 3 + 1, log="contract"))

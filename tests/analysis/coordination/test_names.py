@@ -58,6 +58,7 @@ def outcome(kind: str, names: str) -> object:
 CASES = [f"{kind} {names}" for kind in RULES for names in NAMES]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("case", sampled(CASES, 13, lambda case: case == "seal all all_ to"))
 def test_other_names_give_the_same_plan_and_the_same_rows(case: str) -> None:
     kind, _, names = case.partition(" ")

@@ -286,6 +286,7 @@ class Twofold(Register):
     last(key, max_(value)) <+- Register.write(_, _, key, value)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("shards", [1, 2])
 def test_an_image_replaces_what_its_log_has_written_to_each_table(shards: int) -> None:
     made = coordinate(Cluster(replica=Twofold * 3, sender=ToAll), shards=shards)
@@ -607,7 +608,7 @@ def test_a_role_without_a_log_still_gets_the_rows_of_the_channel(listener: str) 
         assert outcome.rows("replica-1", "register") == (("x", "a"),)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("name", sampled(["M9", "M13", "M17", "M24", "M35", "M38"], 3, "M9".__eq__))
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_races_are_settled(name: str, nodes: int) -> None:
@@ -657,6 +658,7 @@ def test_what_joins_two_keys_is_not_split() -> None:
     assert "shards" not in rendered(coordinate(Moves, nodes=3, log="contract"))
 
 
+@pytest.mark.slow
 def test_shards_run_beside_each_other_in_the_simulator() -> None:
     simulated = load_cluster(
         TargetSpec(str(PROGRAMS / "user_names.py"), coordinate=True, shards=2), log="contract"

@@ -237,6 +237,7 @@ class Desk(Wire, Vaults):
     )
 
 
+@pytest.mark.slow
 def test_a_guard_behind_two_views_is_a_veto() -> None:
     made = coordinate(Cluster(vault=Vault * 2, desk=Desk), log="contract")
     assert mechanisms(made) == [("atomic commit", "vault")]
@@ -345,6 +346,7 @@ class Hostel(Travel):
     asked(x) <+ Travel.stay(_, _, x)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("hotel", [Inn, Pension, Lodge])
 def test_a_row_that_need_not_stay_is_a_condition(hotel: type[Program]) -> None:
     made = coordinate(Cluster(airline=Plane, hotel=hotel, agency=Agency), log="contract")
@@ -455,6 +457,7 @@ class Driver(Pump):
     done(n) <= Pump.reply(_, n)
 
 
+@pytest.mark.slow
 def test_what_a_cycle_after_a_log_reads_first_is_not_constant_for_good() -> None:
     made = coordinate(Cluster(tank=Tank * 2, driver=Driver), log="contract")
     assert mechanisms(made) == [("consensus", "tank")]
@@ -537,6 +540,7 @@ class Judge(Counts):
     most(n, max_(x)) <= all_counts(n, _, x)
 
 
+@pytest.mark.slow
 def test_what_a_later_question_cannot_tell_apart_is_no_part_of_an_earlier_seal() -> None:
     """Counts each word, and asks for the most frequent one."""
     cluster = Cluster(mouth=Mouth, counter=Counter, judge=Judge)
@@ -579,6 +583,7 @@ class Plus(Adding):
     Adding.add(at, n, x) <~ plus(n, x) & registers(at)
 
 
+@pytest.mark.slow
 def test_a_refusal_names_the_rule_that_writes_beside_the_log() -> None:
     made = coordinate(Cluster(register=Register * 2, adder=Plus), log="contract")
     assert made.after.status == 1
@@ -648,6 +653,7 @@ class Handing(Claims):
     lease(topic, who, x) <- (lease(topic, who, x) & (x < now()))
 
 
+@pytest.mark.slow
 def test_a_race_before_a_lease_goes_through_the_same_log() -> None:
     made = coordinate(Cluster(node=Handing * 3, claimant=Claimant), log="contract")
     (log,) = made.plan.insertions
@@ -744,6 +750,7 @@ class Setter(Setting):
     Setting.put(at, x) <~ write(x) & cells(at)
 
 
+@pytest.mark.slow
 def test_a_batch_that_takes_the_place_of_another_is_not_waited_for() -> None:
     made = coordinate(Cluster(cell=Cell * 2, setter=Setter), log="contract")
     assert mechanisms(made) == [("consensus", "cell")]

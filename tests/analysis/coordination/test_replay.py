@@ -34,7 +34,7 @@ def check_runs(target: type[Program] | Cluster, nodes: int, seeds: int) -> None:
         replay(before, made.deployed, random_inserts(simulated(before), seed, 3, time), seed)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", sampled((n for n, lines in golden().items() if lines[1:]), 32))
 def test_every_program_does_what_it_could_have_done(name: str) -> None:
     check_runs(target(name), nodes=2, seeds=2)

@@ -183,6 +183,7 @@ def collect(target: str, seed: int) -> None:
     assert world.messages == messages, "it is never quiet"
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("seed", range(10))
 def test_garbage_is_collected_whatever_falls(three: str, seed: int) -> None:
     collect(three, seed)
@@ -205,6 +206,7 @@ MUTANTS = {
 }
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_planted_bug_is_found(
     three: str, mutant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -98,6 +98,7 @@ def plan_text(made: Coordinated) -> Iterator[str]:
         yield f"refused {refusal.rule}: {refusal.why}"
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", sampled((*asking.SEALED, *asking.ROUNDS, *asking.REFUSED), 2))
 def test_the_plan(name: str) -> None:
     made = sealed(name)
@@ -219,7 +220,7 @@ SAYS: dict[str, dict[tuple[str, str], list[Row]]] = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", sampled(asking.SEALED, 4))
 def test_all_schedules_end_alike(name: str) -> None:
     space = explored(stage_with_seals(f"{MICRO}:{name}"))
@@ -257,6 +258,7 @@ class ToBoth(asking.Giver):
     asking.Items.item(to, x) < ~asking.Giver.give(x) & others(to)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("cluster", "ends"),
     [
@@ -354,6 +356,7 @@ class Counting(Phases):
     Phases.done(to, phase, job, count(x)) < ~todos(job, phase, x) & planners(to)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("worker", "finished"), [(PhaseWorker, 2), (Counting, 1)])
 def test_a_part_ends_after_the_same_part_of_what_it_is_made_of(
     worker: type[Program], finished: int
@@ -377,6 +380,7 @@ def test_without_the_seal_they_do_not(name: str) -> None:
 FEW = [name for name in asking.SEALED if name not in ("live", "relayed")]
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", sampled(FEW, 4))
 def test_nor_does_a_crash_matter(name: str) -> None:
     """Durable tables are enough.
@@ -390,7 +394,7 @@ def test_nor_does_a_crash_matter(name: str) -> None:
     assert len(outcomes(space)) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "name", sampled(["marriage", "combined", "relayed", "local", "finishing"], 4, "marriage".__eq__)
 )
@@ -454,6 +458,7 @@ MUTANTS = {
 }
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_planted_bug_is_found(
     mutant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -610,6 +615,7 @@ def test_receipts_are_exact_and_the_same_whatever_falls(seed: int) -> None:
     run_cart(seed)
 
 
+@pytest.mark.slow
 def test_a_cart_of_two_devices_has_one_receipt(tmp_path: Path) -> None:
     path = tmp_path / "small_cart.py"
     path.write_text(

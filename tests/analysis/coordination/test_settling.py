@@ -167,6 +167,7 @@ def hasty(made: Coordinated) -> Coordinated:
     return replace(made, deployed=changed)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
     made = coordinate(Cluster(replica=program * 2, client=Client), log="contract")
@@ -191,6 +192,7 @@ def test_no_commit_has_half_of_a_command() -> None:
     assert sizes > {0, 300}
 
 
+@pytest.mark.slow
 def test_each_of_several_logs_waits() -> None:
     made = coordinate(Cluster(replica=Closing * 2, client=Client), log="contract", shards=2)
     assert made.plan.insertions[0].shards == 2
@@ -210,6 +212,7 @@ def test_a_command_that_is_complete_in_the_next_tick_is_not_waited_for() -> None
     assert "order.deliver" in heads and "order.busy" not in heads
 
 
+@pytest.mark.slow
 def test_a_lock_with_a_queue_gets_a_log() -> None:
     made = coordinate(Cluster(queue=Queue * 2, waiter=Waiter))
     assert made.after.status == 0

@@ -199,6 +199,7 @@ def compared(roles: Sequence[Ordered], seed: int, count: int = 8) -> str:
     return found
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("program", TRAPS, ids=lambda program: program.__name__)
 def test_no_program_shows_that_commands_share_ticks(program: type[Program]) -> None:
     roles = ordered(program)
@@ -213,14 +214,14 @@ SHIPPED = (
 )  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", sampled(SHIPPED, 7, "user_names".__eq__))
 def test_shipped_programs_save_ticks(name: str) -> None:
     roles = ordered(f"bloomish.programs.{name}")
     assert "together" in {compared(roles, seed) for seed in range(10)}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("seed", sampled((MIXED, *range(400)), 80, MIXED.__eq__))
 def test_random_programs_do_not_show_it(seed: int) -> None:
     try:

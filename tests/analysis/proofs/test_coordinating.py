@@ -51,6 +51,7 @@ def no_solver(monkeypatch):
     monkeypatch.setattr(kernel, "solve", lambda *args: pytest.fail("the solver was asked"))
 
 
+@pytest.mark.slow
 def test_a_node_runs_the_log_that_a_missing_proof_asks_for(written):
     target = written(LOOKS_SAFE.format(""))
     made = coordinate(target)
@@ -111,6 +112,7 @@ def test_a_remembered_plan_needs_no_solver(written, request):
     assert not missing_coordination(again)
 
 
+@pytest.mark.slow
 def test_importing_the_analysis_does_not_import_z3():
     code = "import sys, bloomish, bloomish.analysis.coordinate; sys.exit('z3' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

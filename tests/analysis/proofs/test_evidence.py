@@ -100,6 +100,7 @@ def near(rules):
     return compiled(START + lines)
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("name", UNSOUND)
 def test_what_only_looks_safe_is_flagged_with_a_point_and_a_fix(name):
     made = near(UNSOUND[name])

@@ -37,6 +37,7 @@ def test_no_run_of_many_programs_contradicts_a_proof(first):
     try_near_misses(range(first, first + 100))
 
 
+@pytest.mark.slow(quick=9)
 @pytest.mark.parametrize("program", safe.WORDS, ids=lambda program: program.__name__)
 def test_everyday_idioms_are_proved_and_runs_agree(program):
     (verdict,) = check(program).verdicts

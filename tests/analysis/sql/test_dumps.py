@@ -279,6 +279,7 @@ def test_running_neither_nothing_nor_without_the_rows_of_a_dump(text: str) -> No
         read_sql(text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("texts", [80, pytest.param(3_000, marks=pytest.mark.campaign)])
 def test_a_damaged_script_gets_a_report(texts: int) -> None:
     statuses = {check_sql(damaged(Random(seed))).status for seed in range(texts)}

@@ -34,6 +34,7 @@ SHAPES = {
 }
 
 
+@pytest.mark.slow(quick=3)
 @pytest.mark.parametrize("shape", SHAPES)
 def test_the_program_grows_as_the_text_does(shape: str) -> None:
     def parts(size: int) -> int:
@@ -73,6 +74,7 @@ def test_a_long_chain_of_views_in_any_order() -> None:
     assert {*map(worst, found.verdicts)} == {"aggregate"}
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("text", "limit"),
     [

@@ -80,6 +80,7 @@ def test_judged(part, found) -> None:
     assert found[part] == JUDGED[part]
 
 
+@pytest.mark.slow
 def test_a_template_without_end_leaves_the_others_their_verdicts(monkeypatch) -> None:
     monkeypatch.setattr(process, "TEMPLATE_SECONDS", 0.5)
     good = "select a from {{ ref('t') }}"

@@ -47,6 +47,7 @@ def test_what_dbt_has_written_or_installed_is_left_out(tmp_path: Path) -> None:
     assert [name for name, _ in texts([str(tmp_path)])] == list(models)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize(
     ("config", "verdict"),
     [

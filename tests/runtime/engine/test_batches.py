@@ -66,6 +66,7 @@ class Joins(Program):
     picked(x, count()) <= add(x, y) & each(w, (x, y, y)) & each(z, (w, 1)) & (w >= z)
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("size", SIZES)
 def test_many_matches_agree_with_the_reference(size: int) -> None:
     chance = random.Random(size)

@@ -87,6 +87,7 @@ def test_garbage(frame: bytes) -> None:
     assert outcome("engine", frame) == outcome("reference", frame)
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(frame=FRAMES, cut=st.integers(0, 200), place=st.integers(0, 200), byte=st.integers(0, 255))
 def test_frames_that_were_cut_and_changed(frame: bytes, cut: int, place: int, byte: int) -> None:

@@ -262,6 +262,7 @@ class Counting(Program):
     shown(text_of(value, key)) <= step(0, value) & each(key)
 
 
+@pytest.mark.slow
 def test_a_series_shows_all_values_though_there_are_many() -> None:
     node = evaluator(Counting)
     node.insert("begin", [(0,)])

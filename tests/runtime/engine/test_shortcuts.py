@@ -99,6 +99,7 @@ class Large(Program):
     reached(y, count()) <= edge(_, y)
 
 
+@pytest.mark.slow
 def test_a_large_table_loses_its_oldest_rows() -> None:
     def puts(keys: range) -> list[Arrival]:
         return [("put", (key, key * len(keys) % 4_999)) for key in keys]

@@ -99,6 +99,7 @@ def test_a_fork_becomes_a_client_of_the_node(tmp_path: Path) -> None:
             assert used.ask("draw").number == number + 1
 
 
+@pytest.mark.slow
 def test_without_a_block_it_is_open_until_the_program_ends(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
     program = (

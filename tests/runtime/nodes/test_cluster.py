@@ -84,6 +84,7 @@ async def test_an_insert_larger_than_a_message_arrives_whole() -> None:
             assert len(await watch.take(20_000)) == 20_000
 
 
+@pytest.mark.slow
 @async_test
 async def test_connecting_where_nobody_is_says_so() -> None:
     with pytest.raises(NodeUnavailable, match="cannot reach"):
@@ -122,7 +123,6 @@ async def test_missing_coordination_is_logged(caplog: pytest.LogCaptureFixture) 
         assert "running without the coordination that these need: receiver." in warning
 
 
-@pytest.mark.slow
 @async_test
 async def test_a_node_that_dies_is_restarted_when_asked_to() -> None:
     told: list[str] = []
@@ -217,6 +217,7 @@ async def test_standing_sends_to_each_other_do_not_ping_pong() -> None:
             await counted(cluster, name, "rows_resent", 2 * 2)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("program", "asking", "answering"),
     [("stubborn", "asker-0", "answerer-0"), ("Alone", "alone-0", "alone-0")],
@@ -261,6 +262,7 @@ async def test_a_suspended_process_fires_no_burst() -> None:
 # --------------------------------------------------------------- durable tables
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_killed_node_restarts_from_its_last_committed_tick(tmp_path: Path) -> None:
     async with launch(WEATHER, data=tmp_path) as cluster:
@@ -313,7 +315,7 @@ async def test_what_a_host_was_shown_is_on_disk(tmp_path: Path) -> None:
                     assert await receiver.contents("kept") == seen
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("evaluator", EVALUATORS)
 @async_test
 async def test_values_of_every_sort_pass_through_hosts_and_the_disk(
@@ -345,6 +347,7 @@ async def test_values_of_every_sort_pass_through_hosts_and_the_disk(
                 )
 
 
+@pytest.mark.slow
 @async_test
 async def test_an_insert_returns_after_its_commit(tmp_path: Path) -> None:
     program = f"{HERE / 'failing.py'}:Failing"
@@ -356,6 +359,7 @@ async def test_an_insert_returns_after_its_commit(tmp_path: Path) -> None:
                 cluster.kill("failing-0")
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_torn_store_is_named(tmp_path: Path) -> None:
     file = tmp_path / "receiver-0.sqlite"
@@ -368,6 +372,7 @@ async def test_a_torn_store_is_named(tmp_path: Path) -> None:
 # -------------------------------------------------------------------------- TLS
 
 
+@pytest.mark.slow
 @async_test
 async def test_with_tls_rows_flow_between_those_who_prove_their_names(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "sender-1", "receiver-0", "client"])
@@ -388,7 +393,6 @@ async def test_with_tls_rows_flow_between_those_who_prove_their_names(tmp_path: 
             assert await heard.take(1) == [("sender-0", 2, "fine")]
 
 
-@pytest.mark.slow
 @async_test
 async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "sender-1", "receiver-0", "client"])

@@ -144,6 +144,7 @@ def test_a_pod_sees_only_its_own_key(cluster: Path) -> None:
         assert seen == {"ca.pem", f"{node}.pem", f"{node}.key"}
 
 
+@pytest.mark.slow
 def test_a_new_node_reaches_running_pods_and_a_new_program_restarts_them(cluster: Path) -> None:
     before = exported(cluster)
     cluster.write_text(cluster.read_text().replace("[tls]", 'client-2 = "127.0.0.1:7003"\n[tls]'))
@@ -167,6 +168,7 @@ def one_node(folder: Path, role: str, file: str = "one.py") -> Path:
     return folder / "cluster.toml"
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("word", ["no", "null"])
 def test_names_stay_text_in_yaml(tmp_path: Path, word: str) -> None:
     words = ["--cluster", str(one_node(tmp_path, word)), "--insecure", "--image", "1.10"]
@@ -176,6 +178,7 @@ def test_names_stay_text_in_yaml(tmp_path: Path, word: str) -> None:
     assert pods["spec"]["template"]["spec"]["containers"][0]["image"] == "1.10"
 
 
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     ("engine", "role", "file", "image", "why"),
     [

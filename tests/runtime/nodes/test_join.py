@@ -81,6 +81,7 @@ test_three_replicas_in_programs_share_a_log = async_test(share_a_log)
 test_replicas_also_run_on_the_event_loop_of_many_web_servers = async_test(share_a_log, uvloop.run)
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_replica_that_has_lost_its_disk_has_no_vote(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
@@ -112,6 +113,7 @@ async def test_a_node_that_changes_its_version_keeps_its_clients(tmp_path: Path)
         assert client._node is not old
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

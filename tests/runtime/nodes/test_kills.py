@@ -45,7 +45,7 @@ Way = Callable[..., list[str]]
 WAYS: list[Way] = [store, client, acceptors]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("way", [store, client])
 def test_a_killed_node_keeps_its_word(way: Way, tmp_path: Path) -> None:
     assert way(tmp_path, 4) == []

@@ -117,7 +117,6 @@ async def test_a_watch_goes_on_after_a_restart(tmp_path: Path) -> None:
             )
 
 
-@pytest.mark.slow
 @async_test
 async def test_who_gives_up_leaves_nothing_behind() -> None:
     async with launch(DESK) as cluster, cluster.connect("desk-0") as node:

@@ -50,6 +50,7 @@ def puts(tmp_path: Path) -> str:
     return str(file)
 
 
+@pytest.mark.slow
 def test_feed_watch_until_quiet(puts: str) -> None:
     done = bloomish(
         "run", KVS, "--feed", f"client-0:want={puts}", "--watch", "client:done", "--until-quiet"
@@ -95,6 +96,7 @@ def test_json_lines_in_and_out_and_standard_input() -> None:
     assert done.returncode == 0
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
@@ -143,7 +145,6 @@ def test_a_bad_line_of_the_standard_input_is_told_and_the_run_goes_on(
     assert done.returncode == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [

@@ -55,6 +55,7 @@ async def test_a_peer_that_is_killed_and_restarted() -> None:
         await another_peers_rows_arrive(cluster, first=600)  # it numbers them from 1 again
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_peer_that_dies_while_much_is_under_way(capfd: pytest.CaptureFixture[str]) -> None:
     """Its last rows are accepted.  The node logs nothing about answers that cannot be sent."""
@@ -75,6 +76,7 @@ async def test_a_peer_that_dies_while_much_is_under_way(capfd: pytest.CaptureFix
     assert "socket.send()" not in log and "never retrieved" not in log
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_half_open_connection(capfd: pytest.CaptureFixture[str]) -> None:
     """A suspended process holds its connections and answers nothing."""
@@ -96,6 +98,7 @@ async def test_a_half_open_connection(capfd: pytest.CaptureFixture[str]) -> None
     assert "receiver-0 does not answer: disconnected" in capfd.readouterr().err
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_full_disk_for_the_trace(capfd: pytest.CaptureFixture[str]) -> None:
     async with launch(WEATHER, trace="/dev/full") as cluster:
@@ -105,6 +108,7 @@ async def test_a_full_disk_for_the_trace(capfd: pytest.CaptureFixture[str]) -> N
     assert log.count("ERROR receiver-0: cannot write the trace /dev/full") == 1
 
 
+@pytest.mark.slow
 @async_test
 async def test_one_who_watches_and_does_not_take_is_told_by_his_own_side() -> None:
     async with launch(WEATHER) as cluster:

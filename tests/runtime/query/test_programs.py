@@ -74,6 +74,7 @@ def test_filters(rows, at, stopped, filters, numbers):
         assert [row[0] for row in rows(*place, "parcels", *where)] == numbers
 
 
+@pytest.mark.slow(quick=13)
 @pytest.mark.parametrize(
     ("text", "answer"),
     [

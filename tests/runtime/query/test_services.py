@@ -64,6 +64,7 @@ def at(alone):
     return "--cluster", alone / "cluster.toml", "--node", "store-0"
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("asked", SEEN, ids=" ".join)
 def test_a_replica_and_its_store_show_the_pending_calls(rows, alone, at, asked):
     assert rows(*at, *asked) == SEEN[asked]
@@ -111,6 +112,7 @@ def test_mistakes_are_explained(command, at, arguments, error):
     assert status == 2 and error in said, said
 
 
+@pytest.mark.slow
 def test_a_store_says_what_it_lacks(command, alone, tmp_path):
     status, said = command("query", "--store", alone / "copy.sqlite", "loud")
     assert status == 2 and "`shouted`" in said and "--program" in said

@@ -68,12 +68,12 @@ def linearizable_map(cluster: SimulatedCluster, seed: int) -> bool:
     return record.verdict(REGISTER) == "yes"
 
 
-@pytest.mark.slow
 def test_maps_are_linearizable(cluster: SimulatedCluster) -> None:
     for seed in SEEDS:
         assert linearizable_map(cluster, seed), f"seed {seed}"
 
 
+@pytest.mark.slow
 def test_keys_change_together(cluster: SimulatedCluster) -> None:
     """Instances move money between two accounts, and always see the same sum."""
     moved = 0
@@ -177,6 +177,7 @@ def linearizable_jobs(cluster: SimulatedCluster, seed: int) -> tuple[bool, int]:
     return right, len(done) - len(set(done))
 
 
+@pytest.mark.slow
 def test_each_job_is_done_by_one_worker_at_a_time(cluster: SimulatedCluster) -> None:
     for seed in SEEDS:
         right, repeated = linearizable_jobs(cluster, seed)

@@ -66,6 +66,7 @@ KEYS = [
 """In their order."""
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("kind", ["map", "latest"])
 @pytest.mark.parametrize("slow", [1e9, -1], ids=["searched", "sorted"])
 def test_prefixes_ranges_and_pages(

@@ -65,6 +65,7 @@ def assert_all_have(world: Any, wanted: set[object]) -> None:
             assert not world.rows(node, f"shared.{table}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [range(4), pytest.param(range(4, 60), marks=pytest.mark.campaign)]
 )

@@ -25,6 +25,7 @@ async def clients(cluster: RunningCluster, stack: AsyncExitStack) -> list[Remote
     return [await stack.enter_async_context(cluster.connect(node)) for node in cluster.members]
 
 
+@pytest.mark.slow
 @async_test
 async def test_every_object() -> None:
     async with launch(STATE, coordinate=True) as cluster, AsyncExitStack() as stack:
@@ -166,6 +167,7 @@ async def test_a_map_that_is_too_big_for_one_answer_can_still_be_used() -> None:
         assert len(await flags.get(16)) == 1_000_000
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error")  # a generator that nobody closes is only reported
 def test_without_an_event_loop(tmp_path: Path) -> None:
     file = tmp_path / "cluster.toml"
