@@ -1,0 +1,137 @@
+"""What the start of a service's node costs, and what watches and endless calls cost the others.
+
+Three replicas sync to disk.  Processor times are those of the nodes' processes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+import time
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+import psutil
+
+from benchmarks.row import Row, at_most, beside
+from bloomish import RemoteNode, RequestFailed, launch
+from bloomish.runtime.cluster.cluster import RunningCluster
+
+log = logging.getLogger(__name__)
+TARGET = str(Path(__file__).parent / "programs" / "notes.py")
+WATCHES, CLIENTS = 1_000, 16
+FRESH = itertools.count()
+
+
+def run(quick: bool) -> Iterable[Row]:
+    """Yield all figures."""
+    yield asyncio.run(_start())
+    yield from asyncio.run(_watches(1 if quick else 5, 100 if quick else 1_000))
+    yield from asyncio.run(_endless(3 if quick else 60))
+
+
+@asynccontextmanager
+async def _running() -> AsyncIterator[tuple[RunningCluster, list[RemoteNode]]]:
+    with TemporaryDirectory() as folder:
+        async with launch(TARGET, data=folder) as cluster:
+            nodes = [await cluster.connect(node) for node in cluster.running]
+            yield cluster, nodes
+            for node in nodes:
+                await node.close()
+
+
+def _processor_seconds(cluster: RunningCluster) -> list[float]:
+    processes = (cluster.members[node].process for node in cluster.running)
+    return [sum(psutil.Process(one.pid).cpu_times()[:2]) for one in processes if one]
+
+
+async def _start() -> Row:
+    log.info("starts")
+    taken = []
+    for _ in range(4):
+        async with _running() as (cluster, _nodes):
+            taken.append(median(_processor_seconds(cluster)))
+    name = "start of a service's node, warm cache"
+    return at_most(name, "processor s", median(taken[1:]), 0.8)
+
+
+async def _watches(seconds: float, writes: int) -> list[Row]:
+    log.info("watches")
+    async with _running() as (cluster, (writer, reader, _)):
+
+        async def idle() -> float:
+            before = _processor_seconds(cluster)[1]
+            await asyncio.sleep(seconds)
+            return 100 * (_processor_seconds(cluster)[1] - before) / seconds
+
+        async def cost() -> float:
+            before = sum(_processor_seconds(cluster))
+            for _ in range(writes):
+                await writer.ask("put", 0, next(FRESH))
+            return (sum(_processor_seconds(cluster)) - before) / writes * 1e6
+
+        await cost()
+        idle_alone, cost_alone = await idle(), await cost()
+        watches = [aiter(reader.watch("get", key)) for key in range(WATCHES)]
+        await asyncio.gather(*map(anext, watches))
+        changes = [asyncio.ensure_future(anext(one)) for one in watches]
+        await asyncio.sleep(0.5)
+        idle_watched, delays = await idle(), []
+        for key in range(1, 51):
+            await writer.ask("put", key, 1)
+            answered = time.perf_counter()
+            await changes[key]
+            delays.append((time.perf_counter() - answered) * 1000)
+
+        async def follow() -> None:
+            await changes[0]
+            async for _ in watches[0]:
+                pass
+
+        changes.append(asyncio.ensure_future(follow()))
+        cost_watched = await cost()
+        for one in changes:
+            one.cancel()
+    note = f"beyond the {idle_alone:.1f} % of a replica without clients"
+    return [
+        at_most("1,000 idle watches", "% of a core", idle_watched - idle_alone, 1, note=note),
+        at_most("from a write to its watcher at another replica", "ms", median(delays), 10),
+        beside(
+            "a write to one of 1,000 watches", "µs", cost_watched, "none", cost_alone, at_most=1.2
+        ),
+    ]
+
+
+async def _endless(seconds: float) -> list[Row]:
+    log.info("endless calls")
+    async with _running() as (_, (victim, *others)):
+
+        async def rate_and_pause(seconds: float) -> tuple[float, float]:
+            times = [time.perf_counter()]
+
+            async def client(node: RemoteNode) -> None:
+                while time.perf_counter() < times[0] + seconds:
+                    await node.ask("put", next(FRESH) % WATCHES, 0, timeout=60)
+                    times.append(time.perf_counter())
+
+            await asyncio.gather(*(client(others[n % 2]) for n in range(CLIENTS)))
+            return len(times) / seconds, max(b - a for a, b in itertools.pairwise(times))
+
+        async def endless() -> None:
+            while True:
+                with suppress(RequestFailed):
+                    await victim.ask("spin", -1)
+
+        usual, _pause = await rate_and_pause(seconds / 6)
+        calling = asyncio.create_task(endless())
+        rate, pause = await rate_and_pause(seconds)
+        calling.cancel()
+    name = "other replicas' clients, beside endless calls"
+    return [
+        beside(name, "calls/s", rate, "without these", usual, at_least=0.5),
+        at_most(f"{name}: longest pause", "s", pause, 2),
+    ]
