@@ -11,17 +11,16 @@ come out (`frames`).
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from bloomish.ir import Program, Span
+from bloomish.ir.service import SCANNING
 from bloomish.ir.text import row_text
 from bloomish.runtime.selection import Selection
-
-if TYPE_CHECKING:
-    from bloomish.runtime.lenient import LeftOut
-    from bloomish.runtime.stopwatch import Stopwatch
+from bloomish.runtime.stopwatch import Stopwatch
 
 Row = tuple[object, ...]
 Arrival = tuple[str, Row]
@@ -33,6 +32,8 @@ FRAME_LIMIT = MIB
 FRAME_MAXIMUM = 16 * MIB
 """Larger frames are refused.  A single row may need a frame above FRAME_LIMIT."""
 FRAME_VERSION = 1
+RECENT = 3.0
+"""For how many seconds a failed search for due rows counts.  The leader soon repeats it."""
 
 
 @dataclass(slots=True)  # not frozen, because that makes creating one four times as slow
@@ -107,6 +108,24 @@ class TickFailed(Exception):
         for collection, row in self.rows:
             text += f"\n  {row_text(collection, row)}"
         return text
+
+
+class LeftOut:
+    """The last failure of the search for due rows, for each timer and task: see `lenient.py`."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, tuple[float, TickFailed]] = {}
+
+    def note(self, failure: TickFailed) -> None:
+        """Keep a failure, if it is one of a search."""
+        if failure.rule.startswith(SCANNING):
+            operation = failure.rule.removeprefix(SCANNING).partition(".")[0]
+            self._last[operation] = time.monotonic(), failure
+
+    def recent(self) -> dict[str, TickFailed]:
+        """Return the failures that still occur, by timer or task."""
+        now = time.monotonic()
+        return {name: one for name, (when, one) in self._last.items() if now - when < RECENT}
 
 
 class RowRefused(ValueError):

@@ -16,6 +16,7 @@ from bloomish.ir.externals import Externals
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import (
     Arrival,
+    LeftOut,
     Received,
     Row,
     RowRefused,
@@ -23,7 +24,6 @@ from bloomish.runtime.evaluator import (
     Tick,
     TickFailed,
 )
-from bloomish.runtime.lenient import LeftOut
 from bloomish.runtime.plan.data import Plan
 from bloomish.runtime.plan.planner import ARRIVING
 from bloomish.runtime.plan.shared import SharedPlans

@@ -53,6 +53,7 @@ def status(cluster_file: str, form: str) -> int:
         print(json.dumps({"healthy": not problems, **asdict(found), "nodes": nodes}, indent=2))
         return 1 if problems else 0
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
+    console.width = 10_000  # a narrow table would cut off the ends that tell names apart
     console.print(_table(statuses))
     for held in (*_rights(statuses), *_commits(statuses)):
         print(visible(held))

@@ -35,7 +35,7 @@ MADE_UP_SECONDS = 120.0
 FORGOTTEN_AT_ONCE = 16
 """A turn adds one batch of ids of each kind, and forgets at most this many."""
 TOO_LARGE = "the answer has more than 16 MiB\n  help: let a call return fewer rows, as `first` does"
-TABLES = ("agreed", "answers", "batches", "spans", "horizon", "senders", "floors")
+TABLES = ("agreed", "answers", "batches", "spans", "horizon", "senders", "floors", "task_results")
 """The tables that snapshots carry, beside those of the service."""
 
 
@@ -57,6 +57,7 @@ class Base(Program):
         given=Key(bool), pinned=Key(bool), number=Key(int), time=float, position=int, durable=True
     )
     spans = table(given=Key(bool), pinned=Key(bool), first=Max(int), next=Max(int), durable=True)
+    task_results = table(id=str, durable=True)          # the id in `answers` is that of a task
     horizon = table(position=Max(int), durable=True)    # of the last forgotten id
     senders = table(sender=Key(Address), sequence=Max(int), admitted=Max(int), durable=True)
     floors = table(replica=Key(Address), position=Max(int), durable=True)
@@ -187,6 +188,9 @@ class Base(Program):
     answers(id_, result, given, pinned, number) <+ (
         recorded(id_, result, given, pinned) & growing(given, pinned, number)
     )
+    task_results(call.id) <+ (
+        running(call) & operations(call.operation, "task", _) & recorded(call.id, _, _, _)
+    )
     batches(given, pinned, number, time, position) <+ (
         growing(given, pinned, number) & logged.now(time) & after(position)
     )
@@ -213,6 +217,10 @@ class Base(Program):
     )
     answers(id_, result, given, pinned, number) <- (
         forgotten(given, pinned, number, _) & answers(id_, result, given, pinned, number)
+    )
+    task_results(id_) <- (
+        forgotten(True, pinned, number, _) & answers(id_, _, True, pinned, number)
+        & task_results(id_)
     )
     batches(given, pinned, number, time, position) <- (
         forgotten(given, pinned, number, _) & batches(given, pinned, number, time, position)

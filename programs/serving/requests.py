@@ -184,10 +184,11 @@ class Requests(Draining):
     known(request, Result(OK, "", entry.rows)) <= (
         asking(request, call) & Bundles.live(_, call.id, _, _, entry)
     )
-    given_keys(count()) <= Base.answers(_, _, True, _, _)
+    given_keys(count()) <= Base.answers(id_, _, True, _, _) & notin(Base.task_results(id_))
     turned_away(request) <= (
         asking(request, call) & (call.given == True) & notin(known(request, _))
-        & given_keys(number) & capacity(limit) & (number >= limit)
+        & Base.operations(call.operation, "operation", _) & given_keys(number)
+        & capacity(limit) & (number >= limit)
     )
     fresh(request, call) <= (
         asking(request, call) & notin(known(request, _)) & notin(turned_away(request))

@@ -8,7 +8,7 @@ due is tried again, with growing pauses.
 from typing import Any
 
 from bloomish import (
-    Key, _, const, here, index, input, notin, now, output, scratch, table, variables,
+    Key, _, const, here, index, input, min_, notin, now, output, scratch, table, variables,
 )
 from bloomish.programs.serving.base import Base
 from bloomish.programs.serving.clocks import Clocks
@@ -17,8 +17,8 @@ from bloomish.programs.serving.pending import Bundles
 from bloomish.programs.serving.records import Call, Token
 from bloomish.programs.serving.requests import Requests
 
-cluster, key, me, name, number, pause, rank, row, scan, until = variables(
-    "cluster key me name number pause rank row scan until"
+cluster, error, key, me, name, number, pause, rank, row, scan, until = variables(
+    "cluster error key me name number pause rank row scan until"
 )
 
 AT_ONCE = 1000
@@ -34,9 +34,11 @@ class Scheduling(Requests):
     due = scratch(operation=str, row=Any)
     work = output(key=str, task=str, row=Any)
     worked = input(key=str)
+    raised = input(task=str, error=str)             # an attempt at the task has ended with it
 
     started = table(operation=Key(str), row=Key(Any), key=str)
     tries = table(operation=Key(str), row=Key(Any), count=int, pause=float, until=float)
+    last_error = table(task=Key(str), error=str)    # the task's last failed attempt ended with it
     scanning = scratch(scan=str, operation=str)
     paused = scratch(operation=str, row=Any)
     eligible = scratch(rank=int, operation=str, row=Any)
@@ -73,6 +75,15 @@ class Scheduling(Requests):
 
     started(name, row, key) <+ starting(name, row, key) & notin(ended(name, row))
     started(name, row, key) <- ended(name, row) & started(name, row, key)
+    started(name, row, key) <- (        # the runner begins no work that has left `work`
+        scanning(scan, name) & Base.operations(name, "task", _) & Requests.local.succeeded(scan)
+        & started(name, row, key) & notin(due(name, row))
+    )
+    started(name, row, key) <- (
+        started(name, row, key) & Base.operations(name, "task", _)
+        & notin(Base.order.log.detector.leader(here))
+    )
+    last_error(name, min_(error)) <+- raised(name, error)
 
     tries(name, row, 1, FIRST_PAUSE, now() + FIRST_PAUSE) <+- (
         ended(name, row) & notin(tries(name, row, _, _, _))

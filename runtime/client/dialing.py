@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable
 from itertools import count, takewhile
 from pathlib import Path
 
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
@@ -38,10 +39,14 @@ class Dialer:
         self.has_groups = False
         """Whether the address stands for all groups of a partitioned service."""
         self._last: NodeConnection | None = None
+        self._file: ClusterFile | None = None
+        """The cluster file, as it was when it could last be read."""
 
     def of_role(self, role: str) -> Dialer:
         """Return a dialer for the replicas of a role in the same cluster."""
-        return Dialer(role, self._cluster, self._tls, self.timeout)
+        other = Dialer(role, self._cluster, self._tls, self.timeout)
+        other._file = self._file
+        return other
 
     async def __call__(self, receiver: Receiver) -> NodeConnection:
         """Return a connection that a node has welcomed, or raise NodeUnavailable."""
@@ -64,9 +69,13 @@ class Dialer:
     def _directory(self) -> Directory | None:
         if self._cluster is None or isinstance(self._cluster, Directory):
             return self._cluster
-        file = ClusterFile.read(self._cluster)
-        self._tls = self._tls or file.tls
-        return file.directory
+        try:
+            self._file = ClusterFile.read(self._cluster)
+        except (BloomishError, OSError):
+            if self._file is None:  # else somebody is rewriting it, and the next attempt reads it
+                raise
+        self._tls = self._tls or self._file.tls
+        return self._file.directory
 
     def _names(self, directory: Directory | None) -> list[str]:
         """Return the nodes that the address stands for: itself, a role, or the groups of one."""

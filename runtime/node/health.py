@@ -101,7 +101,9 @@ def _of_node(status: Status | str) -> Iterator[str]:
 def _of_service(status: Status) -> Iterator[str]:
     service = status["service"]
     for operation, (rows, tries) in service["still_due"].items():
-        yield f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
+        due = f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
+        error = service.get("last_errors", {}).get(operation)
+        yield f"{due}; the last error: {error}" if error else due
     for operation, why in service.get("failing", {}).items():
         yield f"{operation}.due fails: {why}"
     if service["pending"] and status["why_not_ready"]:

@@ -1,11 +1,12 @@
 """What the status of a node says about its service.
 
-Of the service's data, it shows only escrow rights, and a row on which a `due` rule fails.
+Of the service's data, it shows only escrow rights, errors of tasks, and where a `due` rule fails.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Container
 from heapq import nlargest
 from operator import itemgetter
 from typing import Any
@@ -35,10 +36,20 @@ def service_status(evaluator: Evaluator) -> dict[str, Any]:
     return {
         "pending": pending,
         "still_due": still_due,
+        "last_errors": _last_errors(evaluator, still_due),
         "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
         "rights": rights,
         "commits": commits,
     }
+
+
+def _last_errors(evaluator: Evaluator, still_due: Container[str]) -> dict[str, str]:
+    """Return the last error of each task whose rows stay due."""
+    try:
+        errors: list[Any] = evaluator.contents(f"{SERVING}.last_error")
+    except KeyError:  # during an update from release 0.5.0, the old rules still run
+        return {}
+    return {task: error for task, error in errors if task in still_due}
 
 
 def _failure(failure: TickFailed) -> str:

@@ -38,6 +38,7 @@ from bloomish.runtime.budget import budget_of
 from bloomish.runtime.evaluator import (
     FRAME_LIMIT,
     Arrival,
+    LeftOut,
     Received,
     Row,
     RowRefused,
@@ -45,7 +46,7 @@ from bloomish.runtime.evaluator import (
     Tick,
     TickFailed,
 )
-from bloomish.runtime.lenient import LeftOut, lenient_rules
+from bloomish.runtime.lenient import lenient_rules
 from bloomish.runtime.reference.expressions import Expressions, Moment, pack
 from bloomish.runtime.reference.frames import decode, encode
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation, difference

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict
 from types import SimpleNamespace
 
+from bloomish.runtime.evaluator import LeftOut
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.logs import LogState
 from bloomish.runtime.node.service_status import service_status
@@ -38,7 +39,8 @@ def test_a_member_must_be_in_the_file_and_be_reached_by_the_others() -> None:
 
 def test_a_service_warns_of_work_that_gets_nowhere() -> None:
     rows = {"serving.tries": [("mail", ("x",), 2, 0, 0), ("mail", ("y",), 5, 0, 0)]}
-    service = service_status(SimpleNamespace(contents=(rows | {"serving.live": [()]}).__getitem__))
+    contents = (rows | {"serving.live": [()]}).__getitem__
+    service = service_status(SimpleNamespace(contents=contents, left_out=LeftOut()))
     leader = status(A, silent=(C,), service=service, why_not_ready="it is stuck")
     assert health({A: leader, B: status(B), C: "down"}).warnings == [
         f"{A}: mail: 2 rows still due after up to 5 calls",

@@ -157,9 +157,9 @@ def test_a_new_leader_gets_votes_that_are_too_large_for_one_message():
 SMALL = [
     ("end_of_vote_page(votes)", "one_vote(votes)"),
     (
-        "@function\ndef gaps(",
-        "@function\ndef one_vote(votes: Any) -> int:\n"
-        "    return votes[2][0] if votes[2:] else 0\n\n\n@function\ndef gaps(",
+        "NEVER = ",
+        "from bloomish import function\n@function\ndef one_vote(votes: Any) -> int:\n"
+        "    return votes[2][0] if votes[2:] else 0\nNEVER = ",
     ),
 ]
 """No bug: a leader then gets each vote in a page of its own."""

@@ -118,8 +118,8 @@ def test_a_due_rule_that_fails_on_one_row_fires_for_the_others(node):
     for row in [("bad", 0.0, 0.0), ("good", 0.0, 1.0), ("never", None, 1.0), ("zero", 0.0, 2.0)]:
         node.ask("issue", *row)
     until(lambda: [row[0] for row in node.contents("passes")] == ["bad", "never"])
-    (problem,) = _of_service(node.status())
-    assert problem.startswith("expire.due fails: ") and 'passes("bad", 0.0, 0.0)' in problem
+    (problem,) = (one for one in _of_service(node.status()) if one.startswith("expire.due fails: "))
+    assert 'passes("bad", 0.0, 0.0)' in problem
 
 
 def test_an_optional_deadline_has_an_index():

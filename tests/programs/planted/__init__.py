@@ -63,12 +63,14 @@ def planted(bug: Bug, world: str, folder: Path) -> SimulatedCluster:
     """Return the world (a module, or `module:cluster`) over the program with the bug."""
     texts = {path.stem: path.read_text() for path in PROGRAMS.glob("*.py")}
     texts |= {f"log.{path.stem}": path.read_text() for path in PROGRAMS.glob("log/*.py")}
+    changed = {bug.program}
     for right, wrong in bug.changes:
-        assert right in texts[bug.program], f"{bug.program}.py no longer has {right!r}"
-        texts[bug.program] = texts[bug.program].replace(right, wrong)
+        module = bug.program if right in texts[bug.program] else "log.functions"
+        assert right in texts[module], f"{bug.program}.py no longer has {right!r}"
+        texts[module] = texts[module].replace(right, wrong)
+        changed.add(module)
     name, _, cluster = world.partition(":")
     texts[WORLD] = (WORLDS / f"{name}.py").read_text()
-    changed = {bug.program}
     while more := {name for name in texts.keys() - changed if _imports(texts[name], changed)}:
         changed |= more  # what imports a changed program has to import the copy
     assert WORLD in changed

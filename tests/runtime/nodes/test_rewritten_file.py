@@ -1,0 +1,33 @@
+"""A client and `status` cope with what an operator does to a cluster file."""
+
+from contextlib import ExitStack
+
+from benchmarks.embedded import free_ports
+from bloomish import connect, join
+from bloomish.cli.main import run
+from tests.services.programs import board
+
+
+def written(folder, name):
+    file, (port,) = folder / "cluster.toml", free_ports(1)
+    file.write_text(f'program = "{board.__name__}"\n[nodes]\n{name} = "127.0.0.1:{port}"\n')
+    return file
+
+
+def test_a_client_comes_back_while_its_cluster_file_is_empty(tmp_path):
+    file = written(tmp_path, "board-0")
+    (own := tmp_path / "own.toml").write_text(file.read_text())
+    with ExitStack() as clients:
+        with join(file, name="board-0", data=tmp_path):
+            client = clients.enter_context(connect(own))
+            client.ask("move", 1, "ada")
+            own.write_text("")
+        with join(file, name="board-0", data=tmp_path):
+            assert client.ask("card", 1).rows == [("ada",)]
+
+
+def test_status_cuts_off_no_name(tmp_path, capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "40")
+    name = "a_role_with_a_rather_long_name_for_its_replicas-0"
+    assert run(["status", "--cluster", str(written(tmp_path, name))]) == 1
+    assert capsys.readouterr().out.splitlines()[1].split() == [name, "down"]
