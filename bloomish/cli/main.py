@@ -25,6 +25,7 @@ TASKS = {
     },
     "Check": {
         "check": "Say which outputs are right without coordination, and why the others are not.",
+        "prove": "Prove the invariants of a cluster for any number of nodes.",
         "coordinate": "Insert coordination where a program needs it, and print the result.",
         "ask": "Ask a question about a program in Datalog.",
     },
@@ -49,7 +50,6 @@ TASKS = {
         "sim": "Run a cluster many times in a simulator, with random faults.",
         "explore": "Try every order in which messages can arrive, within bounds.",
         "ldfi": "Search for faults that break a program, or certify that there are none.",
-        "prove": "Prove the invariants of a cluster for any number of nodes.",
         "torture": "Kill, stop and cut off real processes while clients use them.",
         "history": "Check whether a recorded history of operations is linearizable.",
         "maelstrom": "Run a program as a node of Jepsen's Maelstrom.",
