@@ -24,6 +24,7 @@ from bloomish.analysis.coordination.meeting import kept_apart
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, PART, SEQ
+from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point
 
@@ -168,10 +169,16 @@ def _price(inference: Inference, role: str, node: str, rates: Rates) -> float:
 
 
 def is_private(system: System, role: str, node: str) -> bool:
-    """Return whether a collection belongs to an embedded protocol, which orders its rows itself."""
+    """Return whether a collection belongs to a protocol, which orders its rows itself."""
     program = system.program(role)
     names = [c.name for c in program.collections if system.id(role, c.name) == node]
-    return any(within(name, guard.scope) for guard in program.guards for name in names)
+    units = [u for u in (*system.readers[node], *system.producers[node]) if u.role == role]
+    return any(
+        any(within(name, guard.scope) for name in names)
+        if guard.scope
+        else any(covers(guard, unit.rule) for unit in units)
+        for guard in program.guards
+    )
 
 
 def by_a_timer(timer: str, wanted: str) -> str:

@@ -337,7 +337,7 @@ class Prover:
             yield self._by(claim, obligations.key_by_origin)
         yield self._by_ticks(claim, obligations.key_by_tick, steps=search.SOME)
         if not place.table or all(rule.op in ("<-", "<+-") for rule in place.rules):
-            if search.is_unwieldy(place):
+            if search.is_unwieldy(place) or place.is_view:
                 yield self._by(claim, obligations.key_by_rules, self._reads)
 
     def _goes_on(self, claim: Claim) -> Proof:

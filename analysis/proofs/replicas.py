@@ -10,7 +10,7 @@ from bloomish.analysis.proofs.facts import Sources, ends_empty, functions
 from bloomish.analysis.proofs.growth import Reads, rising
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.keys import accepts
-from bloomish.analysis.proofs.normal import Place, reach, upstream
+from bloomish.analysis.proofs.normal import Place, reach, slice_of, upstream
 from bloomish.analysis.proofs.promises import BUSY, ONE_SLOT, SAVED, is_shipped, under
 from bloomish.ir.walk import atoms_of, walk
 
@@ -47,7 +47,9 @@ def same(place: Place, shared: Sources) -> Premises:
     normal = place.role.normal
     own = normal.cut(shared).own(place)
     places = reach([own], lambda one: [] if one.promise else one.reads() + one.needs)
-    require(not any(one.opaque for one in places) and _hides_the_address(places))
+    addressed = _address_columns(places)
+    require(not any(one.opaque for one in places) and addressed is not None)
+    require(own.kind == "channel" or not any(one is own for one, _ in addressed or ()))
     for one in places:
         if _is_agreed(one):
             require(not one.restores or _only_restores(one, places))
@@ -58,7 +60,9 @@ def same(place: Place, shared: Sources) -> Premises:
     yield Fact.FUNCTION(own)
     for needed in (other for one in places for other in one.needs):
         yield from (Fact.FUNCTION(needed), Fact.KEEPS(needed))
-    yield from accepts(map(normal.own, places))
+    for claim in accepts(map(normal.own, places)):
+        differs = claim.fact is Fact.REJECTS and _address_columns(slice_of(claim.place)) is None
+        yield Fact.KEY(claim.place) if differs else claim
 
 
 def _is_agreed(log: Place) -> bool:
@@ -79,11 +83,12 @@ def _only_restores(snapshots: Place, places: Sequence[Place]) -> bool:
     return all(one.table and one in saved for one in places if snapshots in one.reads())
 
 
-def _hides_the_address(places: Sequence[Place]) -> bool:
-    """Return whether the first of these places is the same at two nodes that get the same rows.
+def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
+    """Return the columns that hold the node's address, or None if the address decides anything.
 
     A message has the address of its node, and so may any other column, in all of its rows.  Rules
-    may only copy such a column into another one, and the first place must have none.
+    may only copy such a column into another one.  The other columns are then the same at two nodes
+    that get the same rows, and so are the key conflicts.
     """
     own = {(one, 0) for one in places if one.kind == "channel"}
     rules = [(one, rule) for one in places for rule in one.rules]
@@ -101,15 +106,16 @@ def _hides_the_address(places: Sequence[Place]) -> bool:
     for head, rule in rules:
         columns = {column for column in own if column[0] is head}
         if columns != copies(head, rule) or (columns and (head.facts or head.arrives)):
-            return False
+            return None
         parts, read = [*walk(rule)], addresses(head, rule)
         copied = [rule.args[i] for _, i in columns]
         if parts.count(ir.Here()) != (read + copied).count(ir.Here()):
-            return False
+            return None
         for x in (x for x in read if x != ir.Here() and not is_ignored(rule, x)):
             if not isinstance(x, ir.Var) or parts.count(x) != (read + copied).count(x):
-                return False
-    return not any(one is places[0] for one, _ in own if one.kind != "channel")
+                return None
+    handed = {other for one in places for other in one.needs}  # their steps have no such column
+    return None if any(one in handed for one, _ in own) else own
 
 
 @proves(Fact.BELOW)

@@ -38,11 +38,13 @@ def follows_a_log(place: Place) -> bool:
 class _Route(NamedTuple):
     """A rule submits commands with a `label` only if `choice` has the value `shard`.
 
-    The variables of `choice` are named 0, 1, and so on.  `items` has their places in the command.
+    The variables of `choice` are named 0, 1, and so on.  They have these `types`, and `items` has
+    their places in the command.
     """
 
     label: str
     choice: str
+    types: tuple[ir.Type, ...]
     items: tuple[int, ...]
     shard: int
 
@@ -59,11 +61,14 @@ def _are_shards(places: Sequence[Place]) -> bool:
                 return False
             if items.setdefault(route.label, route.items) != route.items:
                 return False
-            choices.add(route.choice)
+            choices.add((route.choice, route.types))
     if len(choices) != 1:
         return False
-    parts = range(len(next(iter(items.values()))))
-    return all(_keeps_keys_apart(places, {x: at[i] for x, at in items.items()}) for i in parts)
+    ((_, types),) = choices
+    return all(
+        _keeps_keys_apart(places, {label: at[i] for label, at in items.items()}, type_)
+        for i, type_ in enumerate(types)
+    )
 
 
 def _routes(log: Place) -> Iterator[_Route | None]:
@@ -74,9 +79,9 @@ def _routes(log: Place) -> Iterator[_Route | None]:
     for role in log.role.normal.roles.values():
         boxes = (role.places.get(under(log.promise, name)) for name in SUBMITTED)
         for box in filter(None, boxes):
-            if box.facts or box.timed or box.arrives:
+            if box.facts or box.timed:
                 yield None
-            yield from (_route(box, rule) for rule in box.rules)
+            yield from (_route(box, rule) for rule in box.makers + box.cut_off)
 
 
 def _route(box: Place, rule: ir.Rule) -> _Route | None:
@@ -93,7 +98,8 @@ def _route(box: Place, rule: ir.Rule) -> _Route | None:
                 local = is_volatile(rule) or mentions(choice, ir.Here, ir.Size)
                 if key and all(x in command for x in key) and not local:
                     items = tuple(map(command.index, key))
-                    return _Route(label, _meaning(box, choice, key), items, shard)
+                    types = tuple(carrier(box.role.checker.rule(rule)[x.name]) for x in key)
+                    return _Route(label, _meaning(box, choice, key), types, items, shard)
     return None
 
 
@@ -110,13 +116,13 @@ def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:
     return (x for one in rule.body if isinstance(one, ir.Condition) for x in conjuncts(one.test))
 
 
-def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int]) -> bool:
+def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int], type_: ir.Type) -> bool:
     """Return whether each place has a key column, in which each rule has one value.
 
     `items` has the place of the key in the commands with each label.  The first place needs no key
     column if it only collects events.
     """
-    role, columns, types = places[0].role, dict[Place, int](), set()
+    role, columns = places[0].role, dict[Place, int]()
     pending = [
         (head, rule)
         for head in places
@@ -143,6 +149,9 @@ def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int]) -> bool:
             if not keys:
                 left.append((head, rule))
                 continue
+            ranks = (x for x in rule.args if isinstance(x, ir.Aggregate) and x.name == "index")
+            if any(rank.by != keys[0] for rank in ranks):
+                return False  # a rank counts the rows of other groups
             by_key = keys[0] in rule.args or not mentions(rule, ir.Aggregate)
             if not (head is first and collects and by_key):
                 sides.append((head, rule.args))
@@ -150,11 +159,10 @@ def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int]) -> bool:
                 at = [i for i in one.key if args[i] == keys[0]]
                 if not at or columns.setdefault(one, at[0]) not in at:
                     return False
-                types.add(carrier(one.types[columns[one]]))
         if len(left) == len(pending):
             return False
         pending = left
-    return len(types) <= 1  # no column makes one key of two
+    return all(carrier(one.types[i]) == type_ for one, i in columns.items())  # none merges keys
 
 
 def _delivered_keys(

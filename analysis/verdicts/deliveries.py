@@ -24,7 +24,7 @@ from bloomish import ir
 from bloomish.analysis.findings import Finding, PointKind
 from bloomish.analysis.graph import Node, System, Unit, Use
 from bloomish.analysis.inference import Inference
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.verdicts.outboxes import Outboxes
 from bloomish.analysis.verdicts.repetition import Repetition, is_durable
 from bloomish.checks.ephemeral import command_steps
@@ -124,7 +124,7 @@ class Deliveries:
         units = self.system.producers[node.id]
         return (
             is_durable(node)
-            and not self._is_protocol(node.role, node.collection.name)
+            and not all(map(self._is_protocol, self.system.producers[node.id]))
             and any(not unit.rule.origin for unit in units)
         )
 
@@ -178,13 +178,11 @@ class Deliveries:
     def _may_lose(self, unit: Unit) -> bool:
         """Return whether a rule sends on a channel that may lose its rows."""
         durable = self.system.nodes[unit.head].collection.durable
-        guarded = self._is_protocol(unit.role, unit.rule.head)
-        return unit.op == "<~" and not durable and not guarded
+        return unit.op == "<~" and not durable and not self._is_protocol(unit)
 
-    def _is_protocol(self, role: str, collection: str) -> bool:
-        """Return whether a collection belongs to a protocol."""
-        guards = self.system.program(role).guards
-        return any(within(collection, guard.scope) for guard in guards)
+    def _is_protocol(self, unit: Unit) -> bool:
+        """Return whether a rule belongs to a protocol."""
+        return any(covers(guard, unit.rule) for guard in self.system.program(unit.role).guards)
 
     # ----------------------------------------------------------- what a loss does
 
@@ -280,7 +278,7 @@ class Deliveries:
         changing = [
             use for use in unit.uses if self.system.nodes[use.node].kind not in ("const", "roster")
         ]
-        return not self._is_protocol(unit.role, unit.rule.head) and (
+        return not self._is_protocol(unit) and (
             len(changing) > 1
             or bool(unit.aggregates)
             or (unit.op != "<-" and any(self._comes_late(use.node) for use in changing))

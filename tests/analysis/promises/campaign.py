@@ -21,7 +21,7 @@ class Outcome(NamedTuple):
     why: str = ""
 
 
-def outcome(trial, seed, **effort):
+def outcome(trial, seed):
     names = {"__name__": "generated"}
     try:
         with warnings.catch_warnings(action="error", category=DeprecationWarning):
@@ -47,7 +47,7 @@ def outcome(trial, seed, **effort):
     cluster = cluster_of_target(target_of(TargetSpec("generated"), deployed))
     logging.disable(logging.CRITICAL)
     try:
-        why = contradiction(cluster, verdicts, seed, **effort)
+        why = contradiction(cluster, verdicts, seed, trial.workloads)
     finally:
         logging.disable(logging.NOTSET)
     kind = "unusable" if why is None else "contradicted" if why else "confirmed"

@@ -22,6 +22,7 @@ class Trial(NamedTuple):
     text: str
     log: str = ""
     shards: int = 1
+    workloads: int = 3
 
 
 def _class(header, *lines):
@@ -57,8 +58,8 @@ def coordinated(rng):
 
 def logs(rng):
     """Embed one log or two, which may wait."""
-    paths = rng.choice((["order"], ["order"], ["order_1", "order_2"], ["left", "right"]))
-    name, by = rng.choice(("shard_of", "home_of")), rng.choice("kkv")
+    paths = rng.choice((["order"], ["order"], *[["order_1", "order_2"]] * 2, ["left", "right"]))
+    name, by = rng.choice(("shard_of", "shard_of", "home_of")), rng.choice("kkv")
     function = f"\n@function\ndef {name}(key: int) -> int:\n    return key % 2\n"
     client = [f"want, unwant = input({PLAIN}), input(k=int)"]
     server = [f"put, drop = scratch({PLAIN}), scratch(k=int)"]
@@ -219,7 +220,9 @@ def conversions(rng):
             f"shown = output(k={column})",
             "shown(k) <= rows(k, _)",
         ]
-    return Trial(_cluster(_class("Server(Program)", *lines), roles=f"server=Server * {size}"))
+    return Trial(
+        _cluster(_class("Server(Program)", *lines), roles=f"server=Server * {size}"), workloads=20
+    )
 
 
 def floods(rng):

@@ -19,6 +19,24 @@ PAUSES = ((0,), (0, 500, 500, 2_000), (500,), (30_000,))
 """The microseconds between two inserted rows, of which each run has one choice."""
 
 
+class Reused:
+    """A cluster whose evaluators begin again for each run.  Making them takes longer than a run."""
+
+    def __init__(self, cluster):
+        self._cluster, self._made = cluster, {}
+
+    def __getattr__(self, name):
+        return getattr(self._cluster, name)
+
+    def make_evaluator(self, member, seed, kind):
+        if member.node not in self._made:
+            evaluator = self._cluster.make_evaluator(member, seed, kind)
+            self._made[member.node] = evaluator, evaluator.snapshot()
+        evaluator, start = self._made[member.node]
+        evaluator.restore(start)
+        return evaluator
+
+
 def workload(cluster, rng):
     """Return rows for the inputs, as node, input and rows; then those that end them."""
     numbers = rng.choice(([0, 1], [0, 1, 2]))
@@ -83,20 +101,22 @@ def run(cluster, inserts, ends, seed):
     return world
 
 
-def contradiction(cluster, verdicts, seed, workloads=2, runs=4):
+def contradiction(cluster, verdicts, seed, workloads, runs=4):
     """Return a promise that the runs break, or "".  Return None if no run could be used.
 
     `verdicts` has the role, the collection and the word of each, and whether it is `per node`.
     """
-    rng, used = random.Random(seed), False
+    rng, used, cluster = random.Random(seed), False, Reused(cluster)
     for _ in range(workloads):
         inserts, ends = workload(cluster, rng)
         first, start = {}, rng.randrange(10**6)
         for number in range(start, start + runs):
             world = run(cluster, inserts, ends, number)
-            stops = [node.stopped for node in world.nodes.values() if node.stopped]
-            if any("key conflict" not in why for why in stops):
-                break
+            nodes = world.nodes.values()
+            failures = [node.stopped for node in nodes if node.stopped]
+            failures += (one.reason for node in nodes for one in node.rejected_rows.rows)
+            if any("key conflict" not in why for why in failures):
+                break  # no verdict covers a tick that fails by an exception
             used = True
             for verdict in verdicts:
                 if broken := _broken(world, first, *verdict):

@@ -27,7 +27,7 @@ def always(*args, **named):
 
 FAULTS = {
     "any two logs are shards": ("logs", [(sequences, "_are_shards", always)]),
-    "no rule reads its address": ("logs", [(replicas, "_hides_the_address", always)]),
+    "no rule reads its address": ("logs", [(replicas, "_address_columns", lambda places: set())]),
     "a protocol covers all": (
         "protocols",
         [(normal, "covers", always), (protocols, "covers", always)],

@@ -81,6 +81,7 @@ class Server(Program):
 cluster = Cluster(server=Server * 3, client=Client)
 """  # noqa: E501
 ONE_LOG = "order_2.deliver => order_1.deliver"
+ONCE = "once = table(k=Key(int), v=int); once(k, v) <= put(_, k, v)"
 LATE = (
     "latest(k, max_(v)) <+- put(_, k, v) => todo = table(k=int, v=int); todo(k, v) <+ put(_, k, v);"
     "todo(k, v) <- todo(k, v); latest(k, max_(v)) <+- todo(k, v) & notin(latest(v, _));"
@@ -99,6 +100,9 @@ LOGS = {
     ('put(_, k, v) => put("server-0", k, v)',): "ordered, per node",
     ('put(_, k, v) => put(to, k, v) & (to < "server-1")',): "ordered, per node",
     ("put(_, k, v) => put(here, k, v)",): "ordered",
+    (f"banned(k) <= ban(k) => {ONCE}",): "ordered",
+    (f'banned(k) <= ban(k) => {ONCE} & (here == "server-0")',): "ordered, per node",
+    ("latest(k, max_(v)) => latest(k, index(v))",): FLAGGED,
     ("banned(k) <= ban(k) => order_1.due(k, ('put', k, k)) <= ban(k)",): FLAGGED,
     (ONE_LOG, LATE, "$busy => todo(_, _)"): "ordered",
     (ONE_LOG, LATE, "$busy => todo(7, _)"): FLAGGED,
@@ -242,6 +246,13 @@ REFUSED = {
 def test_no_log_is_inserted_that_stops_or_silences_a_rule(rules):
     made = coordinate(built(COORDINATED.format(rules)), log="sequencer")
     assert not made.runs and REFUSED[rules] in made.plan.refusals[0].why
+
+
+@pytest.mark.slow
+def test_the_race_of_a_subclass_of_a_protocol_gets_a_log():
+    source = PROTOCOL + COORDINATED.format("left(k, v) <+- Wire.put(_, k, v)")
+    made = coordinate(built(source, "Server(Wire) => Server(Wire, Tickets)"), log="sequencer")
+    assert made.plan.insertions and made.after.verdict("left").word == "ordered"
 
 
 WAITING = (

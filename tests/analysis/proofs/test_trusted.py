@@ -1,4 +1,4 @@
-"""The part that a verdict trusts is the one that the documentation names, and it explains itself."""
+"""The part that a verdict trusts is the one that the manual names, and it explains itself."""
 
 import ast
 import re
@@ -15,7 +15,8 @@ TRUSTED = {ROOT / "analysis" / name for name in re.findall(r"`(\w+/\w+\.py)`", R
 
 def test_the_page_names_every_file_of_the_prover():
     files = {*ROOT.glob("analysis/proofs/*.py"), *ROOT.glob("analysis/logic/*.py")}
-    others = "__init__ search prover proof words refutations watch failures integers models".split()
+    searching = "__init__ search prover proof words refutations watch".split()
+    others = [*searching, "failures", "integers", "models", "quantified"]
     assert {file.stem for file in files ^ TRUSTED} == {*others}
 
 
