@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 from pathlib import Path
 
 import click
@@ -15,6 +16,7 @@ from bloomish.runtime.network.certificates import (
     renew_certificates,
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.tls import Credentials, expiry_warning
 
 
 @click.command()
@@ -44,9 +46,20 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
         click.echo(f"{folder}: renewed {', '.join(renewed)}, valid for {YEARS} years")
         return
     created = add_certificates(folder, [*nodes, "client"])
-    if not created:
-        click.echo(f"{folder} is complete already")
-        return
-    click.echo(f"{folder}: created {', '.join(created)}, valid for {YEARS} years")
+    if created:
+        click.echo(f"{folder}: created {', '.join(created)}, valid for {YEARS} years")
     if AUTHORITY in created:
         click.echo("Keep ca.key away from the nodes: it can sign a certificate for anybody.")
+    _check_expiry(folder, [*nodes, "client"])
+    if not created:
+        click.echo(f"{folder} is complete already")
+
+
+def _check_expiry(folder: Path, names: Sequence[str]) -> None:
+    """Raise BloomishError if a certificate has expired, and warn if one expires soon."""
+    known = (Credentials.of(folder, name).days_left() for name in names)
+    days = min((one for one in known if one is not None), default=inf)
+    if days <= 0:
+        raise BloomishError(f"{folder}: {expiry_warning(days)}")
+    if warning := expiry_warning(days):
+        click.echo(f"warning: {warning}")

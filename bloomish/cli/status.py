@@ -74,11 +74,22 @@ async def _ask_all(file: ClusterFile) -> dict[str, dict[str, Any] | str]:
                     why = await node.why_not_ready()
                     return await node.status()
         except TimeoutError:
-            return why or f"no answer within {PATIENCE:g} s"
+            return why or f"no answer within {PATIENCE:g} s; {await _diagnosis(*file.nodes[name])}"
         except (RequestFailed, OSError) as fault:
             return str(fault)
 
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
+
+
+async def _diagnosis(host: str, port: int) -> str:
+    """Tell a slow node from a dead one. The kernel accepts connections for a busy process."""
+    try:
+        async with asyncio.timeout(1):
+            _, writer = await asyncio.open_connection(host, port)
+    except OSError:
+        return "its machine is down or cut off"
+    writer.close()
+    return "its port is open, so it is slow, starting or stopped by a signal"
 
 
 def _rights(statuses: Statuses) -> Iterator[str]:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import partial
 
 from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.forks import not_inherited
 from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.network.reachability import keep_alive
@@ -50,7 +51,7 @@ class Transport:
 
     async def listen(self, listener: socket.socket) -> None:
         """Accept the connections of a socket that listens.  A node can have several."""
-        listener.setblocking(False)
+        not_inherited(listener).setblocking(False)
         credentials = self.context.credentials
         tls = Renewed(credentials, self.context.warn) if credentials is not None else None
         loop = asyncio.get_running_loop()
@@ -79,7 +80,7 @@ class Transport:
                     continue
                 if len(self._handshakes) >= most_unidentified():
                     next(iter(self._handshakes)).cancel()
-                keep_alive(connection)
+                keep_alive(not_inherited(connection))
                 settings = tls() if tls else None
                 task = loop.create_task(self._handshake(connection, str(name), settings))
                 self._handshakes[task] = None

@@ -122,6 +122,7 @@ def _of_log(
 ) -> Iterator[str]:
     """Yield what is wrong with a log.  `states` has it as each replica that answers sees it."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
+    versions = {states[name]["version"] for name in voters}
     identities = {}
     for name in members:
         status = statuses.get(name)
@@ -132,6 +133,12 @@ def _of_log(
             )
         elif isinstance(status, str):
             continue
+        elif name in states and versions and states[name]["version"] not in versions:
+            yield (
+                f"{name}: has no vote, and runs version {states[name]['version']} of the program; "
+                f"the others run {min(versions)}\n"
+                f"  help: start it with their program, then `bloomish members replace {name}`"
+            )
         elif name not in voters:
             yield (
                 f"{name}: has no vote, because it runs with another disk or lacks the state yet\n"

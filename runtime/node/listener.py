@@ -10,6 +10,7 @@ import socket
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, parse_host_port
+from bloomish.runtime.network.forks import not_inherited
 from bloomish.runtime.network.transport import open_listener
 
 OWN_NAME = "127.0.1.1"
@@ -63,4 +64,4 @@ def node_listener(
             "  help: delete that line from /etc/hosts, or add `--listen 0.0.0.0:%s`",
             named, host, file.nodes[name][1],
         )  # fmt: skip
-    return listener
+    return not_inherited(listener)

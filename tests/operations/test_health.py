@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import json
+import socket
 from dataclasses import asdict
 from types import SimpleNamespace
 
+from bloomish.cli.main import run
 from bloomish.runtime.evaluator import LeftOut
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.logs import LogState
 from bloomish.runtime.node.service_status import service_status
+from tests.runtime.nodes.replicas import free_port
 
 A, B, C, D = (f"replica-{number}" for number in range(4))
 
@@ -47,3 +51,22 @@ def test_a_service_warns_of_work_that_gets_nowhere() -> None:
         f"{A}: 1 free call only on this replica's disk",
         f"{A}: cannot forget the ids of some calls until {C} is back or removed",
     ]
+
+
+def test_a_new_machine_with_another_version_is_named() -> None:
+    three = {name: status(name) for name in (A, B, C)}
+    for name, one in three.items():
+        one["logs"][0] |= {"version": "old" if name == C else "new", "votes": name != C}
+    (problem,) = health(three).problems
+    assert problem.startswith(f"{C}: has no vote, and runs version old") and "run new" in problem
+
+
+def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys, monkeypatch) -> None:
+    monkeypatch.setattr("bloomish.cli.status.PATIENCE", 0.2)
+    file = tmp_path / "cluster.toml"
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        ports = {A: mute.getsockname()[1], B: free_port()}
+        file.write_text("[nodes]\n" + "".join(f'{n} = "127.0.0.1:{p}"\n' for n, p in ports.items()))
+        assert run(["status", "--cluster", str(file), "--format", "json"]) == 1
+    slow, dead = json.loads(capsys.readouterr().out)["problems"]
+    assert "it is slow" in slow and "cannot reach" in dead

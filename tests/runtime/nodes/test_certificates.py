@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ssl
+import time
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.certificates import add_certificates
+from bloomish.runtime.network.certificates import YEARS, add_certificates
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing, wrong_name
 
 
@@ -98,3 +99,14 @@ def test_the_authority_of_another_tool_signs_nothing(tmp_path: Path) -> None:
 @pytest.mark.parametrize("certificate", [None, {}, {"subjectAltName": [("email", "a-0")]}])
 def test_only_a_dns_name_proves_an_address(certificate: dict[str, object] | None) -> None:
     assert wrong_name(certificate, "a-0") == "its certificate is for nobody, not for a-0"
+
+
+def test_expired_files_are_not_complete(tmp_path, capsys, monkeypatch) -> None:
+    command, now = ["certificates", str(tmp_path), "replica-0"], time.time()
+    assert run(command) == 0
+    monkeypatch.setattr(time, "time", lambda: now + (365 * YEARS - 3) * 86_400)
+    assert run(command) == 0 and "expires in 3 days" in capsys.readouterr().out
+    monkeypatch.setattr(time, "time", lambda: now + (365 * YEARS + 1) * 86_400)
+    assert run(command) == 2
+    said = capsys.readouterr()
+    assert "has expired" in said.err and "--renew" in said.err and "complete" not in said.out

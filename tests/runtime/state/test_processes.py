@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import multiprocessing
 import signal
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, ExitStack
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -186,3 +187,17 @@ def test_without_an_event_loop(tmp_path: Path) -> None:
         with state.queue("mails").take() as job:
             assert job.value == "ada"
     gc.collect()
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+def test_a_forked_worker_does_not_keep_the_port(tmp_path: Path) -> None:
+    file = tmp_path / "cluster.toml"
+    file.write_text(f'[nodes]\nreplica-0 = "127.0.0.1:{free_port()}"\n')
+    with ExitStack() as later:
+        with join(file, name="replica-0", data=tmp_path) as state:
+            state.map("flags").put("beta", True)
+            workers = later.enter_context(multiprocessing.get_context("fork").Pool(1))
+            assert workers.apply(abs, (-1,)) == 1
+        with join(file, name="replica-0", data=tmp_path) as state:
+            assert state.map("flags").get("beta") is True
