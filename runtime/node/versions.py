@@ -30,6 +30,8 @@ from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
+    UpgradeRefused,
+    check_keys,
     check_upgrade,
     open_store,
     saved_note,
@@ -122,6 +124,12 @@ def open_version(
     if runs != newest.name:
         version = saved_version(path, programs[runs], newest)
     store = open_store(path, address, version.program, version.values, TABLES)
+    if newest.name not in offered:  # later, the log may have decided the switch
+        try:
+            check_keys(version.program, newest.program, store, path)
+        except UpgradeRefused:
+            store.close()
+            raise
     store.set_note(FUNCTIONS, json.dumps(ours | _our_digests(newest)))
     store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
     return version, store

@@ -21,7 +21,8 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json, stored_text
-from bloomish.ir.service import moved_rows
+from bloomish.ir.meaning import forgotten_keys, misread, misread_calls
+from bloomish.ir.service import SERVING, moved_rows
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
@@ -114,7 +115,9 @@ def open_store(
     _refuse_newer(path)
     text = saved_note(path, PROGRAM)
     saved = None if text == stored_text(program) else _program_in(text)
-    if saved is not None and _layout(saved) != _layout(program):
+    if saved is not None and _layout(saved) == _layout(program):
+        _refuse(_all_misfits(saved, program), path)  # equal types may have other names
+    elif saved is not None:
         old = Store(path, address, saved, values, own)
         number, notes, tables = old.number, old.notes(), old.tables()
         old.close()
@@ -207,7 +210,7 @@ def upgraded(
     """Return the rows of the new program's tables.  Raise UpgradeRefused if some do not fit."""
     before, after = _durable(old), _durable(new)
     sources = {name: _old_name(table, before) for name, table in after.items()}
-    problems = [p for name in after for p in _misfits(before.get(sources[name]), after[name])]
+    problems = _all_misfits(old, new)
     for name in before.keys() - sources.values():
         if tables.get(name):
             has = f"has {counted(len(tables[name]), 'row')}"
@@ -246,7 +249,7 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
     before, after = _durable(old), _durable(new)
     sources = {name: _old_name(table, before) for name, table in after.items()}
     written = {rule.head for rule in old.rules}
-    problems = [p for name in after for p in _misfits(before.get(sources[name]), after[name])]
+    problems = _all_misfits(old, new)
     problems += [
         _gone(name, "the old rules write to it", "keep it in this version, without these rules")
         for name in sorted(before.keys() - sources.values())
@@ -257,13 +260,20 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
         for name, source in sources.items()
         if source in before and not _keeps_key(before[source], after[name])
     ]
-    problems += moved_rows(old, new)
-    _refuse(problems, path)
+    _refuse([*problems, *moved_rows(old, new), *misread_calls(old, new)], path)
+
+
+def check_keys(old: ir.Program, new: ir.Program, store: Store, path: Path) -> None:
+    """Raise UpgradeRefused if callers give idempotency keys, and the new program forgets some."""
+    if problems := [*forgotten_keys(old, new)]:
+        batches = (store.rows() or {}).get(f"{SERVING}.batches", ())
+        if any(given for given, *_ in batches):
+            _refuse(problems, path)
 
 
 def _refuse(problems: Sequence[str], path: Path) -> None:
     if problems:
-        text = "\n".join(problems)
+        text = "\n".join(dict.fromkeys(problems))
         raise UpgradeRefused(f"{path} was written by another version of the program:\n{text}")
 
 
@@ -301,6 +311,16 @@ def _keeps_key(old: ir.Collection, new: ir.Collection) -> bool:
     return not keys or keys >= {column for column in old.columns if column.key} != set()
 
 
+def _all_misfits(old: ir.Program, new: ir.Program) -> list[str]:
+    """Return why the rows of the old tables do not fit the new ones."""
+    before = _durable(old)
+    return [
+        problem
+        for table in _durable(new).values()
+        for problem in _misfits(before.get(_old_name(table, before)), table)
+    ]
+
+
 def _misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
     """Yield why the rows of a table do not fit its new columns."""
     if old is None:
@@ -319,6 +339,8 @@ def _misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
                 f"the column `{column.name}` of {new.name} was {type_text(source.type)}, and is "
                 f"{type_}\n  help: declare a new column with another name and a default"
             )
+        elif source is not None:
+            yield from misread(source.type, column.type)
     for name in (column.name for column in old.columns if column not in sources):
         yield (
             f"the column `{name}` of {new.name} is gone\n"

@@ -1,0 +1,89 @@
+"""No upgrade changes what a value means, or lets a repeated call take effect again."""
+
+from dataclasses import replace
+
+import pytest
+
+from benchmarks.embedded import free_ports
+from bloomish import BloomishError, join
+from bloomish.ir.meaning import forgotten_keys
+from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
+from bloomish.targets.load import load
+
+SOURCE = """
+from enum import Enum, auto
+from typing import NamedTuple
+from bloomish import *
+class State(Enum):
+    OPEN = auto(); PAID = auto()
+class Route(NamedTuple):
+    start: str; end: str
+def charge_card(key: str, *row) -> str:
+    return key
+a, n = variables("a n")
+class Till(Service):
+    orders = table(state=State | None, routes=list[Route])
+    paid = counter(user=str)
+    pay = operation(user=str, cents=int, ordered=True)
+    total = query().returns(who=str, amount=int)
+    charge = task(charge_card, order=int)
+    paid.add(a, 1) <+ pay(user=a)
+    total.answer(who=a, amount=n) <= total() & paid(a, n)
+    charge.due(order=n) <= paid("nobody", n)
+cluster = Cluster(till=Till * 1)
+"""
+
+
+def as_stored(source, file):
+    file.write_text(source)
+    written = load(str(file)).programs[0].program
+    tables = tuple(replace(one, durable=one.kind == "table") for one in written.collections)
+    return replace(written, collections=tables, service=replace(written.service, source=written))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "why", "forgets"),
+    [
+        ("PAID = auto()", "LOST = auto(); PAID = auto()", "State.PAID was 2, and is 3", False),
+        ("PAID = auto()", "PAID = auto(); LOST = auto()", "", False),
+        ("start: str; end: str", "end: str; start: str", "field `start` of Route has moved", False),
+        ("start: str;", "begin: str;", "", False),
+        ("user=str, cents=int", "cents=int, user=str", "parameter `user` of pay has moved", True),
+        ("who=str, amount=int", "amount=int, who=str", "column `who` of total has moved", False),
+        ("order=int", "order=float", "would get another `key`", False),
+        ("cents=int", "sum=int", "", True),
+        ("cents=int", "cents=float", "", True),
+        ("cents=int", "cents=int, note=str", "", True),
+        ("cents=int", "cents=int | None", "", False),
+    ],
+)
+def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forgets):
+    before = as_stored(SOURCE, tmp_path / "before.py")
+    after = as_stored(SOURCE.replace(old, new), tmp_path / "after.py")
+    assert bool([*forgotten_keys(before, after)]) == forgets
+    if why:
+        with pytest.raises(UpgradeRefused, match=why):
+            check_upgrade(before, after, tmp_path)
+    else:
+        check_upgrade(before, after, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key", [None, "invoice 7"])
+def test_parameters_change_only_while_no_given_key_is_remembered(tmp_path, key):
+    def started(name, source):
+        (tmp_path / name).write_text(source)
+        file, (port,) = tmp_path / "cluster.toml", free_ports(1)
+        file.write_text(f'name = "t"\nprogram = "{name}"\n[nodes]\ntill-0 = "127.0.0.1:{port}"\n')
+        return join(file, name="till-0", data=tmp_path)
+
+    with started("first.py", SOURCE) as node:
+        node.ask("pay", "ada", 100, idempotency_key=key)
+    try:
+        with started("second.py", SOURCE.replace("cents=int", "sum=int")) as node:
+            assert key is None and node.ask("total", latest=True).rows == [("ada", 1)]
+    except BloomishError as error:
+        assert key and "would take effect again" in str(error)
+        with started("first.py", SOURCE) as node:
+            node.ask("pay", "ada", 100, idempotency_key=key)
+            assert node.ask("total", latest=True).rows == [("ada", 1)]
