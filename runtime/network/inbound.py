@@ -421,7 +421,9 @@ class InboundConnection(FramedConnection):
     def connection_lost(self, exc: Exception | None) -> None:
         """Forget the connection, and tell the node if it was a client's."""
         self.open = False
-        self.inbound.connections.discard(self)
+        if self not in self.inbound.connections:
+            return
+        self.inbound.connections.remove(self)
         self.inbound.unidentified.pop(self, None)
         self.inbound.clients -= self.is_client
         if self in self.inbound.sending:

@@ -96,13 +96,17 @@ class Transport:
     async def _handshake(
         self, connection: socket.socket, name: str, tls: ssl.SSLContext | None
     ) -> None:
+        protocol = InboundConnection(self.inbound)
         try:
             await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: InboundConnection(self.inbound),
+                lambda: protocol,
                 connection,
                 ssl=tls,
                 ssl_handshake_timeout=self.context.limits.handshake if tls else None,
             )
+        except asyncio.CancelledError:
+            protocol.connection_lost(None)  # uvloop closes the transport, and tells nobody
+            raise
         except OSError as fault:
             self.context.counters.connections_refused += 1
             self.context.warn("tls", f"refused the connection from {name}: {fault}")

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import uvloop
 
 from bloomish import Address, Program, _, channel, connect, input, table, variables
 from bloomish.lattices.values import Values
@@ -22,6 +23,7 @@ from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import Directory, HostPort, host_port_text
 from bloomish.runtime.network.framing import FramedConnection, Kind, pack
+from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.outbound import OutboundConnection
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport, open_listener
@@ -433,3 +435,28 @@ async def test_nobody_waits_for_a_peer_that_hangs_and_owes_acknowledgements(
     await client.close()
     await shop.close()
     await stock.close()
+
+
+def test_a_connection_that_is_accepted_while_the_node_closes_is_forgotten(monkeypatch) -> None:
+    """When a handshake is cancelled, uvloop closes its transport without `connection_lost`."""
+    made, seen = InboundConnection.connection_made, []
+
+    async def closing() -> None:
+        sender, receiver = await pair()
+
+        def made_and_cancelled(self: InboundConnection, transport: asyncio.BaseTransport) -> None:
+            made(self, transport)
+            seen.append(self)
+            next(iter(receiver.transport._handshakes)).cancel()
+
+        async def lost() -> bool:
+            return bool(seen) and not seen[0].open
+
+        monkeypatch.setattr(InboundConnection, "connection_made", made_and_cancelled)
+        with socket.create_connection(receiver.transport.context.directory.nodes["receiver-0"]):
+            await until(lost)
+        assert not receiver.transport.inbound.connections
+        await sender.close()
+        await receiver.close()
+
+    async_test(closing, uvloop.run, patience=5)()
