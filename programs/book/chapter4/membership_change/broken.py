@@ -7,4 +7,4 @@ DIFFERENCE = """
 - return len(replicas) // 2 + 1
 + return 3
 """
-cluster = changed(__file__, DIFFERENCE, module="bloomish.programs.log.membership")
+cluster = changed(__file__, DIFFERENCE, module="bloomish.programs.log.functions")
