@@ -39,6 +39,9 @@ class Term(Operand):
     def _as_body(self) -> Body:
         if self._is_test():
             return Conditions((ir.Condition(self._expr, place(user_frame())),), self._uses)
+        if isinstance(self._expr, ir.Binary) and self._expr.op == "|":
+            what = f"`{self!r}` is no condition: `|` joins only comparisons"
+            fail("RUL01", what, "for other tests write `either(a, b)`")
         mistakes.missing_parentheses(
             f"`{self!r}` is neither a literal nor a condition",
             f"to test a bool write `({self!r} == True)`",

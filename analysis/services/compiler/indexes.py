@@ -67,7 +67,8 @@ def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
         if wants and for_first(service, views, operation, rule) is rule:
             yield (
                 f"no index fits `first`, so each call sorts all matches of line {rule.span.line}; "
-                f"an index needs `{operation.by}` to be a column of a table that the rule reads"
+                f"an index needs a rule without aggregates, and `{operation.by}` in a table's "
+                "column of numbers, texts or times that is no lattice"
             )
     for rule in views.rules(part(operation.name, DUE)):
         if mentions(rule, ir.Now) and for_due(service, rule) is rule:
