@@ -22,7 +22,7 @@ ALWAYS_ASSUMED = (
     "ints that are divided with `/` are below 2**50",
 )
 ADVICE = (
-    "This state satisfies all invariants, but it may be unreachable.",
+    "The state before the step satisfies all invariants, but it may be unreachable.",
     "If no run can reach it, add an invariant that says why not.",
     "If only a client or an operator can prevent it, add an assumption.",
     "Otherwise the protocol is wrong: `bloomish explore` or `bloomish sim` may find the run.",
@@ -53,9 +53,10 @@ def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, repla
     kind = candidate.step.kind
     before = _by_place(claims, {} if kind == "start" else candidate.state)
     after = _by_place(claims, replay.state)
+    for places, tables in (before, candidate.local), (after, replay.local):
+        if local := _lines(tables):
+            places.setdefault(candidate.node, []).extend(local)
     removed, added = _without(before, after), _without(after, before)
-    if local := _lines(candidate.local):
-        before.setdefault(candidate.node, []).extend(local)
     steps = {"start": "the cluster starts", "crash": "{} crashes", "tick": "{} takes a tick"}
     return Scene(
         "" if kind == "start" else candidate.node,

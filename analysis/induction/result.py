@@ -59,6 +59,7 @@ class Replay:
 
     state: Tables
     """The state after the step."""
+    local: Tables
     violated_before: Tables
     violated: Tables
     """The rows of invariants and assumptions after the step."""

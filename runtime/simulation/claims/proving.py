@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from bloomish.analysis.induction.prover import Prover
-from bloomish.analysis.induction.result import Candidate, Replay
+from bloomish.analysis.induction.result import Candidate, Replay, Tables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.notation.cluster import CompiledCluster
@@ -40,21 +40,24 @@ def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
     }
     judge, step = Judge(cluster.claims, programs, candidate.rosters), candidate.step
     before: State = tuple((name, frozenset(rows)) for name, rows in candidate.state.items())
+    local: Tables = {}
     try:
         if step.kind == "start":
             after = judge.start()
         elif step.kind == "crash":
             after = judge.after(before, Crashed(candidate.node))
         else:
-            after = _ticked(judge, programs[step.role], candidate, before)
+            after, local = _ticked(judge, programs[step.role], candidate, before)
         earlier = {} if step.kind == "start" else judge.verdict(before).violated
         state = {name: sorted(rows, key=order_key) for name, rows in after}
-        return Replay(state, earlier, judge.verdict(after).violated)
+        return Replay(state, local, earlier, judge.verdict(after).violated)
     except (RowRefused, TickFailed, BloomishError):
         return None
 
 
-def _ticked(judge: Judge, source: Compiled, candidate: Candidate, before: State) -> State:
+def _ticked(
+    judge: Judge, source: Compiled, candidate: Candidate, before: State
+) -> tuple[State, Tables]:
     observed, node, role = judge.claims.observed, candidate.node, candidate.step.role
     evaluator = ObservingEvaluator(loadable(source), observed, node, candidate.rosters)
     tables = {
@@ -66,4 +69,5 @@ def _ticked(judge: Judge, source: Compiled, candidate: Candidate, before: State)
     for name, rows in candidate.arrivals.items():
         evaluator.insert(name, rows)
     evaluator.tick()
-    return judge.after(before, evaluator.ticks[0])
+    local = {name: list(evaluator.next_rows(name)) for name in candidate.local}
+    return judge.after(before, evaluator.ticks[0]), local
