@@ -218,7 +218,7 @@ def _extended(promised: Sequence[ir.Guard], part: Part) -> list[ir.Guard]:
             is_named = not {*guard.span.protocols}.isdisjoint(rule.span.protocols)
             if is_named or rule.origin.startswith(INSERTED):
                 found.setdefault(guard.scope, replace(guard, span=ir.Span()))
-    return [*found.values()]
+    return [found[scope] for scope in sorted(found)]
 
 
 def path_of(name: str) -> str:

@@ -156,6 +156,7 @@ def test_a_running_service_its_store_and_its_trace(
     async def serve() -> None:
         async with launch(SHOP, data=tmp_path, cluster_file=cluster, trace=trace) as running:
             async with running.connect("shop-0") as node:
+                await node.ask("in_stock", "jam", latest=True)  # a late starter takes a snapshot
                 await node.ask("restock", "tea", 3)
                 await node.ask("buy", "ada", {"tea": 2})
                 await node.ask("in_stock", "tea")
