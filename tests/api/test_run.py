@@ -255,6 +255,7 @@ def test_the_page_shows_classes_makes_calls_and_follows_all_replicas(api, page):
     assert loaded and all(one["name"].startswith(api.url) for one in loaded)
 
 
+@pytest.mark.slow
 def test_a_page_of_another_site_cannot_call(api, page):
     # Another name for loopback makes another site.  Its 404 has no policy that would stop a fetch.
     page.browser.get(api.url.replace("127.0.0.1", "localhost") + "/nothing")

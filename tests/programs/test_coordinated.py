@@ -42,6 +42,7 @@ def test_the_plan(application: Application) -> None:
     assert plan_of(application.target) == file_of(application.target).read_text()
 
 
+@pytest.mark.slow(quick=1)
 @every
 def test_the_flag_is_gone(application: Application) -> None:
     assert coordinated(application.target).after.status == 0
