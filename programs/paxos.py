@@ -15,7 +15,7 @@ It is safe if messages are lost, repeated, reordered or delayed, and if nodes cr
 makes progress while a majority is up and connected. It does not survive lost disks, because an
 acceptor that forgets a promise may break it.
 
-Agreement is proved for any number of nodes: `bloomish prove programs/paxos.py`. The proof assumes
+Safety is proved for any number of nodes: `bloomish prove programs/paxos.py`. The proof assumes
 that disks survive. It assumes nothing about inputs.
 
 Source: Lamport, "The Part-Time Parliament" (TOCS 1998) and "Paxos Made Simple" (2001). The comments
@@ -214,9 +214,11 @@ Ballot = (int, Address)
 
 
 class Agreement(Claims):
-    """No two values are ever chosen for one instance."""
+    """No two values are ever chosen for one instance, and a chosen one comes from a client."""
 
     nodes = roster("node")
+    propose = across(Node.propose)
+    wish = across(Node.wish)
     promised = across(Acceptor.promised)
     vote = across(Acceptor.vote)
     attempt = across(Node.attempt)
@@ -225,6 +227,7 @@ class Agreement(Claims):
     tally = across(Learner.tally)
     decided = across(Learner.decided)
     chosen = across(Learner.chosen)
+    forward = across(Paxos.forward)
     promise = across(Paxos.promise)
     accept = across(Paxos.accept)
     voted = across(Paxos.voted)
@@ -234,6 +237,14 @@ class Agreement(Claims):
     two_values(instance, value, other) <= (
         chosen(_, instance, value) & chosen(_, instance, other) & (value < other)
     )
+
+    in_play = scratch(instance=str, value=str)
+    invented = invariant(instance=str, value=str)
+    in_play(instance, value) <= wish(_, instance, value)
+    in_play(instance, value) <= forward(_, instance, value)
+    in_play(instance, value) <= proposal(_, instance, _, value)
+    in_play(instance, value) <= chosen(_, instance, value)
+    invented(instance, value) <= in_play(instance, value) & notin(propose(_, instance, value))
 
     # Why it holds, first: a ballot belongs to one node, which proposes one value in it.
     used = scratch(node=Address, instance=str, ballot=Ballot)
