@@ -89,6 +89,8 @@ def remembered_object(question: str, find_out: Callable[[], T]) -> T:
 
 def _is_private(folder: Path) -> bool:
     """Return whether only this user can put files into a folder.  Reading a pickle runs code."""
+    if not hasattr(os, "geteuid"):  # in a browser
+        return False
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         status = folder.stat()
