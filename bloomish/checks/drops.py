@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.checks.narrow import narrow_rule
-from bloomish.checks.safety import order_body
+from bloomish.checks.safety import is_safe, order_body
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
@@ -25,7 +25,7 @@ def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None
 def filters_its_keys(service: Written, rule: ir.Rule) -> bool:
     """Return whether a drop would be blind, but for values that its key cannot have."""
     keys = _without_fetch(service, rule)
-    return keys is not None and _is_safe(keys) and not derives_keys(service.program, keys)
+    return keys is not None and is_safe(keys) and not derives_keys(service.program, keys)
 
 
 def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
@@ -40,14 +40,6 @@ def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
             if len(fetched) == len(rest):
                 return keys
     return None
-
-
-def _is_safe(rule: ir.Rule) -> bool:
-    try:
-        order_body(rule)
-    except ProgramError:
-        return False
-    return True
 
 
 def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:

@@ -15,6 +15,15 @@ from bloomish.ir.text import expr_text, literal_text
 from bloomish.ir.walk import variables_of
 
 
+def is_safe(rule: ir.Rule) -> bool:
+    """Return whether the body of a rule binds every variable that the rule uses."""
+    try:
+        order_body(rule)
+    except ProgramError:
+        return False
+    return True
+
+
 def order_body(rule: ir.Rule) -> tuple[ir.Literal, ...]:
     """Return the body in an order that binds before it uses.
 

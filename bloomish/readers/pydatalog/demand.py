@@ -13,9 +13,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.safety import order_body
+from bloomish.checks.safety import is_safe
 from bloomish.ir.binding import UnboundVariables, order
-from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import variables_of
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, unpacked
 from bloomish.readers.pydatalog.overriding import cycles_of, overriding
@@ -101,7 +100,7 @@ def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
         for one in rule.body[::-1] if rule.head in wrong else ():
             if isinstance(one, ir.Atom) and one.collection in cycles[rule.head]:
                 fewer = replace(rule, body=_runnable([x for x in rule.body if x is not one]))
-                rule = fewer if _is_safe(fewer) and fewer.body else rule
+                rule = fewer if is_safe(fewer) and fewer.body else rule
         rules[place] = rule
 
 
@@ -159,15 +158,7 @@ def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
             others = (arg for place, arg in enumerate(literal.args) if place not in columns)
             literal = ir.Each((*others,), call, literal.span)
         body.append(literal)
-    return _is_safe(replace(rule, body=tuple(body)))
-
-
-def _is_safe(rule: ir.Rule) -> bool:
-    try:
-        order_body(rule)
-    except ProgramError:
-        return False
-    return True
+    return is_safe(replace(rule, body=tuple(body)))
 
 
 def _at(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:
