@@ -4,7 +4,7 @@ from bloomish.programs.book.lib.changed import changed
 
 BREAKS = "still_there"
 DIFFERENCE = """
-- known(item, (time, False)) <= remove(item, time)
-+ known(item, (0, False)) <= remove(item, _)
+- known(item, Change(time, False)) <= remove(item, time)
++ known(item, Change(0, False)) <= remove(item, _)
 """
 cluster = changed(__file__, DIFFERENCE)
