@@ -123,7 +123,18 @@ class ServiceTick(State):
         return super().writers(name, row) if before is None else before._writers(name, "<+", "<+-")
 
     def origin(self, name: str, row: Row) -> str:
-        return "read from the disk" if self.recorded.starts else "copied from another replica"
+        if self.recorded.starts:
+            return "read from the disk"
+        before = self.before(name)
+        if before is not None and before._ran_another_version():
+            return "written by another version; give `--program` the target that the run had"
+        return "copied from another replica"
+
+    def _ran_another_version(self) -> bool:
+        """Return whether this tick applied commands of rules that differ from the loaded ones."""
+        ((loaded,),) = self.protocol(part(SERVING, "version"))
+        commands: list[Any] = self.protocol(part(SERVING, "commands"))
+        return any(records.Command(*row).version != loaded for row, _ in commands)
 
     def chances(
         self, name: str, states: Sequence[State]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import sys
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
@@ -127,8 +128,10 @@ def test_an_answer_that_first_cuts_off_says_so() -> None:
 
 @pytest.mark.slow
 def test_a_running_service_its_store_and_its_trace(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # Beside another test's shop.py, this one would get another module name, and so version.
+    monkeypatch.delitem(sys.modules, "shop", raising=False)
     cluster, trace = str(tmp_path / "cluster.toml"), str(tmp_path / "run.jsonl")
 
     def ask(*arguments: str, status: int = 0) -> str:
@@ -174,3 +177,5 @@ def test_a_running_service_its_store_and_its_trace(
     assert '("milk", n, {"tea": 2})  [FAILS]' in ask(
         "why-not", 'orders(item="milk")', "--trace", trace
     )
+    other = ask("why", 'stock("tea", 1)', "--trace", trace, "--program", shop.__name__)
+    assert "[written by another version; " in other
