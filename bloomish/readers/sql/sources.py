@@ -121,10 +121,13 @@ def _rows(
 
 def stated(node: exp.Values, left: Frame, builder: Builder) -> Relation:
     """Return the rows of VALUES."""
-    rows = []
+    rows: list[Row] = []
     for number, item in enumerate(node.expressions):
         parts = item.expressions if isinstance(item, exp.Tuple) else [item]
         values = tuple(value(part, left, builder) for part in parts)
+        if rows and len(values) != len(rows[0].values):
+            fix = "give each row as many values as the first"
+            raise builder.error(item, "the rows of VALUES differ in length", fix)
         rows.append(Row((), values, (ir.Const(number),)))
     return Relation(tuple(f"col{place}" for place in range(len(rows[0].values))), tuple(rows))
 

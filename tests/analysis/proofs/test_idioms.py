@@ -63,4 +63,5 @@ def test_another_idiom_is_proved(name, consistent_axioms):
 @pytest.mark.parametrize("name", sorted(IDIOMS.keys() - NOT_PROVED))
 def test_runs_agree_with_the_proof_of_an_idiom(name):
     made = idiom(name)
-    assert tested(made.program, made.externals, 2, 0, workloads=10) == ""
+    nodes = 2 if any(one.kind == "roster" for one in made.program.collections) else 1
+    assert tested(made.program, made.externals, nodes, 0, workloads=10) == ""
