@@ -20,7 +20,7 @@ from tests.services.typed_services import generated
 
 UNUSED_BY_SERVICES = """
     Antichain Default GCounter LWWRegister Lex MVRegister ORSet PNCounter Pair Renamed VectorClock
-    and own-lattice task |
+    and own-lattice |
 """
 UNUSED_BY_PROGRAMS = """
     / Antichain Default Enum GCounter List Literal ORSet Optional PNCounter Pair Renamed UUID When
@@ -55,6 +55,7 @@ OF_PROGRAMS = {
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"late ordered first counter escrow partition time_limit".split(),
+    *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
 
@@ -93,7 +94,10 @@ def _own(node):
         case ir.Lattice(name):
             return {name: True, "own-lattice": name not in ARITY}
         case ir.Operation(kind=kind, late=late, ordered=ordered, first=first):
-            return {kind: True, "late": late, "ordered": ordered, "first": first}
+            limits = {
+                f"limits({n})": getattr(node, n) for n in ("seconds", "attempts", "concurrency")
+            }
+            return {kind: True, "late": late, "ordered": ordered, "first": first, **limits}
         case ir.Counter(escrow=escrow):
             return {"counter": True, "escrow": escrow}
         case ir.Service(partition=partition, seconds=seconds):

@@ -14,7 +14,7 @@ from bloomish.checks.drops import blind_body
 from bloomish.checks.origins import Access, Origin, Origins, accesses, exact
 from bloomish.ir.binding import assignments
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import DUE, Written, part
+from bloomish.ir.service import DUE, Written, is_scheduled, part
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of, group_of
 
@@ -68,7 +68,7 @@ class Partitioning:
             for rule in service.views.get(name, ()):
                 self._check_local(rule, f"the invariant `{name}`", set())
         for name, operation in service.operations.items():
-            if operation.kind in ("timer", "task"):
+            if is_scheduled(operation):
                 self._check_view(part(name, DUE), f"`{name}.due`", set())
                 self.due[name] = self._path(part(name, DUE)) or ()
         self.reach = {name: self._reach(name) for name in service.operations}

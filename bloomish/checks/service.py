@@ -10,7 +10,7 @@ from bloomish import ir
 from bloomish.ir import rename
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, SERVING, part
+from bloomish.ir.service import ADD, ANSWER, DUE, FAILED, ID, REFUSE, SERVING, part
 from bloomish.ir.walk import atoms_of, mentions
 
 _INSTEAD = {
@@ -47,6 +47,9 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
         replace(one, rules=tuple(r.name for r in program.rules if owners.get(r.name) == one.name))
         for one in service.operations
     )
+    for one in operations:
+        if one.attempts and part(one.name, FAILED) not in owners.values():
+            raise _unnoticed(check.collections[part(one.name, FAILED)], one.name)
     rules = tuple(check.reading_the_call(_unseeded(r), owners.get(r.name)) for r in program.rules)
     return replace(program, rules=rules, service=replace(service, operations=operations))
 
@@ -240,6 +243,16 @@ class _Check:
             return rule
         call = ir.Atom(owner, tuple(ir.Wild() for _ in self.collections[owner].columns))
         return replace(rule, body=(call, *rule.body))
+
+
+def _unnoticed(failed: ir.Collection, task: str) -> ProgramError:
+    columns = ", ".join(one.name for one in failed.columns)
+    return ProgramError(
+        failed.span,
+        f"no rule reads `{failed.name}`, so `{task}` would give up its rows unnoticed",
+        f"record the failure in a rule that reads `{failed.name}({columns})`",
+        code="SRV05",
+    )
 
 
 def _no_ticks(span: ir.Span) -> ProgramError:

@@ -39,8 +39,9 @@ def status(cluster_file: str, form: str) -> int:
         bloomish status --cluster cluster.toml
 
     It shows which replicas lead, vote and lag, and what waits or was rejected. Then it lists the
-    escrow rights, the commits between groups, the warnings and the problems. A cluster is healthy
-    if commands get through each log, and all members are up, have their votes and reach each other.
+    escrow rights, the commits between groups, the timers and tasks, the warnings and the problems.
+    A cluster is healthy if commands get through each log, and all members are up, have their votes
+    and reach each other.
 
     Exit status: 0 if there is no problem, 1 if there is one.
     """
@@ -55,7 +56,7 @@ def status(cluster_file: str, form: str) -> int:
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
     console.width = 10_000  # a narrow table would cut off the ends that tell names apart
     console.print(_table(statuses))
-    for held in (*_rights(statuses), *_commits(statuses)):
+    for held in (*_rights(statuses), *_commits(statuses), *_scheduled(statuses)):
         print(visible(held))
     for warning in found.warnings:
         print(f"warning: {warning}")
@@ -116,6 +117,20 @@ def _commits(statuses: Statuses) -> Iterator[str]:
                     f"and {counted(commits['queued'], 'queued call')}"
                     + (f", and waits for {', '.join(commits['owed'])}" if commits["owed"] else "")
                 )
+
+
+def _scheduled(statuses: Statuses) -> Iterator[str]:
+    """Yield the state of each timer and task, as each leader knows it."""
+    for node, one in statuses.items():
+        if not isinstance(one, str) and any(log["leads"] for log in one["logs"]):
+            for name, state in (one.get("service") or {}).get("scheduled", {}).items():
+                counts = (f"{state[word]:,} {word}" for word in ("due", "running", "failing"))
+                line = f"{state['kind']} {name} at {node}: {', '.join(counts)}"
+                if row := state["oldest_row"]:
+                    line += f"; the oldest row: {row}, due for {state['oldest_seconds']:,.0f} s"
+                if error := state["last_error"]:
+                    line += f"; the last error: {error}"
+                yield line
 
 
 def _upgrades(statuses: Statuses) -> Iterator[str]:

@@ -496,7 +496,9 @@ class Operation:
 
     The input `name` holds the call, and the input `name.id` its id.  The scratches `name.refuse`,
     `name.answer` and `name.due` hold what rules derive for it.  A task's last column is the result
-    of its `function`, "module:name".
+    of its `function`, "module:name".  It may limit the `seconds` of an attempt, the `attempts` for
+    a row, and its `concurrency`; 0 states no limit.  With `attempts`, `name.failed` is a task
+    without a function and without `due`.  Its last column is the error of the last attempt.
 
     `rules` names the rules that belong to the operation, in source order.  Each of them reads the
     input.  With `first`, the answer has only that many rows, sorted by the column `by`.
@@ -511,6 +513,9 @@ class Operation:
     by: str = ""
     descending: bool = False
     function: str = ""
+    seconds: float = 0.0
+    attempts: int = 0
+    concurrency: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,8 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of
 
 REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
+FAILED = "failed"
+"""`mail.failed` is called for a row of the task `mail` whose attempts are used up."""
 RUN = "run"
 """`mail.run` names the function of the task `mail` among the externals."""
 SERVING = "serving"
@@ -40,6 +42,11 @@ def part(owner: str, name: str) -> str:
 def result_input(task: str) -> str:
     """Return the input of a compiled service that takes the results of a task."""
     return f"{SERVING}.finish.{task}"
+
+
+def is_scheduled(operation: ir.Operation) -> bool:
+    """Return whether an operation has rows that are due."""
+    return operation.kind == "timer" or bool(operation.function)
 
 
 def is_source(program: ir.Program) -> bool:

@@ -14,7 +14,18 @@ from typing import TYPE_CHECKING, Any, Self
 from bloomish import ir
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import ADD, ANSWER, DUE, ID, REFUSE, RUN, Written, part
+from bloomish.ir.service import (
+    ADD,
+    ANSWER,
+    DUE,
+    FAILED,
+    ID,
+    REFUSE,
+    RUN,
+    Written,
+    is_scheduled,
+    part,
+)
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
@@ -30,10 +41,12 @@ _PARTS = {
     ID: "a query has no id; make it an `operation`",
     DUE: "only a `timer` or a `task` has rows that are due",
     ADD: "only a `counter` has `add`",
+    FAILED: "only a task with a number of attempts has it: `task(...).limits(attempts=5)`",
 }
 _REMEMBER, _PARTITION = "_bloomish_remember", "_bloomish_partition"
 _TIME_LIMIT = "_bloomish_time_limit"
 MOST_GROUPS = 256
+MOST_CONCURRENCY = 1000
 _INT, _STR = ir.Plain("int"), ir.Plain("str")
 
 
@@ -54,9 +67,11 @@ class WithParts(Collection):
 
     def _name_parts(self, root: scope.Scope) -> list[Collection]:
         """Name the parts, now that the class body has assigned this collection."""
+        named = []
         for name, one in self._parts.items():
             one._data, one._root = replace(one._data, name=part(self.name, name)), root
-        return list(self._parts.values())
+            named += [one, *(one._name_parts(root) if isinstance(one, WithParts) else ())]
+        return named
 
     if TYPE_CHECKING:
         refuse: Collection
@@ -64,6 +79,7 @@ class WithParts(Collection):
         id: Collection
         due: Collection
         add: Collection
+        failed: Operation
     else:
 
         def __getattr__(self, name: str) -> Collection:
@@ -77,16 +93,16 @@ class WithParts(Collection):
 class Operation(WithParts):
     """An operation, a query, a timer or a task.  In a rule, it stands for the current call."""
 
-    __slots__ = ("_operation", "_run")
+    __slots__ = ("_operation", "_parameters", "_run")
 
     def __init__(self, operation: ir.Operation, parameters: dict[str, Any]) -> None:
         super().__init__("input", _parameters(parameters), parameters.values())
-        self._operation = operation
+        self._operation, self._parameters = operation, parameters
         self._run: Callable[..., Any] | None = None
         self._add_part(REFUSE, "scratch", (ir.Column("reason", _STR),))
         if operation.kind != "query":
             self._add_part(ID, "input", (ir.Column("id", _STR),))
-        if operation.kind in ("timer", "task"):
+        if is_scheduled(operation):
             due = self.columns[:-1] if operation.kind == "task" else self.columns
             if any(isinstance(column.type, ir.Lattice) for column in due):
                 fail(
@@ -122,6 +138,42 @@ class Operation(WithParts):
         self._operation = replace(self._operation, first=count, by=name, descending=name != by)
         return self
 
+    def limits(
+        self,
+        *,
+        seconds: float | None = None,
+        attempts: int | None = None,
+        concurrency: int | None = None,
+    ) -> Self:
+        """Limit a task: the time of an attempt, the attempts for a row, and its functions at once.
+
+        When the attempts for a row are used up, the task's part `failed` is called with the row
+        and the last error.
+        """
+        declared = self._operation
+        is_limited = declared.seconds or declared.attempts or declared.concurrency
+        if self._root is not None or not declared.function or is_limited:
+            fail(
+                "SRV05",
+                "`limits` belongs to the declaration of a task, once",
+                "write `mail = task(send, user=str).limits(seconds=30, concurrency=4)`",
+            )
+        _check_limit("seconds", seconds, (int, float), 10**9)
+        _check_limit("attempts", attempts, (int,), 10**9)
+        _check_limit("concurrency", concurrency, (int,), MOST_CONCURRENCY)
+        self._operation = replace(
+            declared,
+            seconds=float(seconds or 0),
+            attempts=attempts or 0,
+            concurrency=concurrency or 0,
+        )
+        if attempts:
+            *columns, _ = self._parameters.items()
+            row = dict(columns)
+            failed = Operation(ir.Operation("", "task"), row | {_unused("error", row): str})
+            self._parts[FAILED] = failed
+        return self
+
 
 class Counter(WithParts):
     """A table from its columns to an int, which rules change with `add`."""
@@ -137,6 +189,16 @@ class Counter(WithParts):
         super().__init__("table", (*key, value), ())
         self._escrow = escrow
         self._add_part(ADD, "scratch", (*(replace(one, key=False) for one in key), value))
+
+
+def _check_limit(name: str, value: Any, types: tuple[type, ...], most: int) -> None:
+    if value is not None and not (type(value) in types and 0 < value <= most):
+        number = "number" if float in types else "whole number"
+        fail(
+            "SRV05",
+            f"`{name}` of a task is {value!r}, but must be a {number} above 0 and up to {most:,}",
+            f"write `{name}=5`, or leave it out",
+        )
 
 
 def _unused(name: str, taken: dict[str, Any]) -> str:

@@ -16,6 +16,7 @@ rules that run the operations.
 | `requests.py` | the way of a request to its answer |
 | `reads.py` | queries that must see all earlier calls |
 | `scheduling.py` | timers and tasks |
+| `attempts.py` | counts the failed attempts of tasks in the log |
 | `escrow.py` | rights to lower a counter without the log |
 | `replica.py` | `Serving`, which has all of these |
 

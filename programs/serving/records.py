@@ -14,9 +14,13 @@ LOST = "lost"
 """The token names calls that no reachable replica has."""
 FULL = "full"
 """The service remembers as many given keys as it may."""
+NOT_DUE = "not due"
+"""Why a timer refuses a row that is due no more."""
 
 CALL, BUNDLE, RETURN = "call", "bundle", "return"
 """The kinds of commands. The last one gives back escrow rights."""
+FAILURE, RESET = "failure", "reset"
+"""The kinds of commands that count a failed attempt of a task, and that drop the count."""
 SPEND = "serving.spend"
 """Begins the write of a pending call that says which escrow rights it spends."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
@@ -79,6 +83,15 @@ class Ordered(NamedTuple):
 
     call: Call
     looked: int
+
+
+class Failure(NamedTuple):
+    """A failed attempt at a row of a task."""
+
+    key: str
+    task: str
+    row: Any
+    error: str
 
 
 class Pending(NamedTuple):

@@ -18,6 +18,7 @@ import asyncio
 import sqlite3
 import time
 import traceback
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from functools import cached_property, partial
@@ -125,6 +126,8 @@ class Node:
             suspended=suspended,
         )
         self.rejected_rows = self.core.rejected_rows
+        self.running_tasks = Counter[str]()
+        """How many functions of each task of a service run."""
         self.tick_number = 0
         self.stopped: str | None = None
         """Why the node has stopped: "" if it was told to, None while it runs."""
@@ -740,7 +743,7 @@ class Node:
         import psutil  # takes long to import, and a node starts without it
 
         context = self.transport.context
-        credentials = context.credentials
+        credentials, service = context.credentials, self.program.service
         peers = [one for one in self.transport.outbound.items() if one[0] not in context.departed]
         if self._trace is not None:
             self.counters.trace_records_lost = self._trace.lost
@@ -765,7 +768,7 @@ class Node:
             "undecided_seconds": self.core.logs.waited(time.time()),
             "suspended": sorted(self.core.suspended.views),
             "certificate_days": credentials.days_left() if credentials else None,
-            "service": service_status(self.evaluator) if self.program.service else None,
+            "service": service_status(self.evaluator, self.running_tasks) if service else None,
             "identity": context.identity,
             "memory_bytes": psutil.Process().memory_info().rss,
             "store_bytes": self._store.size if self._store is not None else 0,

@@ -1,55 +1,86 @@
 """What the status of a node says about its service.
 
-Of the service's data, it shows only escrow rights, errors of tasks, and where a `due` rule fails.
+Of the service's data, it shows only escrow rights, errors of tasks, the oldest row of each task and
+timer, and where a `due` rule fails.
 """
 
 from __future__ import annotations
 
+import time
 from collections import Counter
-from collections.abc import Container
+from collections.abc import Iterator, Mapping
 from heapq import nlargest
 from operator import itemgetter
 from typing import Any
 
 from bloomish.ir.errors import where
-from bloomish.ir.service import SERVING
+from bloomish.ir.service import FAILED, SERVING, part
 from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluator import Evaluator, TickFailed
 
 SHOWN = 5
 """How many keys of each holder and counter are named."""
+LONGEST_ROW = 200
+"""How many characters of a row are shown."""
 
 
-def service_status(evaluator: Evaluator) -> dict[str, Any]:
+def service_status(
+    evaluator: Evaluator, running: Mapping[str, int] | None = None
+) -> dict[str, Any]:
     """Return how many free calls no log has yet, and which timers and tasks get nowhere.
 
     `still_due` has, by operation, the number of rows that stay due, and the most calls for one.
-    `failing` says, by operation, why a `due` rule fails.
+    `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
     """
     still_due: dict[str, tuple[int, int]] = {}
     tries: list[Any] = evaluator.contents(f"{SERVING}.tries")
     for operation, _, calls, *_ in tries:
         rows, most = still_due.get(operation, (0, 0))
         still_due[operation] = (rows + 1, max(most, calls))
+    errors = dict(_rows(evaluator, "last_error"))
     pending = len(evaluator.contents(f"{SERVING}.live"))
     rights, commits = _rights(evaluator), _commits(evaluator)
     return {
         "pending": pending,
         "still_due": still_due,
-        "last_errors": _last_errors(evaluator, still_due),
+        "last_errors": {name: error for name, error in errors.items() if name in still_due},
+        "scheduled": dict(_scheduled(evaluator, running or {}, still_due, errors)),
         "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
         "rights": rights,
         "commits": commits,
     }
 
 
-def _last_errors(evaluator: Evaluator, still_due: Container[str]) -> dict[str, str]:
-    """Return the last error of each task whose rows stay due."""
+def _rows(evaluator: Evaluator, name: str) -> list[Any]:
+    """Return the rows of a collection of the protocol."""
     try:
-        errors: list[Any] = evaluator.contents(f"{SERVING}.last_error")
-    except KeyError:  # during an update from release 0.5.0, the old rules still run
-        return {}
-    return {task: error for task, error in errors if task in still_due}
+        return evaluator.contents(f"{SERVING}.{name}")
+    except KeyError:  # during an update, the rules of an older release still run
+        return []
+
+
+def _scheduled(
+    evaluator: Evaluator,
+    running: Mapping[str, int],
+    still_due: Mapping[str, tuple[int, int]],
+    errors: Mapping[str, str],
+) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield each timer and task with its state.  Only the leader knows which rows are due."""
+    kinds = {name: kind for name, kind, _ in _rows(evaluator, "operations")}
+    started = Counter(name for name, *_ in _rows(evaluator, "started"))
+    backlog = {name: rest for name, *rest in _rows(evaluator, "backlog")}
+    for _, name in sorted(_rows(evaluator, "scheduled")):
+        due, (since, row) = backlog.get(name, (0, (0.0, ())))
+        state = {
+            "kind": kinds[name],
+            "due": due,
+            "running": (started if kinds[name] == "timer" else running).get(name, 0),
+            "failing": still_due.get(name, (0, 0))[0],
+            "oldest_row": row_text(name, row)[:LONGEST_ROW] if due else None,
+            "oldest_seconds": max(0.0, time.time() - since) if due else None,
+            "last_error": errors.get(name) or errors.get(part(name, FAILED)),
+        }
+        yield name, state
 
 
 def _failure(failure: TickFailed) -> str:
@@ -76,12 +107,8 @@ def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
 
 def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:
     """Return the escrow rights of each replica to each counter, as the log has them."""
-    try:
-        holding: list[Any] = evaluator.contents(f"{SERVING}.holding")
-    except KeyError:  # during an update from release 0.2.0, the old rules still run
-        return []
     held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
-    for (counter, *key), (replica, _), _, amount in holding:
+    for (counter, *key), (replica, _), _, amount in _rows(evaluator, "holding"):
         if amount:
             held.setdefault((counter, replica), []).append((amount, key))
     return [

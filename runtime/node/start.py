@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import resource
 import signal
 import socket
+import threading
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -43,6 +46,8 @@ from bloomish.runtime.trace.trace import TraceFile
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
+LINGER = 3.0
+"""For how many seconds a process that has run tasks may outlive its node."""
 DESCRIPTORS = 1 << 15
 """How many open files the process of a node asks for."""
 
@@ -200,10 +205,26 @@ async def serve(
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, told_to_stop.set)
     _allow_many_clients()
+    running_tasks: list[Counter[str]] = []
+
+    def starts(node: Node) -> None:
+        running_tasks.append(node.running_tasks)
+        _spare_collector(node)
+
     with open_listener() as listener:
         gc.disable()  # almost everything that is made here stays as long as the node
-        reason = await keep_running(file, name, options, listener, told_to_stop, _spare_collector)
-        return 1 if reason else 0
+        reason = await keep_running(file, name, options, listener, told_to_stop, starts)
+        status = 1 if reason else 0
+    if any(running_tasks):
+        _end_process_soon(status)
+    return status
+
+
+def _end_process_soon(status: int) -> None:
+    """Keep Python from waiting for good for the threads and coroutines that tasks have begun."""
+    timer = threading.Timer(LINGER, os._exit, (status,))
+    timer.daemon = True
+    timer.start()
 
 
 def _allow_many_clients() -> None:
@@ -290,4 +311,5 @@ def _start_tasks(node: Node, newest: Version) -> list[asyncio.Task[None]]:
     from bloomish.runtime.service.tasks import run_tasks  # takes long to import, and few need it
 
     assert isinstance(node.transport, Transport)
-    return [asyncio.create_task(run_tasks(node.transport, newest.externals.functions, node.log))]
+    functions, running = newest.externals.functions, node.running_tasks
+    return [asyncio.create_task(run_tasks(node.transport, service, functions, running, node.log))]

@@ -20,6 +20,10 @@ from bloomish import *
 k, v, j, n, t, x = variables("k v j n t x")
 
 
+def work(key: str, k: int) -> int:
+    return k
+
+
 class Random(Service):
 """
 KEYS = (0, 1)
@@ -172,6 +176,7 @@ def source(seed, kind=""):
     lines += ["", *_timer(chance, names)] if chance.random() < 0.2 else []
     lines += ["", *(_keyed_queries(names) if kind == "groups" else _queries(names))]
     lines += ["", *_escrow(chance, names)] if kind == "escrow" else []
+    lines += ["", *_task(chance, names)] if seed % 4 == 3 else []
     lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
     lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
     return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)
@@ -266,6 +271,17 @@ def _timer(chance, names):
     else:
         due, drop = f"{name}(k, n) & (n > 0)", f"{name}(k, n) <- tidy(k) & {name}(k, n)"
     return ["tidy = timer(k=int)", f"tidy.due(k) <= {due}", drop]
+
+
+def _task(chance, names):
+    name = chance.choice(names)
+    if name not in "abmch":
+        return []
+    row = f"{name}(k)" if name in "ab" else f"{name}(k, n)"
+    lines = ["job = task(work, k=int).limits(seconds=1, attempts=2, concurrency=1)"]
+    lines += [f"job.due(k) <= {row}", f"{row} <- job(k, _) & {row}"]
+    write = chance.choice(KEYED[name][2])
+    return [*lines, write.replace("@", "job.failed(k, _) & (v == k)")]
 
 
 def service(seed, kind=""):

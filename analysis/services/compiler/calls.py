@@ -31,8 +31,9 @@ from bloomish.analysis.services.compiler.writes import Body, Writes
 from bloomish.checks.origins import ARGUMENTS
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
 from bloomish.ir.walk import atoms_of
+from bloomish.programs.serving.records import NOT_DUE
 
-REPEATED, NOT_DUE = "repeated", "not due"
+REPEATED = "repeated"
 _RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
 
 

@@ -23,10 +23,10 @@ from bloomish.ir import limits
 from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.json import to_json
-from bloomish.ir.service import ANSWER, BUDGET, SERVING, Written, part, result_input
+from bloomish.ir.service import ANSWER, BUDGET, FAILED, SERVING, Written, part, result_input
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import source_of
-from bloomish.programs.serving import base, escrow
+from bloomish.programs.serving import attempts, base, escrow
 from bloomish.programs.serving.records import BARRIER, DECIDED, Attempt, Token
 from bloomish.programs.serving.replica import Serving
 
@@ -124,6 +124,9 @@ def add_facts(
         (DECIDED, "query", False),
         *((name, kind, name in free) for name, kind in kinds.items()),
     )
+    for name, one in service.operations.items():
+        if one.attempts:
+            out.state("attempt_limits", (name, one.attempts, part(name, FAILED)))
     out.state("lifetimes", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
     # The rest of a tick's limit is for the copies of the writes: see `runtime/budget.py`.
@@ -134,7 +137,8 @@ def add_facts(
 def add_snapshots(out: Builder, service: Written, more: Sequence[str] = ()) -> None:
     """Let the snapshots of the log carry the base."""
     parts, saved = ir.Var("parts"), ir.Var("saved")
-    for table in (*service.tables, *map(serving, (*base.TABLES, *escrow.TABLES, *more))):
+    own = (*base.TABLES, *attempts.TABLES, *escrow.TABLES, *more)
+    for table in (*service.tables, *map(serving, own)):
         columns = out.collections[table].columns
         stored, name = atom(table, *fresh("v", len(columns))), ir.Const(table)
         out.rule(

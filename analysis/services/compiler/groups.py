@@ -37,7 +37,7 @@ from bloomish.checks.origins import ARGUMENTS, Origin
 from bloomish.checks.partition import Partitioning, Reach, Rows
 from bloomish.ir import transform
 from bloomish.ir.externals import Externals
-from bloomish.ir.service import DUE, Write, Written, part
+from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled, compiled
 from bloomish.programs.serving.groups.keys import group_of_key
@@ -152,7 +152,7 @@ class _Compiler:
                 Calls(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
             if reach.several or operation.kind == "timer":
                 self.commit(name, reach)
-            if operation.kind in ("timer", "task"):
+            if is_scheduled(operation):
                 self.scan(name)
         for table, kinds in self.shipped.items():
             path = serving(f"admitting.{table}")

@@ -23,7 +23,7 @@ from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.externals import Externals
-from bloomish.ir.service import DUE, Write, Written, part
+from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled, compiled
@@ -90,7 +90,7 @@ class _Compiler:
                 Calls(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("reads_free_writes", (name,))
-            if operation.kind in ("timer", "task"):
+            if is_scheduled(operation):
                 self.scan(name)
         add_keys(out, service)
         for table, kinds in self.pending.items():

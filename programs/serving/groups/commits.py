@@ -190,6 +190,10 @@ class Commits(Locks):
         & either(ending.result.outcome == OK, ending.result.outcome == REFUSED)
         & notin(Base.answers(id_, _, _, _, _))
     )
+    Base.task_results(id_) <+ (
+        finishing(id_, ending) & Base.operations(ending.call.operation, "task", _)
+        & Base.recorded(id_, _, _, _)
+    )
 
     # --- the requests of a call that is queued or under way go on waiting
 

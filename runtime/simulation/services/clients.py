@@ -35,6 +35,8 @@ PAUSE = SECOND // 10
 SESSIONS = 4
 RUSHES, RUSH = 2, 10
 """How many escrow calls of a run are repeated by a crowd; how often by each client."""
+DOOMED, MOST_ATTEMPTS = 0.4, 100
+"""The share of rows that use up their attempts, if the task has at most so many."""
 
 
 @dataclass
@@ -257,22 +259,32 @@ class Clients:
 
     def _worked(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:
         """Return the result of a task, unless its function is to raise this time."""
-        schema = self._machine.schemas[task]
+        schema, declared = self._machine.schemas[task], self._machine.operations[task]
 
         def end() -> None:
             self._world.insert(node, f"{SERVING}.worked", [(key,)])
 
+        def fail(times: int) -> None:
+            errors = [(key, f"invented error {number}") for number in range(times)]
+            self._world.insert(node, f"{SERVING}.attempt_failed", errors)
+
+        if 0 < declared.attempts <= MOST_ATTEMPTS and self._is_doomed(key):
+            return fail(max(1, declared.attempts - 1))  # no run lasts for the pauses of all
+        row, last = (row, self._inventor.value(schema.types[-1])) if declared.function else row
         try:
-            args = schema.row((*row, self._inventor.value(schema.types[-1])))
+            args = schema.row((*row, last))
         except Misfit:
             args = None
         if args is None or self._chance.random() < 0.2:
-            return end()
+            return fail(1) if declared.attempts else end()
         signature = self._signature(result_input(task))
         attempts = Attempts(signature, signature.arguments(args, {}), NEW, key, True)
         self._begin(
             Exchange(f"task {next(self._numbers)}", Call(task, args, key), 0, node), attempts, end
         )
+
+    def _is_doomed(self, key: str) -> bool:
+        return random.Random(f"{key}/{self._world.seed}").random() < DOOMED
 
     def try_again(self) -> None:
         """Make each call that has timed out anew, and wait patiently for its answer."""

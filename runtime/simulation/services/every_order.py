@@ -11,6 +11,7 @@ from collections import Counter, deque
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
+from bloomish.ir.service import FAILED, is_scheduled, part
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 from bloomish.runtime.simulation.services.pairs import Pairs
@@ -78,7 +79,8 @@ def every_order(
     tested: set[State] = set()
     while queue:
         state, path = queue.popleft()
-        due = [one for one in _due(machine, state, results) if one not in path]
+        called = {one.id for one in path}
+        due = [one for one in _due(machine, state, results) if one.id not in called]
         if state not in tested:
             tested.add(state)
             found.states += 1
@@ -86,7 +88,9 @@ def every_order(
                 found.path = path
                 break
         own = sum(one not in calls for one in path)
-        for call in (*(one for one in calls if one not in path), *due[: len(calls) - own]):
+        tried = [*dict.fromkeys(one.id for one in due)][: len(calls) - own]
+        scheduled = (one for one in due if one.id in tried)
+        for call in (*(one for one in calls if one not in path), *scheduled):
             outcome = pairs.run(state, call)
             if outcome.kind == "failed":
                 found.failures.setdefault(call.operation, f"{call}: {outcome.reason}")
@@ -104,10 +108,11 @@ def every_order(
 
 def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator[Call]:
     for name, operation in machine.operations.items():
-        if operation.kind in ("timer", "task"):
+        if is_scheduled(operation):
             for row in machine.view(state, f"{name}.due", MUCH_LATER):
-                args = (*row, results[name]) if name in results else row
-                yield Call(name, args, f"{name} {row}", MUCH_LATER)
+                for called in (name, part(name, FAILED)) if operation.attempts else (name,):
+                    args = (*row, results[called]) if called in results else row
+                    yield Call(called, args, f"{name} {row}", MUCH_LATER)
 
 
 def _refutes(

@@ -64,7 +64,7 @@ def _tasks(machine: Machine) -> dict[str, Callable[..., object]]:
         result = Inventor(machine, random.Random(0)).value(machine.schemas[name].types[-1])
         return lambda *arguments: result
 
-    tasks = (one.name for one in machine.operations.values() if one.kind == "task")
+    tasks = (one.name for one in machine.operations.values() if one.function)
     return {part(name, RUN): returning(name) for name in tasks}
 
 
