@@ -32,6 +32,7 @@ from bloomish.runtime.client.client import (
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.health import foreign_disk_help
 
 POLL = 0.1
 """Seconds between two looks at the members."""
@@ -235,6 +236,7 @@ async def _add(file: ClusterFile, log: _Log, name: str, replaces: bool) -> None:
         node = await _connected(file, name)
         stack.push_async_callback(node.close)
         ((disk,),) = await node.contents(log.path + DISK)
+        await _check_disk(file, log, name)
         before = await log.members()
         if before.get(name, disk) != disk and not replaces:
             raise BloomishError(
@@ -260,14 +262,16 @@ async def _may_spend_old_rights(node: RemoteNode) -> bool:
     return any([await node.contents(sign) for sign in signs])
 
 
+async def _check_disk(file: ClusterFile, log: _Log, name: str) -> None:
+    """Refuse a disk that must not vote.  It may have the name of the member's own disk."""
+    async with connect(name, cluster=file.path) as node:  # anew: by now it knows its identity
+        if node.origin.is_foreign_to(log.node.origin):
+            raise BloomishError(f"{name} has a disk of another cluster\n{foreign_disk_help(name)}")
+
+
 async def _check_newcomer(file: ClusterFile, log: _Log, name: str, members: set[str]) -> None:
     """Refuse a node that would be a member without ever voting."""
-    async with connect(name, cluster=file.path) as node:  # anew: by now it knows its identity
-        if (node.identity or "") != (log.node.identity or ""):
-            raise BloomishError(
-                f"{name} has a disk of another cluster, from before or after a restore\n"
-                "  help: stop the old cluster, and start this node with an empty disk"
-            )
+    async with connect(name, cluster=file.path) as node:
         if await _may_spend_old_rights(node):
             raise BloomishError(
                 f"{name} was removed by force, and may spend escrow rights that others have now\n"

@@ -25,7 +25,12 @@ from bloomish.runtime.store.errors import StoreError
     metavar="DIR",
     help="Where to write each replica's store. `{node}` stands for its name.",
 )
-def restore(backup: Path, cluster_file: str, data: str) -> int:
+@click.option(
+    "--new-salt",
+    is_flag=True,
+    help="Give all tasks new keys, for a copy that runs beside its original.",
+)
+def restore(backup: Path, cluster_file: str, data: str, new_salt: bool) -> int:
     """Make the data folders of a new cluster from a backup.
 
     \b
@@ -37,7 +42,8 @@ def restore(backup: Path, cluster_file: str, data: str) -> int:
     and start the nodes.
 
     The new cluster has a new identity, so it refuses the old replicas and their clients. Fencing
-    tokens continue above all that the lost cluster can have given.
+    tokens continue above all that the lost cluster can have given. Tasks keep their keys, so a
+    provider recognises work that the lost cluster has begun.
 
     BACKUP may also be the store of a stopped replica, or the output of `bloomish data export`.
     The groups of a partitioned service are only restored together, from a backup.
@@ -45,7 +51,7 @@ def restore(backup: Path, cluster_file: str, data: str) -> int:
     replicas = Replicas.of(ClusterFile.read(cluster_file))
     stores = {one: Path(data.replace("{node}", one)) / f"{one}.sqlite" for one in replicas.names}
     try:
-        identity = restore_backup(backup, replicas, stores)
+        identity = restore_backup(backup, replicas, stores, new_salt)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     for name, path in stores.items():

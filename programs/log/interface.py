@@ -42,7 +42,18 @@ ADD, REMOVE = "add", "remove"
 """Get a row for every replica that an operator adds or removes."""
 RUNS, OFFERS = "runs", "offers"
 """Get the version of the program that a node runs, and the newest one that it has."""
-INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS)
+FOUNDED = "founded"
+"""Gets the identity of a new cluster and its salt, before the first tick of a founder."""
+SUGGESTED = "suggested"
+"""Gets an identity for a cluster that an earlier release has founded without one."""
+INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED)
+
+# --- the cluster
+
+IDENTITY, ADOPTED = "identity", "adopted"
+"""Have the identity that the cluster has begun with, or "", and the one it has adopted, or ""."""
+SALT = "salt"
+"""Has the salt. Without a row, the salt is the identity that the cluster has begun with."""
 
 # --- members and versions
 

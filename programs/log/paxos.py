@@ -34,7 +34,7 @@ from typing import NamedTuple
 
 from bloomish import (
     Address, Any, Key, Max, Program, SetUnion, _, as_record, channel, collect, each,
-    either, here, min_, notin, protocol, scratch, size, table, variables,
+    either, field, here, input, min_, notin, protocol, scratch, size, table, variables,
 )
 from bloomish.notation.collections import named
 from bloomish.programs.log.functions import Ballot, Batch, Vote, Votes, above, after, gaps
@@ -65,7 +65,7 @@ class Change(NamedTuple):
 
 
 class Named(NamedTuple):
-    """A single value in a snapshot."""
+    """A single value in a snapshot, or in an entry."""
 
     name: str
     value: str
@@ -78,8 +78,8 @@ WINDOW = 2
 """How many slots may be open, counted from the one that is being applied."""
 AT_ONCE = 100
 """How many entries a replica gets for one request when it catches up."""
-IDENTITY = "log: identity"
-"""The name of the row of a snapshot that has the identity of the log."""
+IDENTITY, ADOPTED, SALT = "log: identity", "log: adopted", "log: salt"
+"""The names of the values that say which cluster this is."""
 
 
 class MultiPaxos(Program):
@@ -228,6 +228,7 @@ class Log(MultiPaxos, Snapshots):
     queue = table(command=Any, keys=Any)                # those that wait for a slot
     pending = scratch(command=Any, keys=Any)            # those for the next batch
     opened = scratch(ballot=Key(Ballot), slot=int)
+    naming = scratch(ballot=Ballot, slot=int, identity=str)     # the slot gets an identity instead
     gathered = scratch(commands=Any)
     arranged = scratch(made=Any)
     closed = scratch(batch=Batch)
@@ -235,7 +236,7 @@ class Log(MultiPaxos, Snapshots):
     ready(ballot) <= leading(ballot) & established(ballot)
     opened(ballot, slot) <= (
         ready(ballot) & free(ballot, slot) & current(first, _) & (slot < first + WINDOW)
-        & notin(Epochs.proposed(_, _))
+        & notin(Epochs.proposed(_, _)) & notin(naming(_, _, _))
     )
     pending(command, keys) <= propose(command, keys) & leading(_)
     queue(command, keys) <+ pending(command, keys) & notin(opened(_, _))
@@ -361,10 +362,14 @@ class Log(MultiPaxos, Snapshots):
 
     # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
 
+    special = scratch(slot=int, content=Any)    # the entry that is due has no commands
     changed = scratch(slot=int, replicas=Any, version=str)
 
-    changed(slot, as_record(change, Change).members, as_record(change, Change).version) <= (
+    special(slot, change) <= (
         due(slot, end, end) & log(slot, batch) & (change == batch.content) & (change != ())
+    )
+    changed(slot, as_record(change, Change).members, as_record(change, Change).version) <= (
+        special(slot, change) & (field(change, 0, Any) != ADOPTED)
     )
     Epochs.configuration(Configuration(slot + 1, replicas, version)) <+ (
         changed(slot, replicas, version)
@@ -441,17 +446,53 @@ class Log(MultiPaxos, Snapshots):
     truncated(reached.slot) <+ installed(_, _) & Snapshots.finished(reached)
     Epochs.configuration(reached.configuration) <+ installed(_, _) & Snapshots.finished(reached)
 
-    # --- a restored log has an identity of its own, which a new replica learns from its snapshot
+    # --- the identity and the salt of the cluster, which a new replica learns from its snapshot.
+    # --- A log that has begun without an identity adopts the first one that is an entry
+
+    founded = input(identity=str, salt=str)
+    suggested = input(identity=str)
 
     identity = table(name=Max(str), durable=True)
+    adopted = table(name=Max(str), durable=True)
+    salt = table(salt=str, durable=True)
+    suggestion = table(name=Max(str))
+    known_as = scratch(name=str)        # the identity that the cluster has now
+    salted_with = scratch(salt=str)
+    inherited = scratch(name=str, value=str)
 
     identity <= [("",)]
+    adopted <= [("",)]
+    identity(value) <= founded(value, _)
+    salt(value) <= founded(_, value)
+    known_as(value) <= identity(value) & adopted("")
+    known_as(value) <= adopted(value) & (value != "")
+    salted_with(value) <= salt(value)
+    salted_with(value) <= identity(value) & notin(salt(_))
+
+    suggestion(value) <= suggested(value)
+    naming(ballot, slot, value) <= (
+        Epochs.detector.beat(_) & suggestion(value) & known_as("") & ready(ballot)
+        & free(ballot, slot) & current(first, _) & (slot <= first + WINDOW)
+        & notin(Epochs.proposed(_, _)) & notin(Versions.halted(_))
+    )
+    proposal(ballot, slot, Batch(0, Named(ADOPTED, value))) <= naming(ballot, slot, value)
+    free(ballot, slot + 1) <+- naming(ballot, slot, _)
+    adopted(as_record(change, Named).value) <+ (
+        special(_, change) & (field(change, 0, Any) == ADOPTED) & known_as("")
+    )
+
     Snapshots.part(Named(IDENTITY, value)) <= (
         Snapshots.copying(_) & identity(value) & (value != "")
     )
-    identity(as_record(row, Named).value) <+ (
-        installed(_, parts) & each(row, parts) & (as_record(row, Named).name == IDENTITY)
+    Snapshots.part(Named(ADOPTED, value)) <= Snapshots.copying(_) & adopted(value) & (value != "")
+    Snapshots.part(Named(SALT, value)) <= Snapshots.copying(_) & salt(value)
+    inherited(as_record(row, Named).name, as_record(row, Named).value) <= (
+        installed(_, parts) & each(row, parts) & (one == as_record(row, Named).name)
+        & either(one == IDENTITY, one == ADOPTED, one == SALT)
     )
+    identity(value) <+ inherited(IDENTITY, value)
+    adopted(value) <+ inherited(ADOPTED, value)
+    salt(value) <+ inherited(SALT, value)
 
     # --- truncation
 

@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bloomish.programs.log.interface import (
-    ABLE, APPLIED, CONFIGURATION, CURRENT, DISK, NEWEST, RUNNING, SESSION, Configuration,
+    ABLE, ADOPTED, APPLIED, CONFIGURATION, CURRENT, DISK, IDENTITY, NEWEST, RUNNING, SALT, SESSION,
+    Configuration,
 )
 
 Tables = Mapping[str, Sequence[tuple[Any, ...]]]
@@ -28,7 +29,6 @@ def new_epoch(
     tables: Tables,
     disks: Mapping[str, str],
     version: str,
-    identity: str,
     raised: Callable[[int], int],
 ) -> Tables:
     """Return the tables with which these members begin after the last applied command."""
@@ -36,7 +36,6 @@ def new_epoch(
     slot, number = last_slot + 1, raised(applied)
     new: Tables = {
         CONFIGURATION: [(tuple(Configuration(slot, tuple(disks.items()), version)),)],
-        "identity": [(identity,)],
         CURRENT: [(slot, number)],
         APPLIED: [(number,)],
         "floor": [(slot,)],
@@ -47,6 +46,16 @@ def new_epoch(
         ABLE: [(version,)],
     }
     return {log + name: rows for name, rows in new.items()}
+
+
+def new_identity(log: str, tables: Tables, identity: str, salt: str | None) -> Tables:
+    """Return the tables that name the new cluster. Without a `salt`, it keeps the old one."""
+    old = tables.get(log + SALT) or tables.get(log + IDENTITY) or [("",)]
+    return {
+        log + IDENTITY: [(identity,)],
+        log + ADOPTED: [("",)],
+        log + SALT: old if salt is None else [(salt,)],
+    }
 
 
 def new_disk(log: str, disk: str) -> Tables:

@@ -134,7 +134,7 @@ class Requests(Draining):
 
     foreign(request) <= (
         looking(request, _, cluster, position, _) & (position > 0) & Bundles.serves(_)
-        & notin(Base.order.log.identity(cluster))
+        & notin(Base.order.log.identity(cluster)) & notin(Base.order.log.known_as(cluster))
     )
     behind(request) <= lacking(request, _, _)
     behind(request) <= (
@@ -379,5 +379,5 @@ class Requests(Draining):
     replying(request, result, position, ()) <= settled(request, result) & Base.after(position)
     reply(request, result, Token(cluster, position, needs)) <= (
         replying(request, result, position, needs) & notin(internal(request))
-        & Base.order.log.identity(cluster)
+        & Base.order.log.known_as(cluster)
     )

@@ -86,7 +86,7 @@ class Scheduling(Requests, Failures):
 
     starting(name, row, key_of((cluster, name, row))) <= (
         eligible(rank, name, row) & (rank < AT_ONCE) & notin(started(name, row, _))
-        & Base.operations(name, "task", _) & Base.order.log.identity(cluster)
+        & Base.operations(name, "task", _) & Base.order.log.salted_with(cluster)
     )
     work(key, name, row) <= (
         started(name, row, key) & Base.operations(name, "task", _) & notin(used_up(key, _, _))

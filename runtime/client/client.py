@@ -35,6 +35,7 @@ from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.rejected_rows import RejectedRow
 from bloomish.runtime.selection import LIMIT, Comparison, Selection, in_order
@@ -101,7 +102,8 @@ class RemoteNode(SharedState):
         """Learn what the node is.  After a restart, it may have another program."""
         self.address: str = welcome["node"]
         self.identity: str | None = welcome.get("identity")
-        """At a replica: "" in a cluster that was founded, and a new name after each restore."""
+        """At a replica: the identity that its cluster has begun with."""
+        self.origin = Origin.of(welcome)
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
         self.collections = {

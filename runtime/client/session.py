@@ -10,8 +10,8 @@ So every request takes effect once.  A node that was restarted has no notes.  Th
 outcome of earlier requests, and the client says so (`OutcomeUnknown`).  Requests that change
 nothing are sent again in any case.
 
-Another replica has no notes either.  A cluster that was restored from a backup ends the session,
-because it has lost what the client has seen.  A process that is a fork begins a session of its own.
+Another replica has no notes either.  A node of another cluster ends the session, because it lacks
+what the client has seen.  A process that is a fork begins a session of its own.
 
 The questions of one turn of the event loop are a *batch*: they are packed and sent together.
 In all other respects, each of them is a request of its own.
@@ -33,6 +33,7 @@ from bloomish.runtime.client.keepalive import keep_watch
 from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
+from bloomish.runtime.network.origin import Origin
 
 CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
 """After so many answers, or bytes, a client confirms its answers.  The node then forgets them."""
@@ -96,7 +97,7 @@ class Session:
         """How many seconds requests wait for a lost connection."""
         self._welcomed = welcomed
         self._last_number = 0
-        self._identity: str | None = None
+        self._origin = Origin()
         self._closed = False
         self.welcomes = 0
         """How many connections there have been.  Each may lead to another program."""
@@ -154,7 +155,7 @@ class Session:
     async def open(self) -> None:
         """Connect for the first time.  Raise NodeUnavailable if that fails."""
         connection = await self._dial(self)
-        self._is_restored(connection)
+        self._is_foreign(connection)
         self._greet(connection)
         self._connected(connection)
 
@@ -192,12 +193,13 @@ class Session:
         asked = {one.arguments[0] for one in waiting if one.verb == "ask"}
         return max((limits[name] or self.timeout or 0 for name in asked & limits.keys()), default=0)
 
-    def _is_restored(self, connection: NodeConnection) -> bool:
+    def _is_foreign(self, connection: NodeConnection) -> bool:
         """Return whether a connection leads to another cluster than the earlier ones."""
-        identity = connection.welcome.result().get("identity")
-        if self._identity is None:
-            self._identity = identity
-        return identity not in (None, self._identity)
+        origin = Origin.of(connection.welcome.result())
+        is_foreign = origin.is_foreign_to(self._origin)
+        if not (is_foreign or self._origin.name) and origin.identity is not None:
+            self._origin = origin
+        return is_foreign
 
     def _greet(self, connection: NodeConnection) -> asyncio.Future[Any]:
         """Tell the node whose connection this is.  Return the number of the last taken request."""
@@ -236,9 +238,12 @@ class Session:
         while True:
             try:
                 connection = await self._dial(self)
-                if self._is_restored(connection):
+                if self._is_foreign(connection):
                     connection.close()
-                    self._end("the cluster has been restored from a backup\n  help: connect anew")
+                    self._end(
+                        f"{connection.node} belongs to another cluster now, which was founded anew "
+                        "or restored from a backup\n  help: connect anew"
+                    )
                     return
                 greeting = self._greet(connection)
                 await asyncio.wait(

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import Credentials
 
 Span = tuple[int, int]
@@ -117,10 +118,9 @@ class Context:
     log_rows: bool = False
     """Whether the log may show rows.  They can hold secrets, and logs are read by many."""
     identity: str | None = None
-    """At a replica: "" in a cluster that was founded, and a new name after each restore.
-
-    Two replicas with different identities refuse each other.
-    """
+    """At a replica: the identity that its cluster has begun with.  See `Origin`."""
+    adopted: str = ""
+    """The identity that the cluster has adopted, because it has begun with ""."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     node: NodeCallbacks = field(init=False)
@@ -129,6 +129,11 @@ class Context:
     def __post_init__(self) -> None:
         self.log = logging.getLogger(f"bloomish.node.{self.address}")
         self.warn = ThrottledLog(self.log)
+
+    @property
+    def origin(self) -> Origin:
+        """Which cluster this node belongs to."""
+        return Origin(self.identity, self.adopted)
 
 
 class PeerQueue(Protocol):

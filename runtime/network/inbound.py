@@ -31,6 +31,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
+from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import wrong_name
 
 UNIDENTIFIED = 1024
@@ -95,8 +96,8 @@ class InboundConnection(FramedConnection):
         self.context = inbound.context
         self.peer = ""
         """Address of the connected peer; "" for a client, and before HELLO."""
-        self.identity: str | None = None
-        """That of the peer's cluster: see `Context.identity`."""
+        self.origin = Origin()
+        """The cluster of the peer."""
         self.is_client = False
         self.name = "an unknown address"
         """Name of the other side, for the log."""
@@ -255,7 +256,8 @@ class InboundConnection(FramedConnection):
         hello = message[1]
         context, directory = self.context, self.context.directory
         claimed = str(hello["from"])
-        self.identity = hello.get("identity", "") if claimed else None  # older releases send none
+        if claimed:
+            self.origin = Origin.of({"identity": ""} | hello)  # older releases send none
         if hello["protocol"] != PROTOCOL:
             self._refuse(
                 f"it uses protocol version {hello['protocol']}, this node version {PROTOCOL}"
@@ -270,9 +272,8 @@ class InboundConnection(FramedConnection):
             self._refuse(f"it claims to be {claimed}, but {wrong}")
         elif self.is_foreign:
             self._refuse(
-                f"{claimed} and {context.address} have disks of different clusters, because one of "
-                "them was restored\n  help: stop the old cluster. To use one of its machines, "
-                "start it with an empty disk"
+                f"{claimed} and {context.address} have disks of different clusters\n"
+                "  help: `bloomish status` says which replica has the wrong one"
             )
         elif claimed:
             self._welcome_peer(claimed, int(hello["incarnation"]))
@@ -282,9 +283,8 @@ class InboundConnection(FramedConnection):
 
     @property
     def is_foreign(self) -> bool:
-        """Whether the peer is a replica of the cluster before a restore, or of the one after it."""
-        ours = self.context.identity
-        return ours is not None and self.identity not in (None, ours)
+        """Whether the peer is a replica of another cluster."""
+        return self.origin.is_foreign_to(self.context.origin)
 
     def _wrong_certificate(self, claimed: str) -> str:
         if self.context.credentials is None:
@@ -301,7 +301,7 @@ class InboundConnection(FramedConnection):
             "cluster": self.context.directory.cluster,
             "node": self.context.address,
             "incarnation": self.context.incarnation,
-            "identity": self.context.identity,
+            **self.context.origin._asdict(),
         }
         self.send(pack([Kind.WELCOME, message | more]))
 

@@ -74,8 +74,8 @@ class OutboundConnection(FramedConnection):
             if wrong:
                 self._fail(wrong)
                 return
-        cluster = context.directory.cluster
-        self.send(hello(cluster, context.address, peer, context.incarnation, context.identity))
+        cluster, origin = context.directory.cluster, context.origin._asdict()
+        self.send(hello(cluster, context.address, peer, context.incarnation, **origin))
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the peer: WELCOME, ACK or REFUSED."""

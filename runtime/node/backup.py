@@ -251,7 +251,9 @@ async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Mapping[st
     return all(any(log["leads"] and log["quorum"] for log in logs) for logs in by_log)
 
 
-def restore_backup(backup: Path, replicas: Replicas, stores: Mapping[str, Path]) -> str:
+def restore_backup(
+    backup: Path, replicas: Replicas, stores: Mapping[str, Path], new_salt: bool = False
+) -> str:
     """Write the store of each replica of a new cluster.  Return the cluster's identity."""
     for path in stores.values():
         if there := sorted(path.parent.glob(f"{path.stem}.*")):
@@ -260,10 +262,12 @@ def restore_backup(backup: Path, replicas: Replicas, stores: Mapping[str, Path])
                 "  help: stop the old nodes and move their data away, or name another folder"
             )
     states, identity, now = read_backup(backup, replicas), token_hex(8), time.time()
+    salt = token_hex(8) if new_salt else None
     for group, (source, tables) in zip(replicas.groups, states, strict=True):
         version, disks = group.version, {name: token_hex(8) for name in group.names}
         program, notes = version.program, {IDENTITY: identity, DISKS: json.dumps(disks)}
-        for name, rows in restored(program, version.name, source, tables, disks, identity, now):
+        made = restored(program, version.name, source, tables, disks, identity, now, salt)
+        for name, rows in made:
             replace_store(stores[name], name, program, version.values, TABLES, rows, 0, notes)
     return identity
 

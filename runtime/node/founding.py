@@ -12,28 +12,34 @@ must find out whether it has ever been part of the log:
 - Founders that run different versions of the program would apply commands differently.  So they do
   not begin, either.
 
-A replica that is no founder also learns the identity of its cluster, which a restore changes.
-
 So a new log begins when all its replicas have been started.  After that, a majority is enough.
+
+A cluster has one identity, however many logs it has.  A replica takes it from any other that has
+one.  If none has, the founders of the first log derive it from the name of the first disk, and the
+founders of other logs wait for them.  A cluster that has begun without an identity adopts one in
+the same way, but through its logs.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
+from collections.abc import Callable, Sequence
+from hashlib import blake2b
 from secrets import token_hex
 
 from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.store.store import Store
 
 DISKS = "disks"
 """The name under which a store keeps the names of the founders' disks."""
 IDENTITY = "identity"
-"""The name under which it keeps the identity of a cluster that was restored."""
+"""The name under which it keeps the identity that the cluster has begun with."""
 RETRY = 0.2
 """Seconds until a replica that did not answer is asked again."""
 REACH = 2.0
-"""Seconds that a node which is to be added may take to answer a member."""
+"""Seconds that a node may take to answer another one that does not wait for it."""
 EXPLAIN = 5.0
 """Seconds after which the log says which replicas are missing, again and again."""
 SAME_FILES = (
@@ -42,12 +48,30 @@ SAME_FILES = (
 )
 
 
+def _derived(purpose: str, name: str) -> str:
+    return blake2b(f"{purpose} {name}".encode(), digest_size=8).hexdigest()
+
+
 class Founding:
-    """What a replica knows about the disks of all founders."""
+    """What a replica knows about the disks of all founders.
+
+    `logs` has the replicas of each role that keeps a log.
+    """
 
     def __init__(
-        self, context: Context, replicas: tuple[str, ...], store: Store | None, version: str
+        self,
+        context: Context,
+        replicas: tuple[str, ...],
+        store: Store | None,
+        version: str,
+        logs: Sequence[tuple[str, ...]] = (),
     ) -> None:
+        self._first_log = min((replicas, *logs), key=min)
+        self._is_first = self._first_log == replicas
+        self._neighbours = [one for log in logs if log != replicas for one in log]
+        """The replicas of the other logs."""
+        self.may_adopt = replicas in logs
+        """False if only the store has a log.  Then nobody knows which roles have others."""
         self._context = context
         self._others = [replica for replica in replicas if replica != context.address]
         self._store = store
@@ -68,6 +92,11 @@ class Founding:
     def disk(self) -> str:
         """The name of this replica's own disk."""
         return self.disks.get(self._context.address, "")
+
+    @property
+    def salt(self) -> str:
+        """The salt of a log that is founded now."""
+        return _derived("salt", self._context.identity or "")
 
     def _remember(self, replica: str, disk: str) -> None:
         self.disks[replica] = disk
@@ -94,15 +123,48 @@ class Founding:
             for answer in asyncio.as_completed(asking):
                 fits, identity = await answer
                 if not fits:  # one is enough, because the others may not have begun yet
-                    self._adopt(identity)
+                    self._note_identity(identity)
                     return False
-            self._adopt("")
+            # A founder that has begun meanwhile may know an earlier first disk than this one does.
+            known = await self._ask_around(self._others, lambda origin: origin.identity)
+            if known is None:
+                known = _derived("identity", self.disks[min(self._first_log)])
+            self._note_identity(known)
             return True
         finally:
             for task in (explaining, *asking):
                 task.cancel()
 
-    def _adopt(self, identity: str) -> None:
+    async def identity_to_adopt(self) -> str:
+        """Return the identity that another log of the cluster has adopted, or else a new one."""
+        return await self._ask_around([], lambda origin: origin.adopted or None) or token_hex(8)
+
+    async def _ask_around(
+        self, others: Sequence[str], read: Callable[[Origin], str | None]
+    ) -> str | None:
+        """Return what some replica knows.  Only in the first log may that be nothing."""
+        asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
+        while True:
+            for origin in await asyncio.gather(*map(self._origin_of, asked)):
+                if (known := read(origin)) is not None:
+                    return known
+            if self._is_first:
+                return None
+            await asyncio.sleep(REACH if self.begun else RETRY)
+
+    async def _origin_of(self, other: str) -> Origin:
+        from bloomish.runtime.client.client import RequestFailed, connect  # as below
+
+        context = self._context
+        try:
+            async with connect(
+                other, cluster=context.directory, tls=context.credentials, timeout=REACH, wait=False
+            ) as node:
+                return node.origin
+        except RequestFailed:
+            return Origin()
+
+    def _note_identity(self, identity: str) -> None:
         self._context.identity = identity
         if self._store is not None:
             self._store.set_note(IDENTITY, identity)
@@ -114,6 +176,9 @@ class Founding:
 
     def waits_for(self) -> str:
         """Return what a new log needs before it can begin."""
+        if not self._missing and not self._is_first:
+            first = ", ".join(self._first_log)
+            return f"a new log takes the identity of its cluster from {first}; start all of them"
         missing = ", ".join(
             f"{one} (it runs version {version} of the program, not {self._version})"
             if version

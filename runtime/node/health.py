@@ -15,6 +15,7 @@ from rich.filesize import decimal
 
 from bloomish.ir.errors import counted
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import expiry_warning
 from bloomish.runtime.node.logs import STUCK
 
@@ -70,8 +71,34 @@ def health(statuses: Statuses) -> Health:
             found.warnings.append(f"{name}: {warning}")
         if name in up and up[name].get("service"):
             found.warnings += [f"{name}: {warning}" for warning in _of_service(up[name])]
+    found.problems += _of_identities({name: up[name] for name in up if name not in spare})
     found.problems += of_logs
     return found
+
+
+def foreign_disk_help(name: str) -> str:
+    """Return the cure for a replica that runs with a disk of another cluster."""
+    return (
+        f"  help: start {name} with its own data folder. If that is lost, start it with an empty "
+        f"one, then `bloomish members replace {name}`"
+    )
+
+
+def _of_identities(up: Mapping[str, Status]) -> Iterator[str]:
+    """Yield the replicas whose cluster is not that of most others."""
+    origins = {
+        name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
+        for name, one in up.items()
+    }
+    origins = {name: one for name, one in origins.items() if one.identity is not None}
+    foes = {name: sum(map(one.is_foreign_to, origins.values())) for name, one in origins.items()}
+    for name, count in foes.items():
+        if count and count == max(foes.values()):
+            named = ", ".join(f"{other} ({one.name or 'none'})" for other, one in origins.items())
+            yield (
+                f"{name}: has a disk of another cluster; these are replicas of different clusters: "
+                f"{named}\n{foreign_disk_help(name)}"
+            )
 
 
 def _of_node(status: Status | str) -> Iterator[str]:
@@ -123,7 +150,6 @@ def _of_log(
     """Yield what is wrong with a log.  `states` has it as each replica that answers sees it."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
     versions = {states[name]["version"] for name in voters}
-    identities = {}
     for name in members:
         status = statuses.get(name)
         if status is None:
@@ -145,16 +171,9 @@ def _of_log(
                 f"  help: if its disk was lost, `bloomish members replace {name}`"
             )
         else:
-            identities[name] = status.get("identity") or "founded"
             cut = set(voters).intersection(states[name]["silent"], status["unreachable"])
             if cut:
                 yield f"{name}: cannot reach {', '.join(sorted(cut))}"
-    if len(set(identities.values())) > 1:
-        named = ", ".join(f"{name} ({identity})" for name, identity in identities.items())
-        yield (
-            f"{log} has replicas of different clusters: {named}\n"
-            "  help: start each with its store from one run of `bloomish restore`"
-        )
     if 2 * len(voters) <= len(members) or not any(one["quorum"] for one in states.values()):
         yield f"{log} has no majority: no command can be decided"
     elif not any(one["leads"] for one in states.values()):

@@ -22,6 +22,7 @@ from bloomish.programs.log.restoring import (
     has_state,
     new_disk,
     new_epoch,
+    new_identity,
     new_sender,
     undecided,
 )
@@ -53,10 +54,12 @@ def restored(
     disks: Mapping[str, str],
     identity: str,
     now: float,
+    salt: str | None = None,
 ) -> Iterator[tuple[str, Tables]]:
     """Yield each new replica with its tables.
 
     `tables` are those of the replica `source`, if that is known.  `disks` names each new disk.
+    Without a `salt`, the keys of tasks stay as they were.
     """
     shared = {**tables, **{table.name: [] for table in TABLES}}
     for table in program.collections:
@@ -69,7 +72,8 @@ def restored(
                 "this is the disk of a replica that never had the state of its log\n"
                 "  help: use a backup, or the disk of another replica"
             )
-        shared |= new_epoch(log, tables, disks, version, identity, jump)
+        shared |= new_epoch(log, tables, disks, version, jump)
+        shared |= new_identity(log, tables, identity, salt)
     for place, (node, disk) in enumerate(disks.items()):
         own = dict(shared)
         for log in logs:

@@ -14,7 +14,7 @@ import socket
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -23,16 +23,25 @@ from secrets import token_hex
 from bloomish import ir
 from bloomish.analysis.load import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
-from bloomish.programs.log.interface import NEW_DISK, OFFERS, RUNS, session_of
+from bloomish.programs.log.interface import (
+    ADOPTED,
+    FOUNDED,
+    IDENTITY,
+    NEW_DISK,
+    OFFERS,
+    RUNS,
+    SUGGESTED,
+    session_of,
+)
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.founding import Founding
+from bloomish.runtime.node.founding import RETRY, Founding
 from bloomish.runtime.node.kept_plans import with_kept_plan
-from bloomish.runtime.node.membership import membership_inputs
+from bloomish.runtime.node.membership import log_prefixes, membership_inputs
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.rosters import following_members
 from bloomish.runtime.node.sessions import NEW_SESSION, session_tables, with_sessions
@@ -44,7 +53,7 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import Roles, roles
 
 LINGER = 3.0
 """For how many seconds a process that has run tasks may outlive its node."""
@@ -81,8 +90,12 @@ def make_node(
     options: NodeOptions,
     loaded: Loaded,
     on_stop: Callable[[str], None] = lambda reason: None,
+    logs: Sequence[tuple[str, ...]] = (),
 ) -> Node:
-    """Return a node of a cluster, ready to begin.  Raise BloomishError if that is impossible."""
+    """Return a node of a cluster, ready to begin.  Raise BloomishError if that is impossible.
+
+    `logs` has the replicas of each role that keeps a log.
+    """
     declared, newest = loaded
     version, store = _open_store(newest, name, options)
     program = version.program
@@ -124,7 +137,7 @@ def make_node(
         Transport(context),
         values=version.values,
         store=store,
-        founding=Founding(context, replicas, store, version.name) if keeps_log else None,
+        founding=Founding(context, replicas, store, version.name, logs) if keeps_log else None,
         suspended=suspended,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
@@ -138,6 +151,11 @@ def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Loaded:
     """Load the program of a node.  `data` is the folder of its store."""
+    declared, version = _roles_and_program(file, name, data)
+    return dict(declared.rosters), version
+
+
+def _roles_and_program(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
     refusal = None
     try:
         target = load_target(file.spec)
@@ -152,7 +170,7 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Load
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:
         raise refusal
-    return dict(declared.rosters), version
+    return declared, version
 
 
 def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Version, Store | None]:
@@ -179,21 +197,57 @@ async def begin(node: Node) -> None:
 
     The node must listen already, because the other replicas ask the same.
     """
-    founding = node.founding
-    if founding is not None and not founding.begun and not await founding.is_founder():
-        for name in membership_inputs(node.program, NEW_DISK):
-            node.evaluator.insert(name, [(founding.disk,)])
-        node.log.warning(
-            "this replica has an empty disk, so it has no vote until it is a member of the log\n"
-            "  help: bloomish members add %s --cluster FILE",
-            node.address,
-        )
-    if isinstance(node.transport, Transport):
-        node.transport.refuse_foreign()
+    founding, context = node.founding, node.transport.context
+    if founding is not None and not founding.begun:
+        if await founding.is_founder():
+            for name in _of_logs(node, FOUNDED):
+                node.evaluator.insert(name, [(context.identity, founding.salt)])
+        else:
+            for name in _of_logs(node, NEW_DISK):
+                node.evaluator.insert(name, [(founding.disk,)])
+            node.log.warning(
+                "this replica has an empty disk, so it has no vote until it is a member of the log"
+                "\n  help: bloomish members add %s --cluster FILE",
+                node.address,
+            )
     try:
         node.begin()
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
+    _read_identity(node)
+
+
+def _of_logs(node: Node, name: str) -> list[str]:
+    """Return the collections of the logs with this name.  Earlier rules may lack them."""
+    names = {one.name for one in node.program.collections}
+    return [one for one in membership_inputs(node.program, name) if one in names]
+
+
+def _read_identity(node: Node) -> None:
+    """Take the identity from the first log, and close the connections of other clusters."""
+
+    def stored(table: str) -> str:
+        rows = (row for name in _of_logs(node, table)[:1] for row in node.evaluator.contents(name))
+        return str(next(rows, ("",))[0])
+
+    context = node.transport.context
+    if context.identity == "":  # also after `data import`, which brings only the tables
+        context.identity, context.adopted = stored(IDENTITY), stored(ADOPTED)
+    if isinstance(node.transport, Transport):
+        node.transport.refuse_foreign()
+
+
+async def _adopt_identity(node: Node) -> None:
+    """Let a cluster that has begun without an identity take one through its log."""
+    founding, context = node.founding, node.transport.context
+    inputs = _of_logs(node, SUGGESTED)
+    if founding is None or not (founding.may_adopt and inputs) or context.origin.name != "":
+        return
+    node.evaluator.insert(inputs[0], [(await founding.identity_to_adopt(),)])
+    node.wake()
+    while not context.origin.name:
+        await asyncio.sleep(RETRY)
+        _read_identity(node)
 
 
 async def serve(
@@ -254,9 +308,12 @@ async def keep_running(
     If the log demands another version of the program, the node starts again with it.  Each time,
     `starts` gets the node before it begins.
     """
-    loaded = node_program(file, name, options.data)  # once: somebody may replace the files
+    # Load once, because somebody may replace the files.
+    declared, newest = _roles_and_program(file, name, options.data)
+    loaded = dict(declared.rosters), newest
+    logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
     while True:
-        node = await _run(file, name, options, loaded, listener, told_to_stop, starts)
+        node = await _run(file, name, options, loaded, logs, listener, told_to_stop, starts)
         if told_to_stop.is_set() or not node.next_version:
             return node.stopped or ""
         node.log.info("all replicas switch to another version of the program")
@@ -268,6 +325,7 @@ async def _run(
     name: str,
     options: NodeOptions,
     loaded: Loaded,
+    logs: Sequence[tuple[str, ...]],
     listener: socket.socket,
     told_to_stop: asyncio.Event,
     starts: Callable[[Node], None],
@@ -275,7 +333,7 @@ async def _run(
     """Run a node until it stops.  The listener stays open, so that nobody is refused meanwhile."""
     loop = asyncio.get_running_loop()
     stopped = asyncio.Event()
-    node = make_node(file, name, options, loaded, lambda reason: stopped.set())
+    node = make_node(file, name, options, loaded, lambda reason: stopped.set(), logs)
     starts(node)
     assert isinstance(node.transport, Transport)
     await node.transport.listen(listener.dup())
@@ -292,7 +350,7 @@ async def _run(
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()
-    working = _start_tasks(node, loaded[1])
+    working = [*_start_tasks(node, loaded[1]), loop.create_task(_adopt_identity(node))]
     await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
     for task in (*ends, *working):
         task.cancel()

@@ -19,7 +19,7 @@ class Token(str):
     """
 
     cluster: str
-    """The identity of the cluster, which is new after a restore."""
+    """The identity of the cluster; "" if it had none when the token was made."""
     position: int
     """The session has seen the log before this position."""
     needs: Mapping[str, int]
@@ -64,7 +64,7 @@ class Token(str):
         if not earlier.needs:
             return later
         newer = {n: last for n, last in earlier.needs.items() if last > later.needs.get(n, 0)}
-        if not newer or later.cluster != earlier.cluster:
+        if not newer or len({later.cluster, earlier.cluster} - {""}) > 1:
             return later
         return Token.of(later.cluster, later.position, {**later.needs, **newer}.items())
 

@@ -244,8 +244,9 @@ def test_a_token_of_another_cluster_is_lost_and_one_from_the_future_waits(desk):
     with pytest.raises(SessionLost, match="another cluster") as lost:
         desk.ask("insert", "lost", 1, session=Token.of("other", 1, ()))
     assert desk.ask("value_of", "lost", session=lost.value.token).rows == []
+    ours = desk.ask("visited").token.cluster
     with pytest.raises(NodeUnavailable):
-        desk.ask("visited", session=Token.of("", 10**9, ()), timeout=0.3)
+        desk.ask("visited", session=Token.of(ours, 10**9, ()), timeout=0.3)
 
 
 def test_typed_methods(desk, tmp_path):

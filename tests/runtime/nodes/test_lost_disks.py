@@ -179,7 +179,8 @@ def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Foun
         async def introduce(replica: str, disk: str) -> tuple[str, bool, str]:
             return founders[name].introduced(replica, disk)
 
-        yield SimpleNamespace(introduce=introduce, identity=founders[name]._context.identity)
+        origin = founders[name]._context.origin
+        yield SimpleNamespace(introduce=introduce, identity=origin.identity, origin=origin)
 
     monkeypatch.setattr(client, "connect", connect)
     return founders
