@@ -158,6 +158,12 @@ class Session:
         self._is_foreign(connection)
         self._greet(connection)
         self._connected(connection)
+        if self.welcome.get("founding"):
+            self.request("origin").add_done_callback(self._founded)
+
+    def _founded(self, answer: asyncio.Future[Any]) -> None:
+        if not answer.cancelled() and answer.exception() is None:
+            self._origin = Origin.of(answer.result())
 
     def _connected(self, connection: NodeConnection) -> None:
         """Use a new connection.  It may have failed already."""
@@ -238,6 +244,10 @@ class Session:
         while True:
             try:
                 connection = await self._dial(self)
+                welcome = connection.welcome.result()
+                if welcome.get("founding") and self._origin.identity is not None:
+                    connection.close()  # it does not know its cluster yet
+                    raise NodeUnavailable(f"{connection.node}: {welcome['why_not_ready']}")
                 if self._is_foreign(connection):
                     connection.close()
                     self._end(

@@ -143,6 +143,7 @@ class ClientRequests:
             "rejected_rows": self._rejected_rows,
             "replay": self._replay,
             "introduce": self._introduce,
+            "origin": self._origin,
             "decided": self._decided,
             "copy_of_store": self._copy_of_store,
             "reach": self._reach,
@@ -190,7 +191,9 @@ class ClientRequests:
         """Return the data for a new client: the program, its collections and their columns."""
         self._clients[client], self._connections[client] = ClientSession(client), token_hex(8)
         carriers = {lattice.name: lattice.carrier for lattice in self._program.lattices}
+        founding = self._node.founding
         return {
+            **({"founding": True} if founding is not None and not founding.begun else {}),
             "program": self._program.name,
             "evaluator": self._node.evaluator.name,
             "why_not_ready": self._node.why_not_ready(),
@@ -496,6 +499,10 @@ class ClientRequests:
         if self._node.founding is None:
             raise RequestError("this node keeps no log")
         self._reply(client, request, self._node.founding.introduced(replica, disk))
+
+    def _origin(self, client: ClientConnection, request: int) -> None:
+        """Reply with what a WELCOME says about the cluster, now that the node has begun."""
+        self._reply(client, request, self._node.transport.context.origin._asdict())
 
     def _decided(self, client: ClientConnection, request: int) -> None:
         """Reply when all that this node has sent to logs so far has been decided."""
