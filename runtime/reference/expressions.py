@@ -20,10 +20,11 @@ from bloomish import ir
 from bloomish.checks.expression_types import Clash, ExpressionChecker
 from bloomish.checks.type_relations import ANY, BOOL, plain
 from bloomish.ir import limits, scalars
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.sets import set_of, union
-from bloomish.ir.text import type_text
+from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices.methods import method_of
 from bloomish.lattices.plain_methods import PlainMethod, plain_methods
 from bloomish.lattices.records import with_records
@@ -190,7 +191,10 @@ class Expressions:
         if lattice is None:
             found = plain_methods(plain(self.type(expr.receiver, types))).get(name)
             if found is None:
-                raise TypeError(f"{name}: its receiver is not of a lattice type")
+                raise BloomishError(
+                    f"`{expr_text(expr)}`: a value of type Any has no method `{name}`\n"
+                    "  help: give its column a lattice type, there or with `use(...)`"
+                )
             return self._plain_method(name, found, self.type(expr, types))
         spec = method_of(self.values.declared, lattice, name)
         function = spec.bind(self.values, lattice)

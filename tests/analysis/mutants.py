@@ -15,7 +15,10 @@ from itertools import count
 
 from bloomish import Program, ir
 from bloomish.checks.passes import check
+from bloomish.checks.type_relations import ANY
+from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.walk import walk
 from bloomish.runtime.evaluator import Row
 from tests.programs.micro.expected import EXPECTED
 from tests.programs.micro.shapes import SHAPES
@@ -60,7 +63,18 @@ def _is_valid(program: ir.Program) -> bool:
             check(program)
     except (DeprecationWarning, ProgramError, LookupError, TypeError, ValueError):
         return False
-    return True
+    return not _calls_a_method_of_any(program)
+
+
+def _calls_a_method_of_any(program: ir.Program) -> bool:
+    """Return whether the program is a module that runs only once its columns have types."""
+    checker = RuleChecker(program)
+    return any(
+        checker.expr(part.receiver, checker.rule(rule)) == ANY
+        for rule in program.rules
+        for part in walk(rule)
+        if isinstance(part, ir.Method)
+    )
 
 
 def arrivals(

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from bloomish import (
+    BloomishError,
     Cluster,
     Key,
     Program,
@@ -240,3 +241,15 @@ def test_one_load_reports_all_mistakes_and_none_that_follows_from_another(tmp_pa
     ]  # fmt: skip
     assert all(f"wrong.py:{one.span.line}: {one.code}" in str(raised.value) for one in errors)
     assert capsys.readouterr().out == "before\n"
+
+
+def test_a_method_of_any_waits_for_the_type_of_its_column():
+    level = variables("level")
+
+    class Alarm(Program):
+        seen = table(level=Any)
+        rings = output(yes=bool)
+        rings(True) <= seen(level) & level.gt(2)
+
+    with pytest.raises(BloomishError, match=r"Any has no method `gt`\n  help: "):
+        make_evaluator(Alarm.ir)
