@@ -135,6 +135,8 @@ $(BIN)/python:
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)'
 	@# pip compiles what it copies, but not a clone. Without this, each process may do it again.
 	@$(BIN)/python -m compileall -q bloomish analysis runtime programs
+	@# pytest rewrites each file of tests. Without this, each worker does that at the same time.
+	@! test -x $(BIN)/pytest || $(BIN)/python -m pytest --collect-only >/dev/null || true
 	@$(BIN)/python -c 'import bloomish._engine' 2>/dev/null || { \
 		echo "****************************************************************"; \
 		echo "The Rust engine was not built: cargo is missing, or cannot reach its registry."; \

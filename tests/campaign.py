@@ -76,7 +76,7 @@ def main() -> int:
     passed = sum(outcome == "passed" for outcome, _ in new)
     failed = [name for outcome, name in new if outcome == "failed"]
     for name in failed:
-        print(f"failed: .venv/bin/python -m pytest {name!r} --tier=campaign --seed={seed}")
+        print(f"failed: .venv/bin/python -m pytest {name!r} --seed={seed}")
     print(f"{passed} passed, {len(failed)} failed")
     if status in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         RECORD.unlink()

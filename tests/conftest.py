@@ -8,6 +8,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -19,6 +20,13 @@ settings.register_profile(
     "any machine", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True
 )
 settings.load_profile("any machine")
+# Hypothesis also draws constants from the modules that happen to be loaded. Then the values depend
+# on the tests that ran before, and each worker parses the whole product.
+with suppress(ImportError):
+    from hypothesis.internal.conjecture import providers
+    from hypothesis.internal.constants_ast import Constants
+
+    providers._get_local_constants = Constants
 
 # Tests start hundreds of processes. Where Python is told to keep no bytecode, each of them would
 # compile the whole product again, which takes longer than most tests.

@@ -179,7 +179,7 @@ def test_cold_starts_reveal_who_forgets(forgetful: bool) -> None:
     assert (lost > 0) == forgetful
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_service_with_pysyncobj_writes_and_remembers(tmp_path: Path) -> None:
     try:
         system = pysyncobj("0.3.17", **TUNED)

@@ -12,6 +12,7 @@ LOG, SEAL, LATTICE = coordination.VARIANTS
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("variant", "answered"),
     [(LOG, (0, 10, 0)), (SEAL, (0, 0, 0)), (LATTICE, (10, 10, 0))],

@@ -20,6 +20,7 @@ def project(tmp_path_factory):
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample("pytest -q", "ruff check .", "ruff format --check .")
 @pytest.mark.parametrize(
     "command",
     ["pytest -q", "ruff check .", "ruff format --check .", "mypy --follow-imports=silent ."],

@@ -39,6 +39,8 @@ def files(*endings: str) -> Iterator[Path]:
 def paragraphs(path: Path) -> Iterator[str]:
     """Yield the prose of a file: paragraphs of a page, docstrings and comments of code."""
     text = path.read_text(encoding="utf-8")
+    if not any(one.search(text) for one in (FILE, NUMBERED_DOCUMENT, BARE_SECTION, SECTION, RULE)):
+        return  # parsing would take most of the time
     if path.suffix == ".py":
         parts = [*docstrings(text), *comments(text)]
     elif path.suffix == ".rs":

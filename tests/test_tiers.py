@@ -24,6 +24,11 @@ def test_plain(request):
 def test_sweep(n):
     assert n < 5
 
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("n", range(3))
+def test_counted(n):
+    assert n < 3
+
 @pytest.mark.campaign
 @pytest.mark.timeout(77)
 def test_own_limit(request):
@@ -52,9 +57,9 @@ def run(folder, *arguments):
 @pytest.mark.parametrize(
     ("tier", "names"),
     [
-        ("quick", "plain sweep[1]"),
+        ("quick", "plain sweep[1] counted[1]"),
         ("slow", "sweep[0] sweep[2]"),
-        ("campaign", "sweep[3] sweep[4] own_limit seeded"),
+        ("campaign", "own_limit sweep[3] sweep[4] counted[0] counted[2] seeded"),
     ],
 )
 @pytest.mark.slow(quick=1)
@@ -69,8 +74,9 @@ def test_a_campaign_goes_on_where_it_has_ended(tmp_path):
     (tmp_path / "broken").touch()
     failed = run(tmp_path, "tests.campaign")
     seed = record.read_text().split()[0]
-    assert failed.returncode == 1 and "3 passed, 1 failed" in failed.stdout
-    assert f"pytest test_examples.py::test_seeded --tier=campaign --seed={seed}" in failed.stdout
+    assert failed.returncode == 1 and "5 passed, 1 failed" in failed.stdout
+    again = f"pytest test_examples.py::test_seeded --seed={seed}"
+    assert again in failed.stdout and "1 failed" in run(tmp_path, *again.split()).stdout
     (tmp_path / "broken").rename(tmp_path / "hold")
     cut_short = run(tmp_path, "tests.campaign", "--minutes", "0.03")
     assert cut_short.returncode == 1 and "has checked nothing" in cut_short.stdout

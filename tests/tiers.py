@@ -8,8 +8,9 @@
 | campaign | the mark `campaign` | `campaign` |
 
 Two marks put only some cases of a test into a tier.  `slow(quick=3)` leaves three cases in the
-quick tier, and `slow(quick=["a"])` those with these ids.  `sample("a")` makes all other cases
-campaigns.
+quick tier, and `slow(quick=["a"])` those with these ids.  `sample(5)` and `sample("a")` choose
+cases in the same way, and make all others campaigns.  A test whose whole id is an argument of
+pytest runs, whatever its tier.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import pytest
 
@@ -43,42 +44,55 @@ def _case(item: pytest.Item) -> str:
 
 
 def _tier(item: pytest.Item) -> str:
-    sample = item.get_closest_marker("sample")
-    if sample is not None and _case(item) not in sample.args:
-        return "campaign"
     return next((name for name in reversed(TIERS) if item.get_closest_marker(name)), "quick")
 
 
-def _kept_quick(cases: Sequence[pytest.Item]) -> Sequence[pytest.Item]:
-    """Return those slow cases of one test that stay in the quick tier."""
-    quick = cases[0].get_closest_marker("slow").kwargs.get("quick", 0)
-    if not isinstance(quick, int):
-        return [one for one in cases if _case(one) in quick]
-    return [cases[(2 * number + 1) * len(cases) // (2 * quick)] for number in range(quick)]
+def _sweeps(items: Sequence[pytest.Item], *tiers: str) -> Iterable[list[pytest.Item]]:
+    """Return the cases in these tiers, test by test."""
+    cases = defaultdict(list)
+    for item in items:
+        if item.stash[TIER] in tiers:
+            cases[function_of(item.nodeid)].append(item)
+    return cases.values()
+
+
+def _chosen(cases: Sequence[pytest.Item], wanted: int | Sequence[str]) -> list[pytest.Item]:
+    """Return the cases with some ids, or a number of cases at equal distances."""
+    if not isinstance(wanted, int):
+        return [one for one in cases if _case(one) in wanted]
+    return [cases[(2 * number + 1) * len(cases) // (2 * wanted)] for number in range(wanted)]
+
+
+def _own_limit(item: pytest.Item) -> float:
+    limit = item.get_closest_marker("timeout")
+    return limit.args[0] if limit else 0
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    slow = defaultdict(list)
     for item in items:
         item.stash[TIER] = _tier(item)
-        if item.stash[TIER] == "slow":
-            slow[function_of(item.nodeid)].append(item)
-    for item in (one for cases in slow.values() for one in _kept_quick(cases)):
-        item.stash[TIER] = "quick"
+    for cases in _sweeps(items, "quick", "slow"):
+        if sample := cases[0].get_closest_marker("sample"):
+            kept = _chosen(cases, sample.args[0] if type(sample.args[0]) is int else sample.args)
+            for item in set(cases).difference(kept):
+                item.stash[TIER] = "campaign"
+    for cases in _sweeps(items, "slow"):
+        for item in _chosen(cases, cases[0].get_closest_marker("slow").kwargs.get("quick", 0)):
+            item.stash[TIER] = "quick"
+    items.sort(key=_own_limit, reverse=True)  # a long test at the end would leave cores idle
     for item in items:
         if item.stash[TIER] in LIMITS and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(LIMITS[item.stash[TIER]]))
     wanted = config.getoption("tier") or ("quick", "slow")
-    config.hook.pytest_deselected(items=[one for one in items if one.stash[TIER] not in wanted])
-    items[:] = [one for one in items if one.stash[TIER] in wanted]
+    runs = {one: one.stash[TIER] in wanted or one.nodeid in config.args for one in items}
+    config.hook.pytest_deselected(items=[one for one in items if not runs[one]])
+    items[:] = [one for one in items if runs[one]]
 
 
 def repeating(item: pytest.Item) -> str:
     """Return the command that runs a test again, with the same seeds."""
     words = [".venv/bin/python", "-m", "pytest", item.nodeid]
-    if item.stash[TIER] in ("hosted", "campaign"):
-        words.append(f"--tier={item.stash[TIER]}")
     if seed := item.config.getoption("seed"):
         words.append(f"--seed={seed}")
     return shlex.join(words)

@@ -769,6 +769,7 @@ class Shrinking(Program):
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("program", [BesideAFact, OfOthers, Shrinking])
 def test_a_seal_promises_nothing_else(program: type[Program]) -> None:
     assert check(program).verdict("answered").word == "needs coordination"

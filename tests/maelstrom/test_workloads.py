@@ -63,9 +63,7 @@ def test_every_workload_has_a_solution() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", WORKLOADS)
-@pytest.mark.sample(
-    "echo", "unique-ids", "broadcast", "g-set", "pn-counter", "lin-kv", "kafka", "txn-list-append"
-)
+@pytest.mark.sample("pn-counter", "lin-kv", "kafka", "txn-list-append")
 def test_workload(name: str) -> None:
     workload, solution = WORKLOADS[name], SOLUTIONS[name]
     done = run(solution.compiled, workload.clients, Settings(varying=True))

@@ -21,6 +21,7 @@ LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(2)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("name", "seeds"), [("coordinated", 150), ("shared_state", 25), ("service", 25)]

@@ -78,6 +78,7 @@ def balances(run: World, variant: str) -> dict[tuple[str, str], int]:
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_the_flag_is_gone(variant: str, tmp_path: Path) -> None:
     made = coordinate(f"{BANKS}:{variant}")
@@ -155,7 +156,7 @@ def test_a_transfer_in_every_schedule(limits: ExplorationLimits, states: int) ->
     assert ends == {((("alice", 40), ("bob", 100)), (("alice", 100), ("bob", 160)))}
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_rivals_in_many_schedules() -> None:
     """The balance covers each of two transfers, but not both. One of them takes effect."""
     simulated = load_cluster(TargetSpec(f"{BANKS}:two_channels", coordinate=True))
@@ -267,7 +268,7 @@ def test_what_goes_by_the_clock_is_refused() -> None:
     assert any("clock" in refusal.why for refusal in made.plan.refusals)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_on_processes(tmp_path: Path) -> None:
     """Money moves between processes, one of which is killed now and then. None is lost."""
 

@@ -159,6 +159,7 @@ def lines_of_code(path: Path) -> int:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "system",
     [

@@ -111,6 +111,7 @@ def test_the_recorded_acts_are_what_the_script_makes() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("cart", CARTS, ids=lambda cart: cart.name)
 def test_six_processes(cart: demo.Cart) -> None:
     """Replay the first recorded actions on real processes. Each replica gets its own order."""
@@ -121,7 +122,7 @@ def test_six_processes(cart: demo.Cart) -> None:
     assert outcome.agrees or not cart.must_agree
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_the_demo_tells_the_story() -> None:
     command = [sys.executable, "-m", "bloomish", "demo", "--actions", "300", "--format", "json"]
     done = subprocess.run(command, capture_output=True, text=True)

@@ -37,6 +37,7 @@ every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one
 
 
 @pytest.mark.slow
+@pytest.mark.sample(4)
 @every
 def test_the_plan(application: Application) -> None:
     assert plan_of(application.target) == file_of(application.target).read_text()
@@ -182,6 +183,7 @@ def test_nothing_goes_wrong_in_the_story(application: Application) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(3)
 @every
 def test_exploration(application: Application) -> None:
     """In every schedule, replicas agree, and equal logs have equal outcomes.

@@ -592,6 +592,7 @@ def test_a_planted_bug_of_changes_is_found(
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None
@@ -609,7 +610,7 @@ def test_many_seeds(made: Callable[[SimulatedCluster], Campaign], many_seeds: ra
     made(world(f"multipaxos:{WORLDS[made]}")).holds(many_seeds)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_on_processes(tmp_path: Path) -> None:
     """The leader is killed between commands. Every replica has each word exactly once."""
 

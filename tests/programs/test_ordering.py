@@ -463,12 +463,14 @@ def test_loss_alone_delays_and_nothing_else(cluster: str) -> None:
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("bug", SEQUENCED, ids=lambda bug: bug.name)
 def test_a_bug_planted_in_the_sequencer_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign("sequenced", tmp_path, bug), bug) is not None
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("bug", REPLICATED, ids=lambda bug: bug.name)
 def test_a_bug_planted_in_the_replicas_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign("replicated", tmp_path, bug), bug) is not None

@@ -62,6 +62,7 @@ def printed(made: Coordinated, file: Path) -> str:
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(4)
 @every
 def test_what_is_printed_is_short_and_the_same(application: Application, tmp_path: Path) -> None:
     made = coordinated(application.target)

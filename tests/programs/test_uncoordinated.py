@@ -19,6 +19,7 @@ every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one
 
 
 @pytest.mark.slow
+@pytest.mark.sample(3)
 @every
 def test_the_verdicts(application: Application) -> None:
     report = check(application.target)

@@ -97,7 +97,7 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
             end,
             id=f"{release.name}-{name}-{end}",
             # A store that was killed has all that a stopped one has, and a journal.
-            marks=[pytest.mark.campaign] * (end == "stopped" and name not in ("tables", "seats")),
+            marks=[pytest.mark.campaign] * (end == "stopped" and name != "tables"),
         )
         for release in RELEASES
         for name, scenario in SCENARIOS.items()

@@ -60,7 +60,7 @@ async def running(application, data):
         yield Replicas(cluster, nodes)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_seat_is_sold_once_and_an_expired_hold_goes_to_whoever_waits(tmp_path):
     async def story():
         async with running("tickets", tmp_path) as shop:
@@ -95,7 +95,7 @@ def test_the_last_item_is_sold_once_and_reviews_need_no_majority(tmp_path):
     asyncio.run(story())
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_name_is_given_once_and_posts_go_on_after_a_kill(tmp_path):
     async def story():
         async with running("feed", tmp_path) as feed:

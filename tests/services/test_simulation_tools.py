@@ -31,6 +31,7 @@ def report(command, *args):
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("name", "seeds"), [("tickets", "12"), ("shop", "3"), ("tpcc", "3")])
 def test_sim_reaches_success_in_every_operation(name, seeds):
     found = report(sim, f"bloomish.programs.services.{name}", "--seeds", seeds, "--rows", "4")

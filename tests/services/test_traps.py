@@ -209,6 +209,7 @@ TRAPS = {
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)

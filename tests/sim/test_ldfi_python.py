@@ -148,6 +148,7 @@ def test_the_global_program_is_what_the_nodes_do(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("name", "eot", "eff", "crashes", "expected"),
     [

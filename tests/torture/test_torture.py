@@ -80,7 +80,7 @@ def test_registers_and_locks_are_linearizable_under_faults(replicas: int, tmp_pa
     assert outcome.recovered is not None
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_in_a_minority_nobody_is_answered_and_in_a_majority_all_are(tmp_path: Path) -> None:
     """A partitioned cluster prefers consistency to availability (Gilbert and Lynch, 2002)."""
     what = settings(MULTIPAXOS, STORE_OPERATIONS, tmp_path, replica=5, client=2)
@@ -98,7 +98,7 @@ def test_in_a_minority_nobody_is_answered_and_in_a_majority_all_are(tmp_path: Pa
     assert answered["client-1"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_reads_that_followers_answer_are_found(tmp_path: Path) -> None:
     target = str(CLUSTERS / "local_reads.py")
     what = settings(target, STORE_OPERATIONS, tmp_path, client=2)
@@ -115,7 +115,7 @@ def test_reads_that_followers_answer_are_found(tmp_path: Path) -> None:
     pytest.fail("every follower's answer was up to date")
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_path: Path) -> None:
     target = str(CLUSTERS / "ordered_writes.py")
     what = settings(target, CLUSTERS / "one_place.ops", tmp_path)
@@ -135,7 +135,7 @@ def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_pa
 SPLIT = "partition replica-0,client-0|replica-1,replica-2,client-1 0.5-4"
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_planted_bug_is_found(tmp_path: Path) -> None:
     """Find one that needs no coincidence.  The others are for the simulator, which makes them."""
     (bug,) = (one for one in BUGS if one.name == "half for a majority")
@@ -171,7 +171,7 @@ def test_what_a_node_says_is_written_outlives_it(tmp_path: Path) -> None:
     assert sum(note.text == "server-0 is killed" for _, note in notes) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_what_does_not_reach_the_disk_is_lost_and_that_is_found(tmp_path: Path) -> None:
     outcomes = (run(killed_server("volatile", tmp_path), seed) for seed in range(4))
     assert any(found.judgements["register"].verdict == "no" for found in outcomes)
@@ -223,9 +223,8 @@ def test_what_is_not_coordinated_is_found(name: str, tmp_path: Path) -> None:
     assert any("no" in {one.verdict for one in found.judgements.values()} for found in outcomes)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("name", ["sequenced", "replicated"])
-@pytest.mark.sample("replicated")
 def test_what_goes_through_one_order_holds(name: str, tmp_path: Path) -> None:
     """The clients ask the replicas themselves, which are killed meanwhile."""
     target = f"{CLUSTERS / 'ordered_texts.py'}:{name}"

@@ -94,6 +94,7 @@ SAID = [
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("cluster", "inserts"),
     [

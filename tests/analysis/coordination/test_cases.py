@@ -235,6 +235,7 @@ class Answers:
 
 
 @pytest.mark.slow(quick=4)
+@pytest.mark.sample(49)
 @pytest.mark.parametrize("case", sampled(cases(), 4, name=lambda case: case.title))
 def test_a_cluster_gets_the_coordination_that_it_needs(case: Case) -> None:
     answers = Answers(case)

@@ -237,7 +237,7 @@ class Desk(Wire, Vaults):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_guard_behind_two_views_is_a_veto() -> None:
     made = coordinate(Cluster(vault=Vault * 2, desk=Desk), log="contract")
     assert mechanisms(made) == [("atomic commit", "vault")]
@@ -457,7 +457,7 @@ class Driver(Pump):
     done(n) <= Pump.reply(_, n)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_what_a_cycle_after_a_log_reads_first_is_not_constant_for_good() -> None:
     made = coordinate(Cluster(tank=Tank * 2, driver=Driver), log="contract")
     assert mechanisms(made) == [("consensus", "tank")]

@@ -99,6 +99,7 @@ def plan_text(made: Coordinated) -> Iterator[str]:
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("name", sampled((*asking.SEALED, *asking.ROUNDS, *asking.REFUSED), 2))
 def test_the_plan(name: str) -> None:
     made = sealed(name)
@@ -459,6 +460,7 @@ MUTANTS = {
 
 
 @pytest.mark.slow(quick=1)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_planted_bug_is_found(
     mutant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -88,6 +88,7 @@ def test_it_is_proved_quickly_with_any_seed(program: str, seed: int, record_prop
     assert seconds < 30
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     "bug",
     [

@@ -51,9 +51,8 @@ def test_a_killed_node_keeps_its_word(way: Way, tmp_path: Path) -> None:
     assert way(tmp_path, 4) == []
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.sample("store")
 def test_a_node_that_answers_before_it_commits_is_caught(way: Way, tmp_path: Path) -> None:
     kills = 12 if way is acceptors else 4  # a forgotten vote is noticed only if somebody asks again
     for attempt in range(3):  # a kill may come at a moment when nothing can be lost

@@ -156,6 +156,7 @@ def _receiver(which: str) -> Any:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("which", EVALUATORS)
 @given(frames=st.lists(st.binary(max_size=60) | FRAMES | damaged(), max_size=5))
 @settings(max_examples=150, deadline=None)

@@ -184,7 +184,7 @@ def test_each_job_is_done_by_one_worker_at_a_time(cluster: SimulatedCluster) -> 
         assert right and repeated < 5, f"seed {seed}"
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("structure", "right", "bug", "module"),
     [

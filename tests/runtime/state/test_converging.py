@@ -69,6 +69,7 @@ def agreeing(structure: str, cluster: SimulatedCluster, seed: int) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("structure", ACTS)
 def test_replicas_agree_in_the_end(structure: str) -> None:
     cluster = load_cluster(f"bloomish.programs.state.{structure}")

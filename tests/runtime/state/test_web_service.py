@@ -77,7 +77,7 @@ def save_cluster_file(folder: Path) -> None:
     (folder / "cluster.toml").write_text(f"[nodes]\n{nodes}")
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_no_acknowledged_flag_is_lost_and_the_job_moves_on(tmp_path: Path) -> None:
     asyncio.run(_kill_one_after_the_other(tmp_path))
 
