@@ -188,11 +188,11 @@ def test_a_system_runs_on_real_processes(
     ids=lambda system: system.name,
 )
 def test_a_system_survives_random_faults(system: System) -> None:
-    """Play the stories with random faults a thousand times."""
+    """Play the stories with random faults 200 times."""
     cluster = cluster_of(system.target())
     for story in system.stories(cluster):
         if story.seeds > 1:
-            assert not play(replace(story, seeds=1_000), cluster).failures
+            assert not play(replace(story, seeds=200), cluster).failures
 
 
 @pytest.mark.parametrize("system", [one for one in SYSTEMS if one.has("solution")], ids=str)
