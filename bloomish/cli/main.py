@@ -42,6 +42,7 @@ TASKS = {
         "members": "Show or change which nodes are the replicas of a log.",
         "backup": "Write the state of a running cluster to a file.",
         "restore": "Make the data folders of a new cluster from a backup.",
+        "reset-time": "Set the agreed time of a service back to the clocks.",
         "data": "Write the durable tables of a stopped node as text, or read them back.",
         "why": "Show how a row was derived, down to the stored rows.",
         "why-not": "Show why no rule derives a row.",

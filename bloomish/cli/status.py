@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
+import time
 from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
@@ -46,7 +47,7 @@ def status(cluster_file: str, form: str) -> int:
     Exit status: 0 if there is no problem, 1 if there is one.
     """
     file = ClusterFile.read(cluster_file)
-    statuses = asyncio.run(_ask_all(file))
+    statuses = asyncio.run(ask_all(file))
     found = health(statuses)
     problems = found.problems
     if form == "json":
@@ -66,14 +67,19 @@ def status(cluster_file: str, form: str) -> int:
     return 1 if problems else 0
 
 
-async def _ask_all(file: ClusterFile) -> dict[str, dict[str, Any] | str]:
+async def ask_all(file: ClusterFile) -> dict[str, dict[str, Any] | str]:
+    """Return the status of each node, or why it does not answer."""
+
     async def ask(name: str) -> dict[str, Any] | str:
         why = ""
         try:
             async with asyncio.timeout(PATIENCE):
                 async with connect(name, cluster=file.directory, tls=file.tls, wait=False) as node:
                     why = await node.why_not_ready()
-                    return await node.status()
+                    status = await node.status()
+                    if "clock" in status:
+                        status["clock"]["ahead_of_client"] = status["clock"]["time"] - time.time()
+                    return status
         except TimeoutError:
             return why or f"no answer within {PATIENCE:g} s; {await _diagnosis(*file.nodes[name])}"
         except (RequestFailed, OSError) as fault:

@@ -10,7 +10,7 @@ rules that run the operations.
 | `functions.py` | the Python functions that the rules call |
 | `evaluation.py` | turns what the rules of an operation derive into one result |
 | `base.py` | the state that is a function of the log, and how commands change it |
-| `clocks.py` | keeps a wrong clock out of the log |
+| `clocks.py` | keeps a wrong clock out of the log, and bounds the harm of one that got in |
 | `pending.py` | free calls that are not in the log yet, and their bundles |
 | `draining.py` | when a replica may answer early |
 | `requests.py` | the way of a request to its answer |

@@ -5,19 +5,22 @@ sender has got into the log. No rule here may read anything else, or replicas wo
 
 A *position* is the number of the next turn of the log. An id is *pinned* if a replica may still
 have a pending copy of its call. A pinned id is remembered until all members have seen it.
+
+The *log's time* is the greatest clock in the log, and never goes back. The protocol uses only that.
+The rules of the service see the *agreed time*: the log's time, less what operators have set back.
 """
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, as_record, const, each, either, input, notin,
-    protocol, scratch, table, use, variables,
+    Address, Any, Key, Max, Program, _, as_record, const, each, either, field, input,
+    notin, protocol, scratch, table, use, variables,
 )
 from bloomish.programs.log.interface import Configuration, Member
 from bloomish.programs.log.ordering import ReplicatedPeer
 from bloomish.programs.serving.evaluation import Evaluation
 from bloomish.programs.serving.functions import too_large_to_answer
 from bloomish.programs.serving.records import (
-    BUNDLE, CALL, DECLINED, FAILED, OK, REFUSED, RETRY, Bundle, Call, Command, Ordered, Pending,
-    Result,
+    BUNDLE, CALL, DECLINED, FAILED, OK, REFUSED, RETRY, SET_BACK, Bundle, Call, Command, Ordered,
+    Pending, Result,
 )
 
 body, bundle, call, command, entry, given, id_, kind, member, name, number = variables(
@@ -26,8 +29,8 @@ body, bundle, call, command, entry, given, id_, kind, member, name, number = var
 clock, first, last, least, lifetime, message, pinned, position, rank, result = variables(
     "clock first last least lifetime message pinned position rank result"
 )
-configuration, replica, rows, runs, same, sender, slot, step, time, write = variables(
-    "configuration replica rows runs same sender slot step time write"
+configuration, replica, rows, runs, same, seconds, sender, slot, step, time, write = variables(
+    "configuration replica rows runs same seconds sender slot step time write"
 )
 
 MADE_UP_SECONDS = 120.0
@@ -35,7 +38,10 @@ MADE_UP_SECONDS = 120.0
 FORGOTTEN_AT_ONCE = 16
 """A turn adds one batch of ids of each kind, and forgets at most this many."""
 TOO_LARGE = "the answer has more than 16 MiB\n  help: let a call return fewer rows, as `first` does"
-TABLES = ("agreed", "answers", "batches", "spans", "horizon", "senders", "floors", "task_results")
+TABLES = (
+    "agreed", "answers", "batches", "spans", "horizon", "senders", "floors", "task_results",
+    "setbacks",
+)
 """The tables that snapshots carry, beside those of the service."""
 
 
@@ -51,7 +57,8 @@ class Base(Program):
     lifetimes = const(given=Key(bool), seconds=float)
     steps = const(step=int)
 
-    agreed = table(time=Max(float), durable=True)
+    agreed = table(time=Max(float), durable=True)       # the log's time
+    setbacks = table(seconds=Max(float), durable=True)  # their sum, if there was any
     answers = table(id=Key(str), result=Result, given=bool, pinned=bool, batch=int, durable=True)
     batches = table(
         given=Key(bool), pinned=Key(bool), number=Key(int), time=float, position=int, durable=True
@@ -81,15 +88,23 @@ class Base(Program):
 
     commands = scratch(command=Command, runs=bool)
     after = scratch(position=int)                   # the position after this turn
+    turn_clock = scratch(time=Max(float))
+    turn_time = scratch(time=float)                 # the log's time in this turn
+    set_back = scratch(seconds=float)
 
     commands(as_record(command, Command), True) <= order.deliver(_, command)
     commands(as_record(command, Command), False) <= (
         order.due(slot, command) & notin(order.deliver(slot, command))
     )
     after(slot + 1) <= order.due(slot, _)
-    logged.clock(command.clock) <= commands(command, _)
-    logged.clock(time) <= after(_) & agreed(time)
-    agreed(time) <+ logged.now(time)
+    turn_clock(command.clock) <= commands(command, _)
+    turn_clock(time) <= after(_) & agreed(time)
+    turn_time(time) <= turn_clock(time)
+    agreed(time) <+ turn_time(time)
+    setbacks(field(command.body, 0, float)) <+ commands(command, _) & (command.kind == SET_BACK)
+    set_back(seconds) <= setbacks(seconds)
+    set_back(0.0) <= notin(setbacks(_))
+    logged.clock(time - seconds) <= turn_time(time) & set_back(seconds)
 
     # --- calls. Compiled rules find the keys of those that are `entering` the log
 
@@ -192,16 +207,16 @@ class Base(Program):
         running(call) & operations(call.operation, "task", _) & recorded(call.id, _, _, _)
     )
     batches(given, pinned, number, time, position) <+ (
-        growing(given, pinned, number) & logged.now(time) & after(position)
+        growing(given, pinned, number) & turn_time(time) & after(position)
     )
     spans(given, pinned, 0, number + 1) <+ growing(given, pinned, number)
 
     begun(given, pinned, first) <= (
-        logged.now(clock) & spans(given, pinned, first, _) & batches(given, pinned, first, time, _)
+        turn_time(clock) & spans(given, pinned, first, _) & batches(given, pinned, first, time, _)
         & lifetimes(given, lifetime) & (time + lifetime <= clock)
     )
     expired(given, pinned, number, position) <= (
-        begun(given, pinned, first) & steps(step) & (number == first + step) & logged.now(clock)
+        begun(given, pinned, first) & steps(step) & (number == first + step) & turn_time(clock)
         & batches(given, pinned, first + step, time, position) & lifetimes(given, lifetime)
         & (time + lifetime <= clock)
     )

@@ -30,8 +30,8 @@ from bloomish.programs.serving.requests import Requests
 amount, bundle, call, clock, command, disk, entry, grant, held, id_, key, left = variables(
     "amount bundle call clock command disk entry grant held id_ key left"
 )
-me, member, name, number, offset, other, rank, result, sender, share, time, write = variables(
-    "me member name number offset other rank result sender share time write"
+me, member, name, number, other, rank, result, sender, share, time, write = variables(
+    "me member name number other rank result sender share time write"
 )
 
 QUIET_SECONDS = 10.0
@@ -81,9 +81,9 @@ class Rights(Base):
     Base.logged.postponed(id_, HELD_ELSEWHERE) <= short(id_, _)
     recalled(key, time) <+- (
         short(id_, key) & Base.logged.result(id_, result) & (result.outcome == RETRY)
-        & Base.logged.now(time)
+        & Base.turn_time(time)
     )
-    new_second(clock) <= Base.logged.now(clock) & Base.agreed(time) & (clock // 1 > time // 1)
+    new_second(clock) <= Base.turn_time(clock) & Base.agreed(time) & (clock // 1 > time // 1)
     recalled(key, time) <- (
         new_second(clock) & recalled(key, time) & (time + QUIET_SECONDS <= clock)
     )
@@ -206,8 +206,8 @@ class Escrow(Rights, Requests):
     returned_now(collect((key, member, grant))) <= (
         returnable(rank, key, grant) & (rank < AT_ONCE) & this_member(member)
     )
-    Base.order.submit(Command(RETURN, name, me, now() + offset, entry)) <= (
-        returned_now(entry) & Base.version(name) & Base.order.sender(me) & Clocks.correction(offset)
+    Base.order.submit(Command(RETURN, name, me, 0.0, entry)) <= (
+        returned_now(entry) & Base.version(name) & Base.order.sender(me)
     )
     returning(key, grant, now()) <+ returnable(rank, key, grant) & (rank < AT_ONCE)
     returning(key, grant, time) <- (

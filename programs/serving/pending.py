@@ -22,7 +22,7 @@ call, calls, command, covered, disk, floor, given, last, least, lifetime, me, me
 name, number, offset, pinned, position, replica, saw, sender, sequence, size_, sizes = variables(
     "name number offset pinned position replica saw sender sequence size_ sizes"
 )
-id_, time, write = variables("id_ time write")
+id_, time, until, write = variables("id_ time until write")
 
 
 
@@ -81,7 +81,7 @@ class Bundles(Clocks):
     wanted(True) <= ahead(_) & notin(bundle(_, _, _))
     wanted(True) <= sweeping(_) & notin(bundle(_, _, _))
     bundling(now() + offset) <= (
-        wanted(_) & serves(_) & Clocks.hears_majority(_) & Clocks.correction(offset)
+        wanted(_) & serves(_) & Clocks.confirmed(offset, until) & (now() <= until)
     )
     sized(0, 0) <= bundling(_)
     sized(number, size_) <= bundling(_) & live(number, _, _, size_, _)

@@ -37,14 +37,14 @@ looked, me, message, name, needs, number, offset, operation_, position, rank, re
 result, rows, saw, sender, since, size_, start, time, token, write, writes = variables(
     "result rows saw sender since size_ start time token write writes"
 )
+seconds, until = variables("seconds until")
 
 PATIENCE = 60.0
 """After this many seconds, no client waits for an answer any more."""
 SESSION_PATIENCE = 5.0
 """For how many seconds a request waits for the free calls of another replica."""
-AWAKE, DROWSY = 10.0, 2.0
-"""Every how many seconds a replica notes the time; for how long it turns requests away after a
-stall."""
+DROWSY = 2.0
+"""For how many seconds a replica turns requests away after a stall."""
 MOST_PENDING = 100_000
 
 
@@ -67,19 +67,18 @@ class Requests(Draining):
     # --- a request may have lain unread while this process stood still. Meanwhile its client may
     # --- have retried it elsewhere, and the log may have forgotten the id
 
-    awake = table(one=Key(int), time=float)         # about when the last beat was
     woken = table(one=Key(int), time=float)         # when the last stall ended
     stalled = scratch(yes=bool)
     heard_in_time = scratch(request=str, call=Call, token=Token)
 
-    awake(0, now()) <+- Base.order.log.detector.beat(_) & notin(awake(_, _))
-    awake(0, now()) <+- Base.order.log.detector.beat(_) & awake(_, time) & (now() - time > AWAKE)
-    woken(0, now()) <+- Base.order.log.detector.beat(_) & awake(_, time) & (now() - time > PATIENCE)
+    woken(0, now()) <+- (
+        Base.order.log.detector.beat(_) & Clocks.awake(_, time) & (now() - time > PATIENCE)
+    )
     woken(0, time) <- (
         Base.order.log.detector.beat(_) & woken(0, time)
         & either(now() > time + DROWSY, now() < time)
     )
-    stalled(True) <= asked(_, _, _) & awake(_, time) & (now() - time > PATIENCE)
+    stalled(True) <= asked(_, _, _) & Clocks.awake(_, time) & (now() - time > PATIENCE)
     stalled(True) <= asked(_, _, _) & woken(_, _)
     heard_in_time(request, call, token) <= asked(request, call, token) & notin(stalled(_))
 
@@ -231,8 +230,10 @@ class Requests(Draining):
     local.call(id_, operation_, arguments) <= (
         trying(id_, operation_, arguments) & notin(skipped(id_))
     )
-    local.clock(now() + offset) <= trying(_, _, _) & Clocks.correction(offset)
-    local.clock(time) <= trying(_, _, _) & Base.agreed(time)
+    local.clock(now() + offset - seconds) <= (
+        trying(_, _, _) & Clocks.correction(offset) & Base.set_back(seconds)
+    )
+    local.clock(time - seconds) <= trying(_, _, _) & Base.agreed(time) & Base.set_back(seconds)
 
     Draining.legal(epoch) <+ Draining.auditing(epoch) & local.succeeded(AUDIT)
 
@@ -286,7 +287,7 @@ class Requests(Draining):
     submitting(id_, call, looked, now() + offset) <= (
         lined_up(id_, call, looked, last, since) & Bundles.in_log(_, number) & (number >= last)
         & notin(Base.answers(id_, _, _, _, _)) & (now() - since <= PATIENCE)
-        & Clocks.hears_majority(_) & Clocks.correction(offset)
+        & Clocks.confirmed(offset, until) & (now() <= until)
     )
     Base.order.submit(Command(CALL, name, me, clock, Ordered(call, looked))) <= (
         submitting(_, call, looked, clock) & Base.version(name) & Base.order.sender(me)

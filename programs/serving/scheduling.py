@@ -63,7 +63,7 @@ class Scheduling(Requests, Failures):
 
     scanning(scan, name) <+ (
         Base.order.log.detector.beat(_) & Base.order.log.detector.leader(here) & Bundles.serves(_)
-        & Clocks.hears_majority(_) & scheduled(scan, name)
+        & Clocks.confirmed(_, until) & (now() <= until) & scheduled(scan, name)
     )
     Requests.trying(scan, scan, ()) <= scanning(scan, _)
     scanned(name) <= scanning(scan, name) & Requests.local.succeeded(scan)

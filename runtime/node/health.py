@@ -17,6 +17,7 @@ from bloomish.ir.errors import counted
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import expiry_warning
+from bloomish.runtime.node.clocks import times_ahead, wrong_clocks
 from bloomish.runtime.node.logs import STUCK
 
 BEHIND = 100
@@ -73,6 +74,9 @@ def health(statuses: Statuses) -> Health:
             found.warnings += [f"{name}: {warning}" for warning in _of_service(up[name])]
     found.problems += _of_identities({name: up[name] for name in up if name not in spare})
     found.problems += of_logs
+    found.warnings += wrong_clocks(up)
+    for is_problem, text in times_ahead(up):
+        (found.problems if is_problem else found.warnings).append(text)
     return found
 
 

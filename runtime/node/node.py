@@ -50,6 +50,7 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
 )
 from bloomish.runtime.node.clients import ClientRequests
+from bloomish.runtime.node.clocks import clock_status
 from bloomish.runtime.node.commits import Commits
 from bloomish.runtime.node.core import Core, Ready, Sync
 from bloomish.runtime.node.founding import Founding
@@ -771,6 +772,7 @@ class Node:
             "service": service_status(self.evaluator, self.running_tasks) if service else None,
             "identity": context.origin.name,
             **({"adopted": True} if context.adopted else {}),
+            "clock": clock_status(self.program, self.evaluator, time.time()),
             "memory_bytes": psutil.Process().memory_info().rss,
             "store_bytes": self._store.size if self._store is not None else 0,
             "disk_free_bytes": self._store.disk_free if self._store is not None else None,

@@ -7,6 +7,7 @@ Each new replica gets the same state, but nothing that belonged to the old disk:
 - Each sender gets a new session, so that the log takes none of its commands for a repetition.
 - Messages of durable channels that were on their way are dropped.
 - Fencing tokens and the numbers of commands jump ahead: see `raised`.
+- The agreed time of an inserted log goes back to the clock, if it is ahead.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from bloomish.programs.log.restoring import (
     new_sender,
     undecided,
 )
+from bloomish.runtime.node.clocks import inserted_clocks
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.sessions import senders
@@ -65,6 +67,8 @@ def restored(
     for table in program.collections:
         if table.kind == "table" and table.durable and table.columns == FENCE:
             shared[table.name] = [(raised(row[0], now),) for row in tables.get(table.name, ())]
+    for name in inserted_clocks(program):
+        shared[name] = [(min(row[0], now),) for row in tables.get(name, ())]
     logs, jump = log_prefixes(program), partial(raised, now=now)
     for log in logs:
         if not has_state(log, tables):

@@ -48,7 +48,7 @@ class Closings(Debts):
     closings(closing.name, closing.epoch, closing.until) <+- closing_now(closing)
     emptied(closing.epoch) <+ closing_now(closing) & (closing.name == UPGRADE) & notin(locks(_, _))
     shut(name) <= (
-        Base.logged.now(time) & closings(name, epoch, until) & this_epoch(epoch) & (time < until)
+        Base.turn_time(time) & closings(name, epoch, until) & this_epoch(epoch) & (time < until)
     )
     closings(name, epoch, until) <- (
         closings(name, epoch, until) & Base.order.applying(_, _, _, _, _) & Base.after(_)

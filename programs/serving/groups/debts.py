@@ -48,7 +48,7 @@ class Debts(Contacts):
     incurred(other, number + rank, low, Command(kind, name, session, time, body)) <= (
         ranked_debts(rank, other, kind, body) & debt_numbers(other, number)
         & oldest_debt(other, low) & Base.version(name) & Contacts.group(me)
-        & Contacts.groups(me, session) & Base.logged.now(time)
+        & Contacts.groups(me, session) & Base.turn_time(time)
     )
     debts <+ incurred
     debt_numbers(other, number + 1) <+ incurred(other, number, _, _)

@@ -50,7 +50,7 @@ class Forwarding(Contacts):
         route.key(request, key) & Contacts.group_count(number)
     )
     first_group(request, 0) <= requested(request, _) & notin(route.key(request, _))
-    drowsy(True) <= Requests.awake(_, time) & (now() - time > PATIENCE) & first_group(_, _)
+    drowsy(True) <= Clocks.awake(_, time) & (now() - time > PATIENCE) & first_group(_, _)
     drowsy(True) <= Requests.woken(_, _) & first_group(_, _)
     abroad(request, other) <= (
         first_group(request, other) & notin(Contacts.group(other)) & notin(drowsy(_))

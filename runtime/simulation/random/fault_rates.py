@@ -39,6 +39,8 @@ class FaultRates:
     jump: int = 0
     clock_error: float = 0.0
     """Not a chance: the clock of every node is ahead or behind by up to so many seconds."""
+    wrong_clock: int = 0
+    """The clocks of some nodes, or of all, are wrong by hours for a while."""
 
     @property
     def has_message_faults(self) -> bool:
@@ -117,6 +119,14 @@ def draw_faults(
             faults.append(LinkFault("oneway", (sender,), (receiver,), start, end))
     if error := round(rates.clock_error * SECOND):
         faults += [NodeFault("skew", node, amount=chance.randint(-error, error)) for node in nodes]
+    for _ in range(chance.randint(0, rates.wrong_clock)):
+        start, amount = chance.randrange(horizon), chance.choice((-8, 1, 8, 48)) * 3600 * SECOND
+        end = _end(chance, start, horizon)
+        for node in chance.sample(list(nodes), chance.choice((1, len(nodes)))):
+            faults += [
+                NodeFault("jump", node, start, 0, amount),
+                NodeFault("jump", node, end, 0, -amount),
+            ]
     return faults
 
 

@@ -1,0 +1,113 @@
+"""`bloomish reset-time`: the cure for a wrong clock that has got into the log of a service."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from bloomish.cli.options import Seconds
+from bloomish.cli.status import ask_all
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import SERVING
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.clocks import NOTICED, duration, wrong_clocks
+
+SET_TIME_BACK, SETBACKS, GROUPS = (
+    f"{SERVING}.{name}" for name in ("set_time_back", "setbacks", "groups")
+)
+POLL = 0.1
+"""Seconds between two looks at the log."""
+
+Clocks = Mapping[str, Mapping[str, Any]]
+"""What the status of each node says under `clock`."""
+
+
+@click.command("reset-time")
+@click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
+@click.option(
+    "--patience",
+    type=Seconds(0),
+    default=60,
+    show_default=True,
+    help="Give up after this many seconds. The change may still happen later.",
+)
+def reset_time(cluster_file: str, patience: float) -> int:
+    """Set the agreed time of a service back to the clocks.
+
+    \b
+    Examples:
+        bloomish reset-time --cluster cluster.toml
+
+    Use it when `bloomish status` says that the agreed time is ahead. Correct the clocks first: it
+    refuses while the clock of a replica differs from that of this machine. The service keeps
+    running, and its `now()` goes back once. Times that its tables hold stay as they are.
+
+    Exit status: 0 if no agreed time is ahead any more, 1 if this was not reached in time.
+    """
+    try:
+        asyncio.run(_run(ClusterFile.read(cluster_file), patience))
+    except TimeoutError:
+        click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
+        return 1
+    except RequestFailed as fault:
+        raise BloomishError(str(fault)) from fault
+    return 0
+
+
+async def _run(file: ClusterFile, patience: float) -> None:
+    async with asyncio.timeout(patience):
+        for clocks in await _services(file):
+            await _reset(file, clocks)
+
+
+async def _services(file: ClusterFile) -> list[Clocks]:
+    """Return the clocks of the replicas that are ready, for each service with all its groups."""
+    statuses = {name: one for name, one in (await ask_all(file)).items() if isinstance(one, dict)}
+    replicas = {name: one for name, one in statuses.items() if one.get("service")}
+    ready = {name: one for name, one in replicas.items() if not one["why_not_ready"]}
+    if not ready:
+        raise BloomishError("no replica of a service is ready\n  help: see `bloomish status`")
+    if wrong := "\n".join(wrong_clocks(replicas)):
+        raise BloomishError(f"{wrong}\n  help: correct the clocks first")
+    services: dict[frozenset[str], dict[str, Any]] = {}
+    for name, status in ready.items():
+        async with connect(name, cluster=file.path) as node:
+            if SET_TIME_BACK not in node.collections:
+                raise BloomishError(
+                    f"{name} runs the rules of an older release\n"
+                    "  help: update bloomish on all machines first"
+                )
+            groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
+        roles = frozenset(role for _, role in groups) or frozenset({role_name(name)})
+        services.setdefault(roles, {})[name] = status["clock"]
+    wanted = {*map(role_name, replicas), *(role for roles in services for role in roles)}
+    if missing := sorted(wanted.difference(map(role_name, ready))):
+        raise BloomishError(
+            f"no replica of {', '.join(missing)} is ready\n  help: see `bloomish status`"
+        )
+    return list(services.values())
+
+
+async def _reset(file: ClusterFile, clocks: Clocks) -> None:
+    """Give all groups of a service the same setback, because commits carry times between them."""
+    ahead = {name: (one["agreed"] or 0.0) - one["time"] for name, one in clocks.items()}
+    total = max(
+        one["set_back"] + (ahead[name] if ahead[name] > NOTICED else 0.0)
+        for name, one in clocks.items()
+    )
+    for role, name in {role_name(name): name for name in clocks}.items():
+        if clocks[name]["set_back"] >= total:
+            click.echo(f"{role}: the agreed time is not ahead")
+            continue
+        async with connect(name, cluster=file.path) as node:
+            rows: list[Any] = []
+            while not any(seconds >= total for (seconds,) in rows):
+                await node.insert(SET_TIME_BACK, [(total,)])  # again, because a crash forgets it
+                await asyncio.sleep(POLL)
+                rows = await node.contents(SETBACKS)
+        click.echo(f"{role}: the agreed time went back by {duration(max(0.0, ahead[name]))}")
