@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.convergence.local_inputs import local_inputs
+from bloomish.analysis.coordination.log.behind import rules_behind
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.result import Report
 from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.verdicts.verdict import Judge
+from bloomish.checks.impure import impure_warnings
 from bloomish.checks.lattice_laws import broken_laws
 from bloomish.checks.strata import strata
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import compile as compile_program
+from bloomish.targets.externals import find_externals
 from bloomish.targets.load import Target, load
 
 Checkable = Any
@@ -49,7 +52,18 @@ def analyse(
                 raise broken.error()
     judge = judge_of(source, replicas, explain)
     report, apart = judge.report(), local_inputs(judge.system, judge.replicas)
-    return judge.inference, replace(report, warnings=(*source.warnings, *report.warnings, *apart))
+    impure = dict.fromkeys(_impure(source, judge.system))
+    warnings = (*source.warnings, *report.warnings, *apart, *impure)
+    return judge.inference, replace(report, warnings=warnings)
+
+
+def _impure(source: Loaded, system: System) -> Iterator[str]:
+    """Yield a warning for each function behind a log that can give its replicas other results."""
+    for role, (program, externals) in zip(system.roles, source.programs, strict=False):
+        commands = [system.id(role, name) for guard in program.guards for name in guard.ordered]
+        if commands and (externals := externals or find_externals(program)):
+            rules = (unit.rule for unit in rules_behind(system, role, commands))
+            yield from impure_warnings(program, externals, rules)
 
 
 def judge_of(source: Loaded, replicas: int | Mapping[str, int] = 1, explain: bool = False) -> Judge:

@@ -34,6 +34,7 @@ def text(service: Explained) -> str:
 
 
 def _lines(service: Explained) -> Iterator[str]:
+    yield from (f"warning: {warning}" for warning in service.warnings)
     wide = max((len(one.operation.name) for one in service.operations), default=0)
     for one in service.operations:
         yield f"{one.operation.name:<{wide}}  {one.word:<7}  {one.reason}"
@@ -134,7 +135,12 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
             flags = (Flag(point, ()),) if why or fixes else ()
             verdicts.append(Verdict(id, role, "input", one.word, "", one.span, one.reason, flags))
     points = (point for verdict in verdicts for point in verdict.points)
-    return replace(report, verdicts=(*report.verdicts, *verdicts), points=(*report.points, *points))
+    return replace(
+        report,
+        verdicts=(*report.verdicts, *verdicts),
+        points=(*report.points, *points),
+        warnings=(*report.warnings, *(text for one in services for text in one.warnings)),
+    )
 
 
 def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:

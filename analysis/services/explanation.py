@@ -50,3 +50,4 @@ class Explained:
     program: ir.Program
     operations: tuple[Explanation, ...]
     lock_file: str = ""
+    warnings: tuple[str, ...] = ()

@@ -137,10 +137,11 @@ def sim(
         bloomish sim programs/first_come_lock.py --coordinate
         bloomish sim programs/first_come_lock.py --faults network,crash=1 --trace run.jsonl
 
-    A run fails if a row enters an `invariant`, or if a node cannot go on. It also fails if, at the
-    end, an `eventually` is empty, `post` does not hold although `pre` does, or replicas differ that
-    should have converged. The command then prints the seed, the fewest faults that still break the
-    program, the derivation of a violated invariant, and a command that replays the run.
+    A run fails if a row enters an `invariant`, if a node cannot go on, or if a function gives two
+    results for the same arguments. It also fails if, at the end, an `eventually` is empty, `post`
+    does not hold although `pre` does, or replicas differ that should have converged. The command
+    then prints the seed, the fewest faults that still break the program, the derivation of a
+    violated invariant, and a command that replays the run.
 
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.

@@ -8,6 +8,7 @@ from bloomish import ir
 from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
+from bloomish.checks.impure import impure_warnings
 from bloomish.checks.lattice_laws import broken_laws
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
@@ -38,7 +39,11 @@ class Parts:
         for service in self.services:
             for broken in broken_laws(service.program, service.externals):
                 raise broken.error()
-        return [*map(explain, self.services)]
+        return [replace(explain(one), warnings=_warnings(one)) for one in self.services]
+
+
+def _warnings(service: Compiled) -> tuple[str, ...]:
+    return tuple(impure_warnings(service.program, service.externals, service.program.rules))
 
 
 def parts_of(target: Checkable) -> Parts | None:

@@ -27,6 +27,7 @@ from bloomish.runtime.simulation.world.dedalus_node import (
     program_at_node,
 )
 from bloomish.runtime.simulation.world.probes import with_probes
+from bloomish.runtime.simulation.world.two_results import ResultWatcher
 from bloomish.targets.load import Target
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
@@ -83,13 +84,14 @@ class SimulatedCluster:
         self, member: ClusterMember, seed: int, evaluator: str = "auto"
     ) -> Evaluator:
         """Return a new evaluator for a member; `evaluator` names the kind."""
+        externals = self.results.watching(member.program, member.externals)
         if self.judge is not None:
             observed = self.judge.claims.observed
-            source = Compiled(self._probed[id(member.program)], member.externals)
+            source = Compiled(self._probed[id(member.program)], externals)
             return ObservingEvaluator(source, observed, member.node, self.rosters, seed)
         return make_evaluator(
             self._probed[id(member.program)],
-            member.externals,
+            externals,
             node=member.node,
             rosters=self.rosters,
             seed=seed,
@@ -102,6 +104,11 @@ class SimulatedCluster:
         """The programs with their probes, by the identity of the programs without."""
         programs = {id(member.program): member.program for member in self.members}
         return {key: with_sessions(with_probes(program)) for key, program in programs.items()}
+
+    @cached_property
+    def results(self) -> ResultWatcher:
+        """What the functions have returned in the present run.  All runs share their plans."""
+        return ResultWatcher()
 
     @cached_property
     def _plans(self) -> SharedPlans:

@@ -63,8 +63,8 @@ RowsOfAll = dict[str, dict[Row, None]]
 class Violation:
     """A property that does not hold.
 
-    It is one of these: a row of an `invariant`, an `eventually` that is still empty at the end, or
-    a node that had to stop.
+    It is one of these: a row of an `invariant`, an `eventually` that is still empty at the end, a
+    node that had to stop, or a function with two results for the same arguments.
     """
 
     kind: str
@@ -112,6 +112,7 @@ class World:
         self.lost = 0
         self.rejected_rows = 0
         self.violations: list[Violation] = []
+        self.cluster.results.begin()
         self.network = VirtualNetwork(self.seed, self.rates, self.planned)
         self.nodes = {
             member.node: SimulatedNode(
@@ -288,6 +289,8 @@ class World:
             return False
         self.ticks += 1
         self.rejected_rows += len(rejected)
+        for function, example in self.cluster.results.take().items():
+            self._violated("two results:", node, function, None, example)
         self._test_claims(observed_ticks(node.evaluator))
         if tick.number in self.remembered:
             self._gather(node, self.remembered[tick.number])

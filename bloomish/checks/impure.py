@@ -1,0 +1,207 @@
+"""Finds Python functions that plainly read the clock, random numbers or the order of a set.
+
+Each replica of a log calls such a function by itself, and gets another result.  This reads the
+source of a function, and of the functions of its own package that it calls.  It proves nothing.
+"""
+
+from __future__ import annotations
+
+import ast
+import builtins
+import inspect
+import textwrap
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import where
+from bloomish.ir.externals import Externals
+from bloomish.ir.walk import walk
+
+CLOCK = "the clock", "pass `now()` as an argument"
+CHANCE = "random numbers", "compute the value from the arguments, or let the caller pass it"
+HASH = "the hash seed of its process", "use `hashlib` or `zlib.crc32`"
+ORDER = "the order of a set", "sort the set with `sorted`"
+Source = tuple[str, str]
+"""What a function reads, and the fix."""
+
+_ALWAYS = {
+    **{
+        f"time.{name}{unit}": CLOCK
+        for name in ("time", "monotonic", "perf_counter", "process_time", "clock_gettime")
+        for unit in ("", "_ns")
+    },
+    **{f"datetime.datetime.{name}": CLOCK for name in ("now", "utcnow", "today")},
+    "datetime.date.today": CLOCK,
+    **{f"uuid.uuid{version}": CHANCE for version in "1467"},
+    **dict.fromkeys(("os.urandom", "posix.urandom", "random.SystemRandom"), CHANCE),
+}
+_BY_DEFAULT = {
+    **{f"time.{name}": CLOCK for name in ("localtime", "gmtime", "ctime", "asctime")},
+    **dict.fromkeys(("random.Random", "random.seed", "numpy.random.default_rng"), CHANCE),
+}
+"""What these read if they get no argument."""
+_SETS = {"set", "frozenset", "Set", "FrozenSet", "AbstractSet", "SetUnion"}
+_SET_METHODS = {"union", "intersection", "difference", "symmetric_difference", "copy"}
+_IN_ORDER = {"list", "tuple", "iter", "enumerate", "zip", "map", "str", "repr", "join"}
+_IN_ANY_ORDER = {"set", "frozenset", "min", "max", "sum", "fsum", "any", "all", "len"}
+
+
+def impure_warnings(
+    program: ir.Program, externals: Externals, rules: Iterable[ir.Rule]
+) -> Iterator[str]:
+    """Yield a warning for each such function that these rules call."""
+    called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
+    for name in (one.name for one in program.functions if one.name in called):
+        found: dict[Source, str] = {}
+        for source, place in _reads(externals.functions.get(name), set()):
+            found.setdefault(source, place)
+        for (what, fix), place in found.items():
+            yield (
+                f"{place}: the function `{name}` reads {what}, so the replicas of the log can "
+                f"differ\n  help: {fix}"
+            )
+
+
+def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
+    """Yield what a function reads, and where."""
+    if not inspect.isfunction(function := inspect.unwrap(function)) or function in seen:
+        return
+    seen.add(function)
+    try:
+        lines, first = inspect.getsourcelines(function)
+        tree = ast.parse(textwrap.dedent("".join(lines)))
+    except (OSError, SyntaxError):
+        return
+
+    def place(node: ast.expr | ast.stmt) -> str:
+        return where(ir.Span(function.__code__.co_filename, first + node.lineno - 1))
+
+    names = _Names(function, tree)
+    calls = {one: names.of(one.func) for one in ast.walk(tree) if isinstance(one, ast.Call)}
+    is_seeded = any(name == "random.seed" and call.args for call, name in calls.items())
+    for call, name in calls.items():
+        if source := _source(call, name, is_seeded):
+            yield source, place(call)
+        elif _package(called := names.value(call.func)) == _package(function):
+            yield from _reads(called, seen)
+    if not any(_last_name(call.func) in ("sorted", "sort") for call in calls):
+        yield from ((ORDER, place(node)) for node in _Sets(tree).in_order(tree))
+
+
+def _source(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
+    """Return what a call of the function with this full name reads."""
+    if name in _BY_DEFAULT:
+        return None if call.args or call.keywords else _BY_DEFAULT[name]
+    if name == "time.strftime" and len(call.args) == 1:
+        return CLOCK
+    if name == "builtins.hash":
+        return HASH
+    module, _, last = name.rpartition(".")
+    if module == "secrets" and last != "compare_digest" or module == "random" and not is_seeded:
+        return CHANCE
+    return _ALWAYS.get(name)
+
+
+def _package(function: object) -> str:
+    function = getattr(function, "__wrapped__", function)
+    return str(getattr(function, "__module__", "")).partition(".")[0]
+
+
+def _last_name(node: ast.AST | None) -> str:
+    """Return `b` for `b`, `a.b` and `b[int]`."""
+    match node:
+        case ast.Name(name) | ast.Attribute(_, name):
+            return name
+        case ast.Subscript(inner) | ast.Call(inner):
+            return _last_name(inner)
+    return ""
+
+
+class _Names:
+    """What the names in a function stand for."""
+
+    def __init__(self, function: Any, tree: ast.AST) -> None:
+        code = function.__code__
+        self._values = {**vars(builtins), **function.__globals__}
+        for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
+            with suppress(ValueError):  # it has no value yet
+                self._values[name] = cell.cell_contents
+        self._values |= dict.fromkeys((*code.co_varnames, *code.co_cellvars))
+        self._imported: dict[str, str] = {}
+        for node in ast.walk(tree):
+            if isinstance(node, (ast.Import, ast.ImportFrom)):
+                module = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+                self._imported |= {one.asname or one.name: module + one.name for one in node.names}
+
+    def value(self, node: ast.expr) -> Any:
+        """Return the value of a global name, or of a name in a module."""
+        if isinstance(node, ast.Attribute) and inspect.ismodule(module := self.value(node.value)):
+            return vars(module).get(node.attr)
+        return self._values.get(node.id) if isinstance(node, ast.Name) else None
+
+    def of(self, node: ast.expr) -> str:
+        """Return the full name of what an expression names, such as `time.time`; "" if unknown."""
+        if isinstance(node, ast.Attribute):
+            return f"{self.of(node.value)}.{node.attr}"
+        if isinstance(node, ast.Name) and node.id in self._imported:
+            return self._imported[node.id]
+        value = self.value(node)
+        if inspect.ismodule(value):
+            return value.__name__
+        if not (inspect.isroutine(value) or inspect.isclass(value)):
+            return ""
+        owner = type(getattr(value, "__self__", None))  # `random.choice` is a bound method
+        module = owner.__module__ if owner.__name__.endswith("Random") else value.__module__
+        return f"{module}.{value.__name__}"
+
+
+class _Sets:
+    """The expressions of a function that plainly are sets."""
+
+    def __init__(self, tree: ast.AST) -> None:
+        parameters = (one for one in ast.walk(tree) if isinstance(one, ast.arg))
+        self._names = {one.arg for one in parameters if _last_name(one.annotation) in _SETS}
+        others: set[str] = set()
+        for node in ast.walk(tree):
+            match node:
+                case ast.Assign([ast.Name(name)], value) | ast.AnnAssign(ast.Name(name), _, value):
+                    (self._names if self._is_set(value) else others).add(name)
+        self._names -= others
+
+    def _is_set(self, node: ast.AST | None) -> bool:
+        match node:
+            case ast.Name(name):
+                return name in self._names
+            case ast.BinOp(left):
+                return self._is_set(left)
+            case ast.Call(ast.Attribute(inner, name)):
+                return name in _SET_METHODS and self._is_set(inner)
+            case ast.Call(ast.Name(name)):
+                return name in ("set", "frozenset")
+        return isinstance(node, (ast.Set, ast.SetComp))
+
+    def in_order(self, node: ast.AST) -> Iterator[ast.expr | ast.stmt]:
+        """Yield the places whose value depends on the order of a set."""
+        match node:
+            case ast.Call(function) if _last_name(function) in _IN_ANY_ORDER:
+                return
+            case ast.Call(ast.Attribute(inner, "pop"), []) if self._is_set(inner):
+                yield node
+            case ast.Call(function, arguments) if _last_name(function) in _IN_ORDER:
+                yield from filter(self._is_set, arguments)
+            case ast.ListComp(_, loops) | ast.GeneratorExp(_, loops):
+                yield from (loop.iter for loop in loops if self._is_set(loop.iter))
+            case ast.For(ast.Name(item), items, body) if self._is_set(items):
+                if any(_keeps_order(one, item) for part in body for one in ast.walk(part)):
+                    yield node
+        for child in ast.iter_child_nodes(node):
+            yield from self.in_order(child)
+
+
+def _keeps_order(node: ast.AST, item: str) -> bool:
+    """Return whether a part of a loop appends to a list, or returns the item."""
+    if isinstance(node, ast.Return):
+        return any(isinstance(one, ast.Name) and one.id == item for one in ast.walk(node))
+    return isinstance(node, ast.Call) and _last_name(node.func) == "append"

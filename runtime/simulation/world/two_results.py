@@ -1,0 +1,92 @@
+"""Notices a function of the user's that gives two results for the same arguments.
+
+Replicas call it one after the other, so they would differ.  No function is called an extra time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import update_wrapper
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.externals import Externals
+from bloomish.runtime.node.versions import OURS
+
+MOST_CALLS = 100_000
+"""How many calls of one run are remembered."""
+SHOWN = 80
+"""How many characters of the arguments and of each result are shown."""
+
+
+class ResultWatcher:
+    """Remembers the results of functions during one run."""
+
+    def __init__(self) -> None:
+        self._known: dict[tuple[object, str], tuple[object, object, str]] | None = None
+        """By function and text of the arguments: the arguments, the result, and its text."""
+        self._found: dict[str, str] = {}
+        self._reported: set[str] = set()
+
+    def begin(self) -> None:
+        """Begin a run.  Before the first one, nothing is remembered."""
+        self._known, self._found, self._reported = {}, {}, set()
+
+    def take(self) -> dict[str, str]:
+        """Return the functions that have newly given two results, each with an example."""
+        found, self._found = self._found, {}
+        self._reported.update(found)
+        return found
+
+    def watching(self, program: ir.Program, externals: Externals) -> Externals:
+        """Return externals whose functions report to this watcher."""
+        watched = {
+            one.name: _Watched(externals.functions[one.name], self)
+            for one in program.functions
+            if not one.path.startswith(OURS) and one.name in externals.functions
+        }
+        return replace(externals, functions={**externals.functions, **watched})
+
+    def call(self, function: Callable[..., Any], arguments: tuple[object, ...]) -> Any:
+        """Call a function, and compare what it returns or raises with an earlier call."""
+        if self._known is None:
+            return function(*arguments)
+        shown = ", ".join(map(_text, arguments))  # it tells 1 from 1.0, and equality does not
+        try:
+            result = function(*arguments)
+        except Exception as error:
+            self._note(function, shown, arguments, type(error), f"raised {type(error).__name__}")
+            raise
+        self._note(function, shown, arguments, result, f"returned {_text(result)}")
+        return result
+
+    def _note(self, function: Any, shown: str, arguments: object, result: Any, text: str) -> None:
+        assert self._known is not None
+        name, known = function.__name__, self._known.get((function, shown))
+        if known is None:
+            if len(self._known) < MOST_CALLS:
+                self._known[function, shown] = arguments, result, text
+        elif known[2] != text and known[1] != result and known[0] == arguments:
+            if name not in self._reported:
+                call, first, second = (one[:SHOWN] for one in (shown, known[2], text))
+                self._found.setdefault(name, f"{name}({call}) {first}, and then {second}")
+
+
+def _text(value: object) -> str:
+    try:
+        return repr(value)
+    except Exception:  # such as an int with too many digits
+        return type(value).__name__
+
+
+class _Watched:
+    """Stands for a function, also where its module and its globals are looked up."""
+
+    def __init__(self, function: Callable[..., Any], watcher: ResultWatcher) -> None:
+        update_wrapper(self, function)
+        self.__globals__ = getattr(function, "__globals__", {})
+        self._function, self._watcher = function, watcher
+
+    def __call__(self, *arguments: object) -> Any:
+        return self._watcher.call(self._function, arguments)
