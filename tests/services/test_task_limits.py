@@ -67,6 +67,7 @@ def test_the_service_learns_of_each_row_whose_attempts_are_used_up(node):
     assert "the argument `result`" in errors.pop("misfit")
     late = dict.fromkeys([*hung, "a", "b"], "it has exceeded its time limit of 0.05 s")
     assert errors == {"raise": "ValueError('attempt 2')", "unprintable": "Unprintable", **late}
+    until(lambda: set(hung) <= set(payments.BEGUN))
     assert sorted(payments.BEGUN) == sorted(
         hung + ["raise", "once", "misfit", "unprintable", "a", "b"] * 2
     )
@@ -76,7 +77,7 @@ def test_the_service_learns_of_each_row_whose_attempts_are_used_up(node):
 @pytest.mark.slow
 def test_a_thread_keeps_its_place_beyond_its_time_and_status_shows_it(node):
     node.ask("add", "narrow", ["hang 1", "hang 2"])
-    until(lambda: state(node, "narrow")["failing"] == 2)
+    until(lambda: len(payments.BEGUN) == state(node, "narrow")["failing"] == 2)
     node.ask("add", "narrow", ["a later one"])
     node.ask("add", "alarm", ["wake"])
     until(lambda: len(node.contents("serving.work")) == 3 and state(node, "alarm")["failing"])
