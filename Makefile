@@ -66,10 +66,11 @@ campaign: .venv/for-test build/dbt/bin/dbt
 	DBT=$(CURDIR)/build/dbt/bin/dbt $(BIN)/python -m tests.campaign $(MINUTES:%=--minutes %) \
 		-n $(AT_ONCE) --maxschedchunk 1
 
-# dbt pins many of our dependencies, so it has an environment of its own.
+# dbt pins many of our dependencies, so it has an environment of its own. Later versions download a
+# binary from outside the package index.
 build/dbt/bin/dbt:
 	$(PYTHON) -m venv build/dbt
-	build/dbt/bin/python -m pip install --quiet dbt-duckdb
+	build/dbt/bin/python -m pip install --quiet dbt-duckdb 'dbt-core<1.11'
 
 lowest: .venv/for-test
 	rm -rf build/lowest
