@@ -17,7 +17,14 @@ from bloomish.runtime.store.errors import StoreError
 @click.command()
 @click.argument("target", metavar="BACKUP", type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
-def backup(target: Path, cluster_file: str) -> int:
+@click.option(
+    "--node",
+    "chosen",
+    multiple=True,
+    metavar="NAME",
+    help="Copy this replica, if replicas differ. Repeat it for several groups.",
+)
+def backup(target: Path, cluster_file: str, chosen: tuple[str, ...]) -> int:
     """Write the state of a running cluster to a file.
 
     \b
@@ -29,13 +36,14 @@ def backup(target: Path, cluster_file: str) -> int:
     A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 
-    Exit status: 0 if the backup is complete, 1 if it was written but may lack recent commands.
+    Exit status: 0 if the backup is complete, 1 if it was written but may lack recent commands,
+    or comes from one of several replicas that differ.
     """
     file = ClusterFile.read(cluster_file)
     replicas = Replicas.of(file)
     doubts: list[str] = []
     try:
-        source, rows = asyncio.run(take_backup(file, replicas, target, doubts.append))
+        source, rows = asyncio.run(take_backup(file, replicas, target, doubts.append, chosen))
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{target}: {rows:,} rows from {source}, {decimal(target.stat().st_size)}")

@@ -72,6 +72,8 @@ SWITCH, ABLE, DEMANDED = "switch", "able", "demanded"
 
 CURRENT, APPLIED = "current", "applied"
 """Begin with the slot, and with the round, that this replica applies next."""
+ROUND, STEP = "current_round", "step"
+"""Have the round that this tick applies, and a row in each tick that may apply one."""
 HEARD = "heard"
 """Has each member with the slot that it has reported."""
 LEADER, SUSPECT = "detector.leader", "detector.suspect"

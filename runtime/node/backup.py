@@ -16,7 +16,7 @@ import logging
 import os
 import shutil
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,6 +34,7 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.founding import DISKS, IDENTITY
+from bloomish.runtime.node.health import differences_text
 from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.restoring import restored
 from bloomish.runtime.node.versions import Version, version_of
@@ -103,15 +104,21 @@ class Replicas:
 
 
 async def take_backup(
-    file: ClusterFile, replicas: Replicas, target: Path, warn: Warn
+    file: ClusterFile, replicas: Replicas, target: Path, warn: Warn, chosen: Collection[str] = ()
 ) -> tuple[str, int]:
     """Write a backup with all commands that were acknowledged before this call.
 
-    Return the replicas that it comes from, and the number of its rows.
+    A group with a `chosen` replica is copied from that one.  Return the replicas that the backup
+    comes from, and the number of its rows.
     """
+    if unknown := sorted(set(chosen).difference(replicas.names)):
+        raise BloomishError(
+            f"{unknown[0]} is no replica of this cluster\n"
+            f"  help: choose among {', '.join(replicas.names)}"
+        )
     pause = token_hex(8) if len(replicas.groups) > 1 else None
     async with AsyncExitStack() as stack:
-        choosing = (_source(file, group, stack, warn) for group in replicas.groups)
+        choosing = (_source(file, group, stack, warn, chosen) for group in replicas.groups)
         nodes = await asyncio.gather(*choosing)
         if pause is not None:
             by_role = {group.role: node for group, node in zip(replicas.groups, nodes, strict=True)}
@@ -142,18 +149,28 @@ def _member(group: int) -> str:
     return f"group-{group}.sqlite"
 
 
-async def _source(file: ClusterFile, group: Group, stack: AsyncExitStack, warn: Warn) -> RemoteNode:
+async def _source(
+    file: ClusterFile, group: Group, stack: AsyncExitStack, warn: Warn, chosen: Collection[str]
+) -> RemoteNode:
     """Return the replica to copy, when it has what its group has acknowledged."""
     found = await asyncio.gather(*(_status(file, name, stack) for name in group.names))
     statuses = {node: status for node, status in filter(None, found) if status["logs"]}
-    having = [node for node, one in statuses.items() if all(map(_has_state, one["logs"]))]
+    names = [name for name in group.names if name in chosen] or group.names
+    having = [
+        node
+        for node, one in statuses.items()
+        if node.address in names and all(map(_has_state, one["logs"]))
+    ]
     if not having:
         raise BloomishError(
-            f"no replica with the state answers: {', '.join(group.names)}\n"
-            "  help: see `bloomish status`"
+            f"no replica with the state answers: {', '.join(names)}\n  help: see `bloomish status`"
         )
     # A follower if possible, because the replica does nothing else while it copies its store.
-    node = max(having, key=lambda one: _merit(statuses[one]))
+    outvoted = {node.address for node, one in statuses.items() if one.get("outvoted")}
+    node = max(having, key=lambda one: (one.address not in outvoted, _merit(statuses[one])))
+    differences = statuses[node].get("differences", {})
+    if differences.keys() - outvoted and node.address not in chosen:
+        warn(f"{node.address} {differences_text(differences)}; choose a replica with --node")
     service = group.version.program.service
     if service and service.partition and service.partition.groups > 1:
         return node  # its pause passes the log, after all that was acknowledged

@@ -29,6 +29,7 @@ from bloomish.checks.ephemeral import command_steps, works_in_steps
 from bloomish.checks.regained import regained_tables
 from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
+from bloomish.runtime.node.checksums import Checksums
 from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
@@ -97,6 +98,7 @@ class Core:
         self.evaluator = evaluator
         self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
         self.logs = Logs(program, evaluator)
+        self.checksums = Checksums(program, evaluator)
         self.rejected_rows = RejectedRows()
         self.suspended = suspended or SuspendedViews()
         self.tick_number = 0
@@ -171,7 +173,8 @@ class Core:
             done = alone(recovery.tick)
             self._keep(done)
         self.tick_number = done.number
-        again = self._snapshots.serve() or done.again or bool(delivery.waiting)
+        served = self._snapshots.serve() | self.checksums.serve()
+        again = served or done.again or bool(delivery.waiting)
         ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
         if abs(now - self._looked) >= LOOK_EVERY:
             ready.departed = self._look(now)

@@ -7,7 +7,7 @@ member must be up, have its vote, and be heard by the others.  A *warning* needs
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -73,6 +73,7 @@ def health(statuses: Statuses) -> Health:
         if name in up and up[name].get("service"):
             found.warnings += [f"{name}: {warning}" for warning in _of_service(up[name])]
     found.problems += _of_identities({name: up[name] for name in up if name not in spare})
+    found.problems += _of_differences(up)
     found.problems += of_logs
     found.warnings += wrong_clocks(up)
     for is_problem, text in times_ahead(up):
@@ -103,6 +104,34 @@ def _of_identities(up: Mapping[str, Status]) -> Iterator[str]:
                 f"{name}: has a disk of another cluster; these are replicas of different clusters: "
                 f"{named}\n{foreign_disk_help(name)}"
             )
+
+
+def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
+    """Return from whom a replica differs, and where."""
+    tables = sorted({table for tables in differences.values() for table in tables})
+    return f"holds other rows than {', '.join(sorted(differences))} in {', '.join(tables)}"
+
+
+def _of_differences(up: Mapping[str, Status]) -> Iterator[str]:
+    """Yield the replicas that differ from a majority, and differences that no majority decides."""
+    outvoted = {name for name, one in up.items() if one.get("outvoted")}
+    for name in sorted(outvoted):
+        yield (
+            f"{name}: {differences_text(up[name]['differences'])}\n"
+            f"  help: stop it, move its data folder aside, start it with an empty one, then "
+            f"`bloomish members replace {name}`"
+        )
+    undecided = [
+        f"{name}: {differences_text(one['differences'])}"
+        for name, one in up.items()
+        if name not in outvoted and one.get("differences", {}).keys() - outvoted
+    ]
+    if undecided:
+        undecided[-1] += (
+            "\n  help: look for a function that is not deterministic. If no majority agrees, "
+            "choose a replica: `bloomish backup FILE --node NAME`, then `bloomish restore`"
+        )
+    yield from undecided
 
 
 def _of_node(status: Status | str) -> Iterator[str]:

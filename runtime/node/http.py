@@ -86,6 +86,7 @@ class HttpServer:
             "ready": not status["why_not_ready"],
             "undecided_seconds": status["undecided_seconds"],
             "suspended_views": len(status["suspended"]),
+            "differing_replicas": len(status["differences"]),
             "certificate_days": status["certificate_days"],
         }
         for name, value in gauges.items():

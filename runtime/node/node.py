@@ -732,6 +732,8 @@ class Node:
         """Return why this node should get no requests now, or ""."""
         if self.founding is not None and not self.founding.begun:
             return self.founding.waits_for()
+        if self.core.checksums.is_outvoted:
+            return "this replica holds other rows than a majority; see `bloomish status`"
         return self.core.logs.why_not_ready(time.time())
 
     def table_sizes(self) -> dict[str, int]:
@@ -768,6 +770,9 @@ class Node:
             "logs": [asdict(log) for log in self.core.logs.states()],
             "undecided_seconds": self.core.logs.waited(time.time()),
             "suspended": sorted(self.core.suspended.views),
+            "checksums": self.core.checksums.sums,
+            "differences": self.core.checksums.differences,
+            "outvoted": self.core.checksums.is_outvoted,
             "certificate_days": credentials.days_left() if credentials else None,
             "service": service_status(self.evaluator, self.running_tasks) if service else None,
             "identity": context.origin.name,

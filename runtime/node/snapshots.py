@@ -138,6 +138,15 @@ def _forwarded(program: ir.Program) -> Iterator[tuple[str, str]]:
                 yield rule.head, read
 
 
+def copied_tables(program: ir.Program) -> set[str]:
+    """Return the tables that a program of `giving_in_steps` copies for its snapshots."""
+    return {_table_of(one.name) for one in program.collections if f"{SOURCE} " in one.name}
+
+
+def _table_of(source: str) -> str:
+    return source.split(" ", 2)[2]
+
+
 @dataclass
 class _Copy:
     """The tables of a replica at one moment.  A row comes with the input that it belongs in."""
@@ -187,7 +196,7 @@ class Snapshots:
 
     def _copy(self, log: str) -> None:
         evaluator, sources = self._evaluator, self._sources[log]
-        tables = [name.split(" ", 2)[2] for name in sources]
+        tables = [_table_of(name) for name in sources]
         steps = evaluator.select([Selection(table) for table in tables], maxsize)
         rows = (
             (source, row)

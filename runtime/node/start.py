@@ -39,6 +39,8 @@ from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.checksums import with_pauses
+from bloomish.runtime.node.comparing import compare_for_ever
 from bloomish.runtime.node.founding import RETRY, Founding
 from bloomish.runtime.node.kept_plans import with_kept_plan
 from bloomish.runtime.node.membership import log_prefixes, membership_inputs
@@ -146,7 +148,8 @@ def make_node(
 
 def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with the rules that the runtime adds, and the views that it may suspend."""
-    return suspendable(giving_in_steps(following_members(with_sessions(program))))
+    program = giving_in_steps(following_members(with_sessions(program)))
+    return suspendable(with_pauses(program))
 
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Loaded:
@@ -351,6 +354,7 @@ async def _run(
     else:
         beginning.cancel()
     working = [*_start_tasks(node, loaded[1]), loop.create_task(_adopt_identity(node))]
+    working.append(loop.create_task(compare_for_ever(node)))
     await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
     for task in (*ends, *working):
         task.cancel()

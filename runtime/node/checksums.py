@@ -1,0 +1,246 @@
+"""Finds out whether the replicas of a log hold the same rows.
+
+Replicas that have applied the same rounds must be equal.  A function that is not deterministic
+breaks that, and so does damaged memory.  So each replica keeps *checksums* of its tables, each with
+its position in the log, and compares them with those of the other members.
+
+1. The replica copies its tables between two rounds.  That is quick, as for a snapshot.
+2. It sums the hashes of the copied rows, in short steps between which the node goes on.
+
+Replicas need no message to choose the same positions.  At rest, they all stand at one.  Under load,
+each pauses its log at the next multiple of a power of two, which follows from the rate of rounds.
+A node with several logs has no such position in common with others, and sums only at rest.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+from hashlib import blake2b
+from sys import maxsize
+from typing import Any
+
+import msgpack
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.ir.scalars import to_extension
+from bloomish.ir.walk import atoms_of, mentions
+from bloomish.programs.log.interface import APPLIED, BUSY, INSTALLED, ROUND, RUNNING, STEP
+from bloomish.runtime.evaluator import Evaluator, Row
+from bloomish.runtime.node.membership import log_prefixes
+from bloomish.runtime.node.snapshots import copied_tables
+from bloomish.runtime.selection import Selection
+
+PERIOD = 2.0
+"""The least number of seconds between two checksums."""
+SHARE = 0.02
+"""Checksums take at most this share of the time.  So larger tables get a longer period."""
+AGAIN = 600.0
+"""After so many seconds at rest, a replica sums the same rows again."""
+KEPT = 4
+"""How many positions a replica remembers, for others that are behind."""
+TRIES = 3
+"""How often a replica asks another one for a checksum that this one may lack for good."""
+
+AIM, STOP, PAUSED = "-aim", "-stop", "-paused"
+"""The round before which the log should pause: as an input, as a table, and once it is reached."""
+NOWHERE = -1
+
+Sums = Mapping[str, str]
+"""The checksum of each table."""
+
+
+def with_pauses(program: ir.Program) -> ir.Program:
+    """Return the program whose only log can pause before a round."""
+    logs, names = log_prefixes(program), {one.name for one in program.collections}
+    if len(logs) != 1 or not names >= {logs[0] + ROUND, logs[0] + STEP}:
+        return program
+    (log,), number, column = logs, ir.Var("number"), ir.Column("number", ir.Plain("int"))
+    aim, stop, applied = (ir.Atom(log + name, (number,)) for name in (AIM, STOP, APPLIED))
+    any_aim = replace(aim, args=(ir.Wild(),))
+    kinds: dict[str, ir.Kind] = {AIM: "input", STOP: "table", PAUSED: "scratch"}
+    added = (ir.Collection(log + name, kind, (column,)) for name, kind in kinds.items())
+    rules = (
+        *(
+            replace(rule, body=(*rule.body, ir.Atom(log + STOP, rule.args[:1], negated=True)))  # type: ignore[arg-type]
+            if rule.head == log + ROUND
+            else rule
+            for rule in program.rules
+        ),
+        ir.Rule(f"{log}-pausing_1", log + STOP, (number,), "<+", (aim,)),
+        ir.Rule(f"{log}-pausing_2", log + STOP, (number,), "<-", (stop, any_aim)),
+        ir.Rule(f"{log}-pausing_3", log + STEP, (ir.Const(True),), "<+", (any_aim,)),
+        ir.Rule(f"{log}-pausing_4", log + PAUSED, (number,), "<=", (stop, applied)),
+    )
+    return replace(program, collections=(*program.collections, *added), rules=rules)
+
+
+def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
+    """Return those of some tables that only logs write.
+
+    A program may put a table into its snapshots that also takes local rows.  A protocol deletes its
+    own rows whenever it likes, but what it delivers is the same at all replicas.
+    """
+    scopes = tuple(guard.scope and f"{guard.scope}." for guard in program.guards)
+    readers = defaultdict(set)
+    local = [
+        one.name
+        for one in program.collections
+        if one.kind == "periodic" or (one.kind in SOURCES and not one.name.startswith(scopes))
+    ]
+    for rule in program.rules:
+        if not rule.head.startswith(scopes):
+            local += [rule.head] * (is_volatile(rule) or mentions(rule, ir.Here))
+            for atom in atoms_of(rule):
+                readers[atom.collection].add(rule.head)
+    for name in local:
+        local += readers.pop(name, ())
+    return sorted(one for one in set(tables).difference(local) if not one.startswith(scopes))
+
+
+def _hash(row: Row) -> int:
+    return int.from_bytes(blake2b(_packed(row), digest_size=8).digest())
+
+
+def _packed(value: object) -> bytes:
+    return bytes(msgpack.packb(value, default=_extension))
+
+
+def _extension(value: object) -> Any:
+    """Return what MessagePack lacks.  The order of a set differs between processes."""
+    if isinstance(value, frozenset):
+        return {"set": sorted(map(_packed, value))}
+    return msgpack.ExtType(*to_extension(value))
+
+
+class Checksums:
+    """The checksums of one replica, and how they compare with those of the others."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
+        self._program, self._evaluator = program, evaluator
+        self._logs = log_prefixes(program)
+        self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
+        self.sums: dict[str, Sums] = {}
+        """By position, the oldest first."""
+        self.differences: dict[str, list[str]] = {}
+        """For each member that holds other rows than this replica: the tables."""
+        self.is_outvoted = False
+        """Whether a majority agrees on other rows."""
+        self._summing: Iterator[None] | None = None
+        self._cost = 0.0
+        """How many seconds of processor time the last checksum has taken."""
+        self._looked = self._summed = 0.0
+        self._rounds: list[int] = []
+        """Where the logs were at the last look."""
+        self._asked = Counter[str]()
+        """How often each member was asked for the newest checksum."""
+
+    @cached_property
+    def tables(self) -> list[str]:
+        """The tables that must be equal at all replicas."""
+        return determined(self._program, copied_tables(self._evaluator.program))
+
+    # -- summing
+
+    def look(self, now: float) -> bool:
+        """Begin or plan a checksum, if one is due.  Return whether a row waits for a tick."""
+        if self._summing or abs(now - self._looked) < max(PERIOD, self._cost / SHARE):
+            return False
+        before, self._looked = self._rounds, now
+        self._rounds = [self._cell(log + APPLIED) for log in self._logs]
+        if not (before and any(self._rounds) and self.tables):
+            return False
+        if self._rounds == before:
+            is_new = self._position() not in self.sums or abs(now - self._summed) > AGAIN
+            if is_new and self._is_between_rounds():
+                self._copy()
+            return False
+        if self._pauses:
+            distance = 1 << (self._rounds[0] - before[0] - 1).bit_length()
+            self._aim((self._rounds[0] // distance + 1) * distance)
+        return self._pauses
+
+    def serve(self) -> bool:
+        """Copy the tables if the log has paused, and let it go on.  Return whether it had."""
+        if not (self._pauses and self._evaluator.count(self._logs[0] + PAUSED)):
+            return False
+        if self._evaluator.count(self._logs[0] + BUSY):
+            return False
+        if not self._summing and self._position() not in self.sums and self._is_between_rounds():
+            self._copy()
+        self._aim(NOWHERE)
+        return True
+
+    def step(self) -> bool:
+        """Sum some copied rows.  Return whether more are left."""
+        if self._summing is not None:
+            began = time.thread_time()
+            if next(self._summing, True):
+                self._summing = None
+            self._cost += time.thread_time() - began
+        return self._summing is not None
+
+    def _aim(self, number: int) -> None:
+        self._evaluator.insert(self._logs[0] + AIM, [(number,)])
+
+    def _cell(self, table: str) -> Any:
+        return max((row[-1] for row in self._evaluator.contents(table)), default=0)  # type: ignore[type-var]
+
+    def _position(self) -> str:
+        """Return the rounds that are applied, and the version: an upgrade may change the rows."""
+        cells = (self._cell(log + name) for log in self._logs for name in (APPLIED, RUNNING))
+        return " ".join(map(str, cells))
+
+    def _is_between_rounds(self) -> bool:
+        count = self._evaluator.count
+        return not any(count(log + one) for log in self._logs for one in (ROUND, BUSY, INSTALLED))
+
+    def _copy(self) -> None:
+        began = time.thread_time()
+        copies = self._evaluator.select([Selection(table) for table in self.tables], maxsize)
+        self._summing, self._summed = self._sum(self._position(), copies), self._looked
+        self._cost = time.thread_time() - began
+
+    def _sum(self, position: str, copies: Sequence[Iterator[list[Row]]]) -> Iterator[None]:
+        sums = {}
+        for table, steps in zip(self.tables, copies, strict=True):
+            total = 0
+            for rows in steps:
+                total += sum(map(_hash, rows))
+                yield
+            sums[table] = f"{total % (1 << 64):016x}"
+        self.sums = dict([*self.sums.items(), (position, sums)][-KEPT:])
+        self._asked.clear()
+
+    # -- comparing
+
+    def wanted(self, members: Collection[str]) -> list[str]:
+        """Return the members whose checksums this replica should get now."""
+        others = [one for one in sorted(members) if one != self._evaluator.node and self.sums]
+        return others if self.differences else [one for one in others if self._asked[one] < TRIES]
+
+    def compare(self, others: Mapping[str, Mapping[str, Sums]], members: Collection[str]) -> None:
+        """Take the checksums of some members, by position."""
+        votes = Counter[tuple[str, frozenset[tuple[str, str]]]]()
+        for other, theirs in others.items():
+            self._asked[other] += 1
+            common = [position for position in self.sums if position in theirs]
+            for position in common:
+                mine, sums = self.sums[position], theirs[position]
+                tables = [name for name in mine if sums.get(name, mine[name]) != mine[name]]
+                self.differences[other] = tables
+                votes[position, frozenset(sums.items())] += bool(tables)
+            if common[-1:] == [*self.sums][-1:]:
+                self._asked[other] = TRIES
+        self.differences = {
+            other: tables
+            for other, tables in self.differences.items()
+            if tables and other in members
+        }
+        has_majority = 2 * max(votes.values(), default=0) > len(members)
+        still_differs = 2 * len(self.differences) > len(members)
+        self.is_outvoted = still_differs and (self.is_outvoted or has_majority)

@@ -1,0 +1,67 @@
+"""Drives `checksums.py` on a real machine: it sums rows, and asks the other members for theirs."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import traceback
+from typing import Any
+
+from bloomish.runtime.network.context import Context
+from bloomish.runtime.node.checksums import PERIOD
+from bloomish.runtime.node.founding import REACH
+from bloomish.runtime.node.health import differences_text
+from bloomish.runtime.node.node import Node
+
+POLL = PERIOD / 4
+"""Seconds between two looks whether there are rows to sum."""
+YIELDS = 4
+"""Other work gets this multiple of the time spent on a checksum."""
+
+
+async def compare_for_ever(node: Node) -> None:
+    """Compare the tables of a replica with those of the other members, again and again."""
+    try:
+        if node.core.logs.prefixes:
+            await _sum_and_compare(node)
+    except Exception:
+        node.stop(f"a checksum ended in a bug of bloomish:\n{traceback.format_exc()}")
+
+
+async def _sum_and_compare(node: Node) -> None:
+    core, checksums, asked = node.core, node.core.checksums, 0.0
+    while True:
+        await asyncio.sleep(POLL)
+        if checksums.look(time.monotonic()):
+            node.wake()
+        began = time.monotonic()
+        while checksums.step():
+            await asyncio.sleep(YIELDS * (time.monotonic() - began))
+            began = time.monotonic()
+        if began - asked >= PERIOD and (wanted := checksums.wanted(core.members)):
+            asked = began
+            await _compare(node, wanted)
+
+
+async def _compare(node: Node, wanted: list[str]) -> None:
+    core, context = node.core, node.transport.context
+    silent = {one for log in core.logs.states() for one in log.silent}
+    others = [one for one in wanted if one not in silent and context.directory.knows(one)]
+    answers = await asyncio.gather(*(_checksums_of(context, other) for other in others))
+    before = dict(core.checksums.differences)
+    core.checksums.compare(dict(zip(others, answers, strict=True)), core.members)
+    if core.checksums.differences and core.checksums.differences != before:
+        node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))
+
+
+async def _checksums_of(context: Context, other: str) -> Any:
+    from bloomish.runtime.client.client import RequestFailed, connect  # takes long to import
+
+    try:
+        async with (
+            asyncio.timeout(REACH),
+            connect(other, cluster=context.directory, tls=context.credentials, wait=False) as node,
+        ):
+            return (await node.status()).get("checksums", {})
+    except (RequestFailed, TimeoutError):
+        return {}
