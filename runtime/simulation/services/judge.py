@@ -222,11 +222,8 @@ class _Replay:
         done = self.done.get(id, [])
         if answer.kind != "ok":
             is_kept = answer.kind == "refused" and exchange.call.operation not in self.history.free
-            if done and (
-                len(self.by_id[id]) == 1
-                or is_kept
-                and not self._may_be_forgotten(self.runs[id][0].entry)
-            ):
+            is_only = len(self.by_id[id]) == 1
+            if done and (is_only or is_kept) and not self._may_be_forgotten(self.runs[id][0].entry):
                 yield Finding("a refusal was not final", f"{exchange}, but it took effect")
         elif id not in self.lost and not any(answer.is_explained_by(r.outcome) for r in done):
             said = f"the log says {done[0].outcome}" if done else "it is not in the log"
