@@ -70,7 +70,6 @@ def test_status_names_the_replica_with_the_foreign_disk() -> None:
     assert problem.startswith(f"{C}: has a disk of another cluster")
 
 
-@pytest.mark.slow
 @async_test
 async def test_the_disk_and_the_token_of_another_cluster_are_refused(tmp_path, capsys) -> None:
     site = Site(tmp_path, capsys, "notes.py")

@@ -127,7 +127,6 @@ def test_an_optional_deadline_has_an_index():
     assert not list(scans(service, service.operations["expire"]))
 
 
-@pytest.mark.slow
 def test_a_call_whose_answer_no_message_can_carry_has_no_effect(node):
     for number in range(19):
         node.ask("send", number, chr(97 + number) * 900_000, timeout=60)

@@ -68,7 +68,7 @@ def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forget
         check_upgrade(before, after, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=["invoice 7"])
 @pytest.mark.parametrize("key", [None, "invoice 7"])
 def test_parameters_change_only_while_no_given_key_is_remembered(tmp_path, key):
     def started(name, source):

@@ -79,7 +79,7 @@ def poisoned(cluster):
     return run
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=1)
 @pytest.mark.sample("a-30", f"a-{HOURS}")
 @pytest.mark.parametrize("seconds", [7, 30, HOURS, -HOURS])
 @pytest.mark.parametrize("node", "ab")

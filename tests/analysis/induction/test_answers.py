@@ -71,7 +71,7 @@ def test_the_answer(rules: str, word: str, tmp_path: Path) -> None:
         "two = input(a=Any, b=Any); kept(9) <= two(a, b) & (a == b) & notin(two(a, a))",
     ],
 )
-@pytest.mark.slow
+@pytest.mark.slow(quick=2)
 def test_what_can_happen_is_not_proved_impossible(rules: str, tmp_path: Path) -> None:
     assert words(keeps(tmp_path, rules))["large"] != "proved"
 

@@ -71,7 +71,7 @@ BUGS = [
 COSTLY = {"the highest vote skipped", "equal ballots", "votes below the promise"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=["lock_server", "two_phase_commit"])
 @pytest.mark.parametrize("program", PROVED)
 def test_it_is_proved(program: str) -> None:
     assert set(words(str(PROGRAMS / f"{program}.py")).values()) == {"proved"}

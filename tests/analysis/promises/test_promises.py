@@ -109,7 +109,7 @@ LOGS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(quick=7)
 @pytest.mark.parametrize("edits", LOGS, ids=range(len(LOGS)))
 def test_ordered_is_proved_from_the_rules_and_not_from_their_names(edits):
     assert word(built(LOG, *edits), "shown") == LOGS[edits]
@@ -241,14 +241,12 @@ REFUSED = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rules", REFUSED, ids=range(len(REFUSED)))
 def test_no_log_is_inserted_that_stops_or_silences_a_rule(rules):
     made = coordinate(built(COORDINATED.format(rules)), log="sequencer")
     assert not made.runs and REFUSED[rules] in made.plan.refusals[0].why
 
 
-@pytest.mark.slow
 def test_the_race_of_a_subclass_of_a_protocol_gets_a_log():
     source = PROTOCOL + COORDINATED.format("left(k, v) <+- Wire.put(_, k, v)")
     made = coordinate(built(source, "Server(Wire) => Server(Wire, Tickets)"), log="sequencer")
@@ -262,7 +260,6 @@ WAITING = (
 )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rules", WAITING, ids=["skips", "draws"])
 def test_a_log_waits_until_all_replicas_would_do_the_same(rules):
     made = coordinate(built(COORDINATED.format(rules)))
