@@ -17,9 +17,9 @@ from bloomish.programs.log.paxos import Log, Reads
 
 # Programs and stores of earlier releases look for these here.
 from bloomish.programs.log.functions import (  # noqa: F401
-    Ballot, Batch, Vote, Votes, above, after, gaps,
+    NEVER, Ballot, Batch, Vote, Votes, above, after, gaps,
 )
-from bloomish.programs.log.paxos import AT_ONCE, NEVER, NO_OP, WINDOW, MultiPaxos  # noqa: F401
+from bloomish.programs.log.paxos import AT_ONCE, NO_OP, WINDOW, MultiPaxos  # noqa: F401
 
 a, b, client, command, done, key, leader, number, ok, op = variables(
     "a b client command done key leader number ok op"

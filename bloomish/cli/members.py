@@ -32,7 +32,7 @@ from bloomish.runtime.client.client import (
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.health import foreign_disk_help
+from bloomish.runtime.node.health import foreign_disk_help, stale_disk_help
 
 POLL = 0.1
 """Seconds between two looks at the members."""
@@ -267,6 +267,10 @@ async def _check_disk(file: ClusterFile, log: _Log, name: str) -> None:
     async with connect(name, cluster=file.path) as node:  # anew: by now it knows its identity
         if node.origin.is_foreign_to(log.node.origin):
             raise BloomishError(f"{name} has a disk of another cluster\n{foreign_disk_help(name)}")
+        status = await node.status()
+        if any(one.get("stale") for one in status["logs"]):
+            cure = stale_disk_help(name, status)
+            raise BloomishError(f"{name} runs with an older copy of its disk\n{cure}")
 
 
 async def _check_newcomer(file: ClusterFile, log: _Log, name: str, members: set[str]) -> None:

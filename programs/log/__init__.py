@@ -4,6 +4,7 @@
 - `functions.py`: the Python functions that the rules call.
 - `paxos.py`: decides the slots, and applies them.
 - `membership.py`: which nodes are the replicas.
+- `witnesses.py`: whether the disk of a replica is an older copy.
 - `snapshots.py`: brings the state of one replica to another.
 - `versions.py`: which program the replicas run.
 - `rounds.py`: which commands share a tick.

@@ -27,6 +27,8 @@ class Batch(NamedTuple):
     content: Any
 
 
+NEVER = (0, 0, "")
+"""The ballot of a vote that nobody cast."""
 Vote = Lex(Max(Ballot), Max(Batch))
 Votes = MapUnion(int, Vote)
 

@@ -42,17 +42,19 @@ ADD, REMOVE = "add", "remove"
 """Get a row for every replica that an operator adds or removes."""
 RUNS, OFFERS = "runs", "offers"
 """Get the version of the program that a node runs, and the newest one that it has."""
-FOUNDED = "founded"
+FOUNDED = "founded_as"
 """Gets the identity of a new cluster and its salt, before the first tick of a founder."""
-SUGGESTED = "suggested"
+SUGGESTED = "suggested_identity"
 """Gets an identity for a cluster that an earlier release has founded without one."""
-INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED)
+STARTED = "disk_start"
+"""Gets the time in microseconds, and whether the disk is empty, before each first tick."""
+INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED, STARTED)
 
 # --- the cluster
 
-IDENTITY, ADOPTED = "identity", "adopted"
+IDENTITY, ADOPTED = "identity", "adopted_identity"
 """Have the identity that the cluster has begun with, or "", and the one it has adopted, or ""."""
-SALT = "salt"
+SALT = "cluster_salt"
 """Has the salt. Without a row, the salt is the identity that the cluster has begun with."""
 
 # --- members and versions
@@ -68,6 +70,13 @@ RUNNING, NEWEST = "running", "newest"
 SWITCH, ABLE, DEMANDED = "switch", "able", "demanded"
 """Have the version that a node should run, those that it can run, and the one of the log."""
 
+# --- older copies of a disk: see `witnesses.py`
+
+UNCONFIRMED, STALE = "unconfirmed_disk", "stale_disk"
+"""Have a row until a majority has confirmed the disk, and the members that know a later state."""
+VOTED_STALE = "voted_stale"
+"""Has each replica that has voted with an older copy of its disk, and the member that knew."""
+
 # --- progress
 
 CURRENT, APPLIED = "current", "applied"
@@ -80,7 +89,7 @@ LEADER, SUSPECT = "detector.leader", "detector.suspect"
 """Have the replica that seems to lead, and those that seem to be down."""
 READY, FREE = "ready", "free"
 """At a leader that a majority has accepted: its ballot, and its ballot with its next slot."""
-HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress")
+HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress", "Witnesses.mark_claim")
 """How the channels end on which nodes send all the time, whether anything happens or not."""
 OWN_TO_A_DISK = (DISK, "promised", APPLIED)
 """Tables that a replica may never take from another disk, or from an older copy of its own."""

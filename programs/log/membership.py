@@ -105,6 +105,8 @@ class Epochs(Members):
     members = scratch(replica=Address)
     quorum = scratch(epoch=int, least=int)
     voting = scratch(epoch=int)         # this node has a vote in this epoch
+    abstains = scratch(yes=bool)        # it must not use its vote: see `witnesses.py`
+    acting = scratch(epoch=int)         # it has a vote, and may use it
     peers = scratch(replica=Address)    # nodes that vote together with this one
     told = scratch(node=Address)        # nodes that want to know who leads
 
@@ -124,13 +126,15 @@ class Epochs(Members):
         configuration(now) & each(member, now.members) & disk(name)
         & (member == Member(here, name))
     )
+    acting(epoch) <= voting(epoch) & notin(abstains(_))
     peers(replica) <= members(replica) & voting(_)
 
-    # A node without a vote must never lead, because a leader counts itself.
+    # A node without a vote must never lead, because a leader counts itself. It sends no
+    # heartbeats, so the others do not wait for it.
     Members.detector.watched(replica) <= members(replica) & (replica != here)
-    Members.detector.watched(here) <= voting(_)
-    Members.detector.told(replica) <= peers(replica)
-    Members.detector.told(node) <= told(node) & voting(_)
+    Members.detector.watched(here) <= acting(_)
+    Members.detector.told(replica) <= members(replica) & acting(_)
+    Members.detector.told(node) <= told(node) & acting(_)
     # The nodes of the roster need not be told.
     Members.called(node, now) <~ (
         told(node) & configuration(now) & voting(epoch) & (epoch > 1)

@@ -16,6 +16,8 @@ is any tuple.
 - No number is used twice, even after a crash, because numbers are reserved on disk in blocks. If a
   sender crashes, a command in `submit` that was not accepted is lost, like a message. A command in
   `keep` is sent again after the restart, for as long as the rule derives it.
+- At each start, the runtime raises `reserved` to the time in microseconds. So an older copy of the
+  disk uses no number twice, either.
 - If the effects of a command take several ticks, derive `busy` until they are complete. The next
   command waits for that, so that it finds the same state at every replica.
 - Commands are delivered one per tick, unless the program says in `touched` which keys a command

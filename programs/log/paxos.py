@@ -24,7 +24,7 @@ except the leader.
 
 It is safe if messages are lost, repeated, reordered or delayed, and if nodes crash and restart. It
 makes progress while a majority is up and connected. A replica that has lost its disk has no vote
-until it is added again.
+until it is added again. Neither has one with an older copy of its disk: see `witnesses.py`.
 
 Sources: Lamport, "Paxos Made Simple" (2001), section 3; van Renesse, Altinbuken, "Paxos Made
 Moderately Complex" (Computing Surveys 2015).
@@ -37,13 +37,14 @@ from bloomish import (
     either, field, here, input, min_, notin, protocol, scratch, size, table, variables,
 )
 from bloomish.notation.collections import named
-from bloomish.programs.log.functions import Ballot, Batch, Vote, Votes, above, after, gaps
+from bloomish.programs.log.functions import NEVER, Ballot, Batch, Vote, Votes, above, after, gaps
 from bloomish.programs.log.interface import Configuration, Reached
 from bloomish.programs.log.membership import Epochs
 from bloomish.programs.log.packing import as_log_receives, end_of_vote_page
 from bloomish.programs.log.rounds import Arranged, Round, Waiting, batched
 from bloomish.programs.log.snapshots import Snapshots
 from bloomish.programs.log.versions import Versions
+from bloomish.programs.log.witnesses import Witnesses
 
 acceptor, acceptors, ballot, base, batch, best, cast, command, commands, end = variables(
     "acceptor acceptors ballot base batch best cast command commands end"
@@ -71,8 +72,6 @@ class Named(NamedTuple):
     value: str
 
 
-NEVER = (0, 0, "")
-"""The ballot of a vote that nobody cast."""
 NO_OP = (0, ())
 WINDOW = 2
 """How many slots may be open, counted from the one that is being applied."""
@@ -101,7 +100,7 @@ class MultiPaxos(Program):
     entry = channel(to=Address, slot=int, batch=Batch)
 
 
-class Log(MultiPaxos, Snapshots):
+class Log(MultiPaxos, Snapshots, Witnesses):
     """The log.
 
     A program that embeds or inherits it derives `propose`, which counts at the leader, and reads
@@ -124,7 +123,7 @@ class Log(MultiPaxos, Snapshots):
     installed = scratch(number=int, parts=Any)                  # the parts of a snapshot
     protocol(
         by=("ballot order", "majorities meet", "one round per tick"),
-        regained=(log, apply, applied, current, truncated, installed),
+        regained=(log, apply, applied, current, truncated, installed, Witnesses.witnessed),
     )
 
     promised <= [(NEVER,)]
@@ -143,16 +142,17 @@ class Log(MultiPaxos, Snapshots):
 
     offered(leader, ballot) <= MultiPaxos.prepare(_, ballot, leader, _)
     offered(leader, ballot) <= MultiPaxos.accept(_, ballot, leader, _, _)
-    promised(ballot) <= offered(_, ballot) & Epochs.voting(ballot.epoch)
-    promised(ballot) <= MultiPaxos.overtaken(_, ballot) & Epochs.voting(ballot.epoch)
+    promised(ballot) <= offered(_, ballot) & Epochs.acting(ballot.epoch)
+    promised(ballot) <= MultiPaxos.overtaken(_, ballot) & Epochs.acting(ballot.epoch)
     promised(Ballot(epoch, 0, "")) <= Epochs.voting(epoch)
     wanted(leader, ballot, slot, batch) <= MultiPaxos.accept(_, ballot, leader, slot, batch)
     accepted(leader, ballot, slot, batch) <= (
         wanted(leader, ballot, slot, batch) & promised(ballot) & truncated(first) & (slot >= first)
+        & notin(Epochs.abstains(_))
     )
     vote(slot, (ballot, batch)) <= accepted(_, ballot, slot, batch)
     votes_to_report(leader, ballot, {slot: cast}) <= (
-        MultiPaxos.prepare(_, ballot, leader, first) & promised(ballot)
+        MultiPaxos.prepare(_, ballot, leader, first) & promised(ballot) & notin(Epochs.abstains(_))
         & truncated(lowest) & (first >= lowest)
         & vote(slot, cast) & either(slot >= first, slot == 0)
         & either(slot == 0, cast.version().epoch == ballot.epoch)
@@ -170,6 +170,10 @@ class Log(MultiPaxos, Snapshots):
     MultiPaxos.overtaken(leader, higher) <~ (
         offered(leader, ballot) & promised(higher) & (higher > ballot)
     )
+
+    Witnesses.last_promise(ballot) <= promised(ballot)
+    Witnesses.last_vote(slot) <= vote(slot, _)
+    Witnesses.deleted_votes(first - 1) <= truncated(first)
 
     # --- the leader: it uses its own ballot while that is the highest it has heard of. Nothing here
     # survives a crash, but the next ballot is always higher than the last one.
@@ -228,7 +232,7 @@ class Log(MultiPaxos, Snapshots):
     queue = table(command=Any, keys=Any)                # those that wait for a slot
     pending = scratch(command=Any, keys=Any)            # those for the next batch
     opened = scratch(ballot=Key(Ballot), slot=int)
-    naming = scratch(ballot=Ballot, slot=int, identity=str)     # the slot gets an identity instead
+    naming_slot = scratch(ballot=Ballot, slot=int, identity=str)    # it gets an identity instead
     gathered = scratch(commands=Any)
     arranged = scratch(made=Any)
     closed = scratch(batch=Batch)
@@ -236,7 +240,7 @@ class Log(MultiPaxos, Snapshots):
     ready(ballot) <= leading(ballot) & established(ballot)
     opened(ballot, slot) <= (
         ready(ballot) & free(ballot, slot) & current(first, _) & (slot < first + WINDOW)
-        & notin(Epochs.proposed(_, _)) & notin(naming(_, _, _))
+        & notin(Epochs.proposed(_, _)) & notin(naming_slot(_, _, _))
     )
     pending(command, keys) <= propose(command, keys) & leading(_)
     queue(command, keys) <+ pending(command, keys) & notin(opened(_, _))
@@ -362,14 +366,14 @@ class Log(MultiPaxos, Snapshots):
 
     # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
 
-    special = scratch(slot=int, content=Any)    # the entry that is due has no commands
+    special_entry = scratch(slot=int, content=Any)    # the entry that is due has no commands
     changed = scratch(slot=int, replicas=Any, version=str)
 
-    special(slot, change) <= (
+    special_entry(slot, change) <= (
         due(slot, end, end) & log(slot, batch) & (change == batch.content) & (change != ())
     )
     changed(slot, as_record(change, Change).members, as_record(change, Change).version) <= (
-        special(slot, change) & (field(change, 0, Any) != ADOPTED)
+        special_entry(slot, change) & (field(change, 0, Any) != ADOPTED)
     )
     Epochs.configuration(Configuration(slot + 1, replicas, version)) <+ (
         changed(slot, replicas, version)
@@ -449,50 +453,52 @@ class Log(MultiPaxos, Snapshots):
     # --- the identity and the salt of the cluster, which a new replica learns from its snapshot.
     # --- A log that has begun without an identity adopts the first one that is an entry
 
-    founded = input(identity=str, salt=str)
-    suggested = input(identity=str)
+    founded_as = input(identity=str, salt=str)
+    suggested_identity = input(identity=str)
 
     identity = table(name=Max(str), durable=True)
-    adopted = table(name=Max(str), durable=True)
-    salt = table(salt=str, durable=True)
-    suggestion = table(name=Max(str))
+    adopted_identity = table(name=Max(str), durable=True)
+    cluster_salt = table(salt=str, durable=True)
+    own_suggestion = table(name=Max(str))
     known_as = scratch(name=str)        # the identity that the cluster has now
     salted_with = scratch(salt=str)
-    inherited = scratch(name=str, value=str)
+    inherited_value = scratch(name=str, value=str)
 
     identity <= [("",)]
-    adopted <= [("",)]
-    identity(value) <= founded(value, _)
-    salt(value) <= founded(_, value)
-    known_as(value) <= identity(value) & adopted("")
-    known_as(value) <= adopted(value) & (value != "")
-    salted_with(value) <= salt(value)
-    salted_with(value) <= identity(value) & notin(salt(_))
+    adopted_identity <= [("",)]
+    identity(value) <= founded_as(value, _)
+    cluster_salt(value) <= founded_as(_, value)
+    known_as(value) <= identity(value) & adopted_identity("")
+    known_as(value) <= adopted_identity(value) & (value != "")
+    salted_with(value) <= cluster_salt(value)
+    salted_with(value) <= identity(value) & notin(cluster_salt(_))
 
-    suggestion(value) <= suggested(value)
-    naming(ballot, slot, value) <= (
-        Epochs.detector.beat(_) & suggestion(value) & known_as("") & ready(ballot)
+    own_suggestion(value) <= suggested_identity(value)
+    naming_slot(ballot, slot, value) <= (
+        Epochs.detector.beat(_) & own_suggestion(value) & known_as("") & ready(ballot)
         & free(ballot, slot) & current(first, _) & (slot <= first + WINDOW)
         & notin(Epochs.proposed(_, _)) & notin(Versions.halted(_))
     )
-    proposal(ballot, slot, Batch(0, Named(ADOPTED, value))) <= naming(ballot, slot, value)
-    free(ballot, slot + 1) <+- naming(ballot, slot, _)
-    adopted(as_record(change, Named).value) <+ (
-        special(_, change) & (field(change, 0, Any) == ADOPTED) & known_as("")
+    proposal(ballot, slot, Batch(0, Named(ADOPTED, value))) <= naming_slot(ballot, slot, value)
+    free(ballot, slot + 1) <+- naming_slot(ballot, slot, _)
+    adopted_identity(as_record(change, Named).value) <+ (
+        special_entry(_, change) & (field(change, 0, Any) == ADOPTED) & known_as("")
     )
 
     Snapshots.part(Named(IDENTITY, value)) <= (
         Snapshots.copying(_) & identity(value) & (value != "")
     )
-    Snapshots.part(Named(ADOPTED, value)) <= Snapshots.copying(_) & adopted(value) & (value != "")
-    Snapshots.part(Named(SALT, value)) <= Snapshots.copying(_) & salt(value)
-    inherited(as_record(row, Named).name, as_record(row, Named).value) <= (
+    Snapshots.part(Named(ADOPTED, value)) <= (
+        Snapshots.copying(_) & adopted_identity(value) & (value != "")
+    )
+    Snapshots.part(Named(SALT, value)) <= Snapshots.copying(_) & cluster_salt(value)
+    inherited_value(as_record(row, Named).name, as_record(row, Named).value) <= (
         installed(_, parts) & each(row, parts) & (one == as_record(row, Named).name)
         & either(one == IDENTITY, one == ADOPTED, one == SALT)
     )
-    identity(value) <+ inherited(IDENTITY, value)
-    adopted(value) <+ inherited(ADOPTED, value)
-    salt(value) <+ inherited(SALT, value)
+    identity(value) <+ inherited_value(IDENTITY, value)
+    adopted_identity(value) <+ inherited_value(ADOPTED, value)
+    cluster_salt(value) <+ inherited_value(SALT, value)
 
     # --- truncation
 
@@ -565,7 +571,7 @@ class Reads(Log):
     )
     Log.offered(leader, ballot) <= confirm(_, ballot, _, leader)
     confirmed(leader, ballot, number, here) <~ (
-        confirm(_, ballot, number, leader) & Log.promised(ballot)
+        confirm(_, ballot, number, leader) & Log.promised(ballot) & notin(Epochs.abstains(_))
     )
 
     backing(ballot, number, {here}) <= round_(ballot, number, _)

@@ -9,13 +9,15 @@ from typing import Any
 
 from bloomish.programs.log.interface import (
     ABLE, ADOPTED, APPLIED, CONFIGURATION, CURRENT, DISK, IDENTITY, NEWEST, RUNNING, SALT, SESSION,
-    Configuration,
+    STALE, VOTED_STALE, Configuration,
 )
 
 Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 
 NOT_TO_SEND = -1
 """The number of a kept command that its node must not send."""
+WITNESSES = ("last_start", "last_marks", "last_confirmed", "witnessed", STALE, VOTED_STALE)
+"""The tables that know about the old disks."""
 
 
 def has_state(log: str, tables: Tables) -> bool:
@@ -40,6 +42,7 @@ def new_epoch(
         APPLIED: [(number,)],
         "floor": [(slot,)],
         "log": [],
+        **{name: [] for name in WITNESSES},
         "vote": [row for row in tables[f"{log}vote"] if row[0] == 0],
         RUNNING: [(0, version)],
         NEWEST: [(0, version)],

@@ -105,4 +105,5 @@ class Draining(Bundles):
     legal(epoch) <- legal(epoch) & Base.order.log.voting(other) & (other != epoch)
     early_allowed(True) <= (
         Bundles.serves(epoch) & legal(epoch) & notin(closed(epoch)) & notin(changing(_))
+        & notin(Base.order.log.stale_disk(_))
     )

@@ -9,6 +9,8 @@ begins with the name of the counter.
   The log *recalls* the key, and grants no rights to it for a while.
 - A holder *yields* its rights if they are recalled, or idle. It notes that on its disk, and spends
   no more. When the log has its pending calls, it sends a command that deletes the rights.
+- After a start, a replica spends nothing until a majority has confirmed its disk. An older copy
+  would have rights that are spent or given back.
 
 Rights move only through the log, and never time out. They end with their member or their version.
 
@@ -167,7 +169,10 @@ class Escrow(Rights, Requests):
         demand(_, key, _) & mine(key, grant, held) & notin(yielded(key, grant))
         & notin(owed(key, _))
     )
-    modest(id_, key, amount) <= demand(id_, key, amount) & usable(key, held) & (amount <= held)
+    modest(id_, key, amount) <= (
+        demand(id_, key, amount) & usable(key, held) & (amount <= held)
+        & notin(Base.order.log.abstains(_))
+    )
     together(key, sum_(amount)) <= modest(_, key, amount)
     running_total(id_, key, sum_(amount)) <= (
         together(key, number) & usable(key, held) & (number > held)

@@ -2,12 +2,15 @@
 
 A replica numbers such calls, and keeps them on its disk. It sends the oldest ones as one command, a
 *bundle*. The log keeps no order among the commands of a sender, so only one bundle is under way.
+
+After a start, the numbers go on from the time in microseconds. So a replica with an older copy of
+its disk uses none twice, and the log takes its new calls.
 """
 
 from typing import Any
 
 from bloomish import (
-    Address, Key, Max, _, collect, each, here, min_, notin, now, scratch, table,
+    Address, Key, Max, _, collect, count, each, here, min_, notin, now, scratch, table,
     variables,
 )
 from bloomish.programs.log.interface import Member
@@ -37,6 +40,8 @@ class Bundles(Clocks):
     bundle = table(sender=Key(Address), sequence=int, command=Command, durable=True)
 
     last_number = scratch(number=int)
+    numbered_up_to = table(number=Max(int))         # the next call gets a greater number
+    pending_count = scratch(calls=int)
     in_log = scratch(sequence=int, number=int)      # this sender's last bundle and call in the base
     ahead = scratch(yes=bool)                       # some calls are not in the base
     expelled = scratch(yes=bool)
@@ -46,6 +51,8 @@ class Bundles(Clocks):
 
     last_number(number) <= Base.order.sender(me) & numbers(me, number)
     last_number(0) <= Base.order.sender(me) & notin(numbers(me, _))
+    numbered_up_to(number) <= last_number(number)
+    numbered_up_to(number) <= Base.order.log.disk_start(number, False)
     in_log(sequence, number) <= Base.order.sender(me) & Base.senders(me, sequence, number)
     in_log(0, 0) <= Base.order.sender(me) & notin(Base.senders(me, _, _))
     ahead(True) <= last_number(last) & in_log(_, number) & (last > number)
@@ -64,6 +71,22 @@ class Bundles(Clocks):
         pending(sender, number, id_, name, saw, size_, call) & notin(live(number, id_, _, _, _))
     )
     unlogged(number, write) <= live(number, _, _, _, call) & each(write, call.writes)
+    pending_count(count()) <= pending(_, _, _, _, _, _, _)
+
+    # --- an older copy of a disk may answer calls before it learns of such a change
+
+    lost = table(sender=Address, id=str, writes=Any, durable=True)
+    doubtful = scratch(sender=Address, number=int, version=str, call=Pending)
+
+    doubtful(me, number, name, call) <= (
+        Base.order.log.abstains(_) & pending(me, number, id_, name, _, _, call)
+        & Base.order.sender(me) & notin(Base.answers(id_, _, _, _, _))
+    )
+    lost(me, call.id, call.writes) <+ doubtful(me, _, name, call) & notin(Base.version(name))
+    lost(me, call.id, call.writes) <+ (
+        doubtful(me, number, _, call) & expelled(_) & in_log(_, last) & (number > last)
+    )
+    lost(sender, id_, write) <- lost(sender, id_, write) & Base.order.log.acting(_)
 
     # --- a bundle
 

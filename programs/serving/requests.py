@@ -197,6 +197,7 @@ class Requests(Draining):
 
     queued = table(id=Key(str), call=Call, looked=int, behind=int, since=float)
     submitted = table(id=Key(str), clock=float)
+    crowded = scratch(yes=bool)                     # too many calls are pending
     early = scratch(id=Key(str), call=Call)
     trying = scratch(id=str, operation=str, arguments=Any)
     candidate = scratch(rank=int, id=str)
@@ -206,11 +207,12 @@ class Requests(Draining):
     excess = scratch(id=str, message=str)           # what has run under the id exceeds a limit
     stopped_call = scratch(id=str, message=str)     # the call fails, and must not enter the log
 
+    crowded(True) <= Bundles.pending_count(number) & (number >= MOST_PENDING)
     early(call.id, max_(call)) <= (
         fresh(_, call) & Base.operations(call.operation, _, True) & Draining.early_allowed(_)
         & either(call.given == True, call.retry == False)
         & notin(queued(call.id, _, _, _, _)) & notin(submitted(call.id, _))
-        & Bundles.last_number(last) & Bundles.in_log(_, number) & (last - number < MOST_PENDING)
+        & notin(crowded(_))
     )
     trying(id_, call.operation, call.arguments) <= early(id_, call)
     trying(request, call.operation, call.arguments) <= querying(request, call)
@@ -258,10 +260,10 @@ class Requests(Draining):
         me, number, id_, name, saw, size_, Pending(number, id_, call.given, time, rows, writes)
     ) <+ (
         numbered(rank, id_) & accepted(id_, size_, rows, writes) & early(id_, call)
-        & Bundles.last_number(last) & (number == last + rank + 1) & Base.order.sender(me)
+        & Bundles.numbered_up_to(last) & (number == last + rank + 1) & Base.order.sender(me)
         & Base.version(name) & Base.order.log.applied(saw) & local.now(time)
     )
-    newest(max_(last + rank + 1)) <= numbered(rank, _) & Bundles.last_number(last)
+    newest(max_(last + rank + 1)) <= numbered(rank, _) & Bundles.numbered_up_to(last)
     Bundles.numbers(me, number) <+ newest(number) & Base.order.sender(me)
 
     # --- 3. into the log. A call has at most one command under way

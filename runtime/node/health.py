@@ -14,6 +14,7 @@ from typing import Any
 from rich.filesize import decimal
 
 from bloomish.ir.errors import counted
+from bloomish.ir.service import SERVING
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import expiry_warning
@@ -89,6 +90,16 @@ def foreign_disk_help(name: str) -> str:
     )
 
 
+def stale_disk_help(name: str, status: Status) -> str:
+    """Return the cure for a replica that runs with an older copy of its disk."""
+    pending = (status.get("service") or {}).get("pending")
+    wait = f"wait until the log has its {counted(pending, 'free call')}; then " if pending else ""
+    return (
+        f"  help: {wait}start {name} with an empty data folder, then `bloomish members replace "
+        f"{name}`. If no majority is left, `bloomish restore` from the newest store"
+    )
+
+
 def _of_identities(up: Mapping[str, Status]) -> Iterator[str]:
     """Yield the replicas whose cluster is not that of most others."""
     origins = {
@@ -146,6 +157,12 @@ def _of_node(status: Status | str) -> Iterator[str]:
         yield f"the disk has only {decimal(status['disk_free_bytes'])} left"
     for view in status.get("suspended", ()):
         yield f"{view} is suspended, because a rule fails on the stored rows; see the node's log"
+    if lost := (status.get("service") or {}).get("lost"):
+        yield (
+            f"has answered {counted(len(lost), 'free call')} that the log cannot take, because the "
+            f"version or the members have changed: {', '.join(lost)}\n"
+            f"  help: repeat them; the table {SERVING}.lost of this replica has their writes"
+        )
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield f"none of its commands has got through the log for {waited:.0f} s"
     for log in status["logs"]:
@@ -192,6 +209,11 @@ def _of_log(
             )
         elif isinstance(status, str):
             continue
+        elif name in states and states[name].get("stale"):
+            yield (
+                f"{name}: has no vote, because its disk is an older copy; a later state is known "
+                f"to {', '.join(states[name]['stale'])}\n{stale_disk_help(name, status)}"
+            )
         elif name in states and versions and states[name]["version"] not in versions:
             yield (
                 f"{name}: has no vote, and runs version {states[name]['version']} of the program; "
@@ -204,9 +226,19 @@ def _of_log(
                 f"  help: if its disk was lost, `bloomish members replace {name}`"
             )
         else:
+            if states[name].get("unconfirmed"):
+                yield f"{name}: has started, and does not vote until the others confirm its disk"
             cut = set(voters).intersection(states[name]["silent"], status["unreachable"])
             if cut:
                 yield f"{name}: cannot reach {', '.join(sorted(cut))}"
+    late = {tuple(pair) for one in states.values() for pair in one.get("voted_stale", ())}
+    for name, witness in sorted(late):
+        yield (
+            f"{name} has voted with an older copy of its disk while {witness} was away, so "
+            "acknowledged commands may be lost, and the replicas may differ\n"
+            f"  help: stop all replicas, and `bloomish restore` from one store. That of {witness} "
+            "has the commands from before the copy was put back, and the others have those since"
+        )
     if 2 * len(voters) <= len(members) or not any(one["quorum"] for one in states.values()):
         yield f"{log} has no majority: no command can be decided"
     elif not any(one["leads"] for one in states.values()):

@@ -29,8 +29,11 @@ from bloomish.programs.log.interface import (
     OLDEST,
     READY,
     RUNNING,
+    STALE,
     SUSPECT,
     SWITCH,
+    UNCONFIRMED,
+    VOTED_STALE,
     VOTING,
 )
 from bloomish.runtime.evaluator import Evaluator, Row, Tick
@@ -73,11 +76,17 @@ class LogState:
     demanded: str
     """The version that the log demands, if this replica runs another one and so applies nothing."""
     votes: bool = True
-    """The members include this node with this disk."""
+    """The members include this node with this disk, and the disk is no older copy."""
     epoch: int = 0
     """The first slot with these members and this version; 0 if the replica knows none."""
     proposed: int = 0
     """At the leader: the slot after the last one that it has proposed."""
+    unconfirmed: bool = False
+    """No majority has confirmed this disk since the start, so the replica does not vote yet."""
+    stale: tuple[str, ...] = ()
+    """The members that know a later state of this disk."""
+    voted_stale: tuple[tuple[str, str], ...] = ()
+    """Each replica that has voted with an older copy of its disk, and the member that knew."""
 
 
 class Logs:
@@ -143,9 +152,12 @@ class Logs:
                 max(self._column(log, RUNNING, 1), default=""),
                 max(self._column(log, NEWEST, 1), default=""),
                 max(self._column(log, DEMANDED), default=""),
-                bool(self._rows(log, VOTING)),
+                bool(self._rows(log, VOTING)) and not self._rows(log, STALE),
                 max((epoch for epoch, _, _ in self._column(log, CONFIGURATION)), default=0),
                 max(self._column(log, FREE, 1), default=0) if leading else 0,
+                bool(self._rows(log, UNCONFIRMED)),
+                tuple(self._column(log, STALE)),
+                tuple(self._rows(log, VOTED_STALE)),
             )
 
     def _declared_state(self, log: str) -> LogState:
@@ -215,10 +227,14 @@ def log_states(program: ir.Program, evaluator: Evaluator) -> Iterator[LogState]:
 def why_not_ready(logs: Iterable[LogState]) -> str:
     """Return why a replica should get no requests now, or ""."""
     for log in logs:
+        if log.stale:
+            return "this replica has no vote, because its disk is an older copy"
         if not log.votes:
             return "this replica has no vote, because its disk is no member of the log"
         if not log.quorum:
             return f"a majority of the replicas is missing: {', '.join(log.silent)}"
+        if log.unconfirmed:
+            return "this replica has started, and waits until the others confirm its disk"
         if log.demanded:
             return f"the log demands version {log.demanded} of the program"
         if log.behind > LAGS:

@@ -16,3 +16,9 @@ def log_prefixes(program: ir.Program) -> list[str]:
 def membership_inputs(program: ir.Program, *names: str) -> tuple[str, ...]:
     """Return the collections with these names, one for each log of the program."""
     return tuple(prefix + name for prefix in log_prefixes(program) for name in names)
+
+
+def present_in_logs(program: ir.Program, name: str) -> list[str]:
+    """Return the same for one name, which the logs of earlier releases may lack."""
+    names = {one.name for one in program.collections}
+    return [one for one in membership_inputs(program, name) if one in names]

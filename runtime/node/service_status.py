@@ -30,6 +30,7 @@ def service_status(
     """Return how many free calls no log has yet, and which timers and tasks get nowhere.
 
     `still_due` has, by operation, the number of rows that stay due, and the most calls for one.
+    `lost` has the ids of the free calls that an older copy of the disk has answered in vain.
     `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
     """
     still_due: dict[str, tuple[int, int]] = {}
@@ -42,6 +43,7 @@ def service_status(
     rights, commits = _rights(evaluator), _commits(evaluator)
     return {
         "pending": pending,
+        "lost": [id_ for _, id_, _ in _rows(evaluator, "lost")],
         "still_due": still_due,
         "last_errors": {name: error for name, error in errors.items() if name in still_due},
         "scheduled": dict(_scheduled(evaluator, running or {}, still_due, errors)),

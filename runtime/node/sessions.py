@@ -1,7 +1,10 @@
-"""Gives the senders of a node a new session when its disk is empty.
+"""Gives the senders of a node a new session when its disk is empty, or else new numbers.
 
 A log recognises a repeated command by its session and its number: see `programs/log/ordering.py`. A
 node with an empty disk numbers from 0 again, so it needs a session that the log has never seen.
+
+A disk may also be an older copy.  So at each later start, the numbers jump to the time in
+microseconds.  No sender counts faster than that.
 """
 
 from __future__ import annotations
@@ -9,10 +12,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.programs.log.interface import OUTSTANDING, RESERVED, SESSION
+from bloomish.programs.log.interface import OUTSTANDING, RESERVED, SESSION, STARTED, session_of
+from bloomish.runtime.evaluator import Evaluator
+from bloomish.runtime.node.membership import present_in_logs
 
 NEW_SESSION = "-new_session"
 """The input that gets the session before the first tick.  No other collection is named so."""
+FIRST_NUMBER = "-first_number"
+"""The input that gets the least number that the senders may use."""
 
 
 def senders(program: ir.Program) -> list[str]:
@@ -30,12 +37,33 @@ def session_tables(program: ir.Program) -> list[str]:
 
 
 def with_sessions(program: ir.Program) -> ir.Program:
-    """Return the program with the input `NEW_SESSION`, if it has a sender."""
-    tables, row = session_tables(program), (ir.Var("session"),)
+    """Return the program with the inputs `NEW_SESSION` and `FIRST_NUMBER`, if it has a sender."""
+    tables = session_tables(program)
     if not tables:
         return program
-    given = ir.Collection(NEW_SESSION, "input", (ir.Column("session", ir.Plain("Address")),))
-    rules = (ir.Rule(f"-{name}", name, row, "<=", (ir.Atom(NEW_SESSION, row),)) for name in tables)
+    program = _with_input(program, NEW_SESSION, ir.Column("session", ir.Plain("Address")), tables)
+    reserved = [one + RESERVED for one in senders(program)]
+    return _with_input(program, FIRST_NUMBER, ir.Column("number", ir.Plain("int")), reserved)
+
+
+def _with_input(program: ir.Program, name: str, column: ir.Column, tables: list[str]) -> ir.Program:
+    """Return the program with an input whose rows go into these tables."""
+    given, row = ir.Collection(name, "input", (column,)), (ir.Var(column.name),)
+    rules = (ir.Rule(f"-{table}", table, row, "<=", (ir.Atom(name, row),)) for table in tables)
     return replace(
         program, collections=(*program.collections, given), rules=(*program.rules, *rules)
     )
+
+
+def insert_start(program: ir.Program, evaluator: Evaluator, now: float, new_disk: str) -> None:
+    """Tell the senders and the logs of a node that it starts.
+
+    `new_disk` is a name that no other disk has, or "" if the disk is not empty.
+    """
+    start = int(now * 1e6)
+    if session_tables(program) and new_disk:
+        evaluator.insert(NEW_SESSION, [(session_of(evaluator.node, new_disk, now),)])
+    elif session_tables(program):
+        evaluator.insert(FIRST_NUMBER, [(start,)])
+    for name in present_in_logs(program, STARTED):
+        evaluator.insert(name, [(start, bool(new_disk))])

@@ -31,7 +31,6 @@ from bloomish.programs.log.interface import (
     OFFERS,
     RUNS,
     SUGGESTED,
-    session_of,
 )
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -43,10 +42,10 @@ from bloomish.runtime.node.checksums import with_pauses
 from bloomish.runtime.node.comparing import compare_for_ever
 from bloomish.runtime.node.founding import RETRY, Founding
 from bloomish.runtime.node.kept_plans import with_kept_plan
-from bloomish.runtime.node.membership import log_prefixes, membership_inputs
+from bloomish.runtime.node.membership import log_prefixes, membership_inputs, present_in_logs
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.rosters import following_members
-from bloomish.runtime.node.sessions import NEW_SESSION, session_tables, with_sessions
+from bloomish.runtime.node.sessions import insert_start, with_sessions
 from bloomish.runtime.node.snapshots import giving_in_steps
 from bloomish.runtime.node.suspended import SuspendedViews, suspendable
 from bloomish.runtime.node.versions import Version, open_version, version_of
@@ -121,8 +120,8 @@ def make_node(
     )
     if store is None and program.service is None:  # watched queries follow the changes of tables
         evaluator.keep_to_itself()
-    if session_tables(program) and (store is None or store.is_new):
-        evaluator.insert(NEW_SESSION, [(session_of(name, token_hex(8), time.time()),)])
+    is_empty = store is None or store.is_new
+    insert_start(program, evaluator, time.time(), token_hex(8) if is_empty else "")
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",
@@ -203,10 +202,10 @@ async def begin(node: Node) -> None:
     founding, context = node.founding, node.transport.context
     if founding is not None and not founding.begun:
         if await founding.is_founder():
-            for name in _of_logs(node, FOUNDED):
+            for name in present_in_logs(node.program, FOUNDED):
                 node.evaluator.insert(name, [(context.identity, founding.salt)])
         else:
-            for name in _of_logs(node, NEW_DISK):
+            for name in present_in_logs(node.program, NEW_DISK):
                 node.evaluator.insert(name, [(founding.disk,)])
             node.log.warning(
                 "this replica has an empty disk, so it has no vote until it is a member of the log"
@@ -220,18 +219,13 @@ async def begin(node: Node) -> None:
     _read_identity(node)
 
 
-def _of_logs(node: Node, name: str) -> list[str]:
-    """Return the collections of the logs with this name.  Earlier rules may lack them."""
-    names = {one.name for one in node.program.collections}
-    return [one for one in membership_inputs(node.program, name) if one in names]
-
-
 def _read_identity(node: Node) -> None:
     """Take the identity from the first log, and close the connections of other clusters."""
 
     def stored(table: str) -> str:
-        rows = (row for name in _of_logs(node, table)[:1] for row in node.evaluator.contents(name))
-        return str(next(rows, ("",))[0])
+        names = present_in_logs(node.program, table)
+        rows = node.evaluator.contents(names[0]) if names else []
+        return str(rows[0][0]) if rows else ""
 
     context = node.transport.context
     if context.identity == "":  # also after `data import`, which brings only the tables
@@ -243,7 +237,7 @@ def _read_identity(node: Node) -> None:
 async def _adopt_identity(node: Node) -> None:
     """Let a cluster that has begun without an identity take one through its log."""
     founding, context = node.founding, node.transport.context
-    inputs = _of_logs(node, SUGGESTED)
+    inputs = present_in_logs(node.program, SUGGESTED)
     if founding is None or not (founding.may_adopt and inputs) or context.origin.name != "":
         return
     node.evaluator.insert(inputs[0], [(await founding.identity_to_adopt(),)])

@@ -9,7 +9,8 @@ from bloomish.runtime.store.disk import disk_problem
 
 DAMAGED = (
     "; the file is damaged, or bloomish did not write it\n"
-    "  help: replace it with a copy, or move it away to start with empty tables"
+    "  help: move it away to start with empty tables; a replica of a log then needs "
+    "`bloomish members replace`.  For any other node, you can also replace it with a copy"
 )
 
 IN_USE = (

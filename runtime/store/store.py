@@ -54,6 +54,10 @@ TIDY_STEP = 0.01
 """Seconds that one call of `tidy` may spend on moving a journal."""
 SLOW_SYNC = 0.001
 """If syncs take more seconds than this, handing them to another thread saves time."""
+LOST_COMMITS = (
+    "  help: start a replica of a log with an empty data folder, then `bloomish members replace`.  "
+    "For any other node, put back a complete copy"
+)
 
 
 class Store:
@@ -102,7 +106,7 @@ class Store:
         if content is not None and content.omitted and self._last.number < content.omitted.until:
             raise StoreError(
                 f"{self.path}: it is complete only with commit {content.omitted.until:,}, but its "
-                f"journals end with commit {self._last.number:,}\n  help: put back a complete copy"
+                f"journals end with commit {self._last.number:,}\n{LOST_COMMITS}"
             )
         self._files = ExitStack()
         try:
@@ -175,9 +179,8 @@ class Store:
             raise StoreError(
                 f"{self.path}: {ends}, but {self.marker_path.name} says that commit "
                 f"{marked.number:,} was acknowledged; the file, its log or a journal is damaged, "
-                "missing or an older copy\n"
-                "  help: put back a complete copy.  To go on without the missing commits, remove "
-                f"{self.marker_path.name}: this is not safe for a replica that has voted"
+                f"missing or an older copy\n{LOST_COMMITS}, or remove {self.marker_path.name} to "
+                "go on without the missing commits"
             )
         elif number == marked.number and content is not None and last != marked:
             raise store_error(

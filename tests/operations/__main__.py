@@ -11,19 +11,20 @@ import sys
 import time
 import traceback
 from collections import Counter
+from functools import partial
 from multiprocessing import Pool
 
-from tests.operations.runs import play
+from tests.operations import mistakes, runs
 from tests.operations.workloads import WORKLOADS
 
 NEWS = 10.0
 """Seconds between two lines of progress."""
 
 
-def outcome(case: tuple[str, int]) -> tuple[Counter[str], str]:
+def outcome(case: tuple[str, int], is_careless: bool) -> tuple[Counter[str], str]:
     """Return what has happened in a run, and why it has failed."""
     try:
-        return play(*case), ""
+        return (mistakes if is_careless else runs).play(*case), ""
     except Exception:
         return Counter(), f"{case[0]}, seed {case[1]}: {traceback.format_exc(limit=-3)}"
 
@@ -33,6 +34,7 @@ def main(words: list[str]) -> int:
     parser.add_argument("--seeds", type=int, default=10_000, help="how many runs")
     parser.add_argument("--first", type=int, default=1_000, help="the first seed")
     parser.add_argument("--workload", choices=WORKLOADS, help="only this one")
+    parser.add_argument("--mistakes", action="store_true", help="also start with wrong disks")
     parser.add_argument("--processes", type=int, default=os.cpu_count())
     options = parser.parse_args(words)
     names = [options.workload] if options.workload else list(WORKLOADS)
@@ -41,7 +43,8 @@ def main(words: list[str]) -> int:
     happened: Counter[str] = Counter()
     failed, began, told = 0, time.monotonic(), time.monotonic()
     with Pool(options.processes) as pool:
-        for done, (counts, failure) in enumerate(pool.imap_unordered(outcome, cases), 1):
+        outcomes = pool.imap_unordered(partial(outcome, is_careless=options.mistakes), cases)
+        for done, (counts, failure) in enumerate(outcomes, 1):
             happened += counts
             if failure:
                 failed += 1

@@ -19,15 +19,15 @@ from itertools import count
 from typing import Any
 
 from bloomish.programs.log import interface
-from bloomish.programs.log.interface import session_of
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
+from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node import logs, membership, start
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.node import COMMIT_DELAY
-from bloomish.runtime.node.sessions import NEW_SESSION
+from bloomish.runtime.node.sessions import insert_start
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
@@ -130,7 +130,11 @@ class Machines:
 
     def _arrive(self, sender: Machine, name: str, body: bytes) -> None:
         receiver = self.all.get(name)
-        if receiver and receiver.up and receiver.identity == sender.identity:
+        if (
+            receiver
+            and receiver.up
+            and not Origin(sender.identity).is_foreign_to(Origin(receiver.identity))
+        ):
             if name != sender.name or receiver is sender:
                 receiver.receive(sender.name, body)
 
@@ -174,9 +178,9 @@ class Machine:
             send_early=lambda frames: self.world.send(self, frames),
             suspended=replace(software.suspended, views={}),
         )
+        now = EPOCH + self.world.now + self.life * 1e-6  # here, a start takes no time
+        insert_start(software.program, self.evaluator, now, str(self.life) * self.disk.is_new)
         if self.disk.is_new:
-            session = session_of(self.name, str(self.life), EPOCH + self.world.now)
-            self.evaluator.insert(NEW_SESSION, [(session,)])
             if self.disk_name:
                 self.evaluator.insert(software.log + interface.NEW_DISK, [(self.disk_name,)])
         else:

@@ -42,6 +42,9 @@ class Request:
 
 
 class Run:
+    identity = ""
+    """That of the cluster when it is founded."""
+
     def __init__(self, workload: Workload, software: Software, seed: int) -> None:
         self.workload, self.software, self.world = workload, software, Machines(software, seed)
         self.chance = self.world.chance
@@ -59,19 +62,26 @@ class Run:
 
     def run(self, steps: int = STEPS) -> Counter[str]:
         """Return how often each thing has happened."""
+        self.found()
+        for _ in range(steps):
+            self._wait("health", self._is_healthy)
+            self.world.run(self.chance.random() / 2)
+            self.chance.choice(self.actions())()
+        self._judge()
+        return self.world.happened
+
+    def found(self) -> None:
+        """Start the founders, the faults and the clients."""
         for name in self.software.founders:
-            Machine(self.world, name, "", "", self.version)
+            Machine(self.world, name, "", self.identity, self.version)
         for machine in self._machines():
             machine.start()
         self._fault()
         self._client()
-        actions = [self.replace, self.add, self.remove, self.back_up, self.restore, self.upgrade]
-        for _ in range(steps):
-            self._wait("health", self._is_healthy)
-            self.world.run(self.chance.random() / 2)
-            self.chance.choice(actions)()
-        self._judge()
-        return self.world.happened
+
+    def actions(self) -> list[Callable[[], None]]:
+        """Return what the operator chooses from."""
+        return [self.replace, self.add, self.remove, self.back_up, self.restore, self.upgrade]
 
     def _machines(self) -> list[Machine]:
         return list(self.world.all.values())

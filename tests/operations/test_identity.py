@@ -27,7 +27,7 @@ def adoption(name: str) -> tuple:
 
 def test_a_log_adopts_the_first_identity_that_is_an_entry() -> None:
     leader = elected()
-    leader.hears("suggested", ("first",))
+    leader.hears("suggested_identity", ("first",))
     assert proposed(leader.beat()) == {1: adoption("first")}
     node = replica()
     before = node.rows("roll")
@@ -38,21 +38,21 @@ def test_a_log_adopts_the_first_identity_that_is_an_entry() -> None:
 
 def test_a_log_with_an_identity_adopts_none() -> None:
     leader = elected()
-    leader.gets("founded", ("ours", "salt")).hears("suggested", ("other",))
+    leader.gets("founded_as", ("ours", "salt")).hears("suggested_identity", ("other",))
     assert proposed(leader.beat()) == {}
 
 
 @pytest.mark.parametrize(
     ("tables", "salt"),
     [
-        ({"identity": [("",)], "adopted": [("later",)]}, ""),
+        ({"identity": [("",)], "adopted_identity": [("later",)]}, ""),
         ({"identity": [("restored by 0.5.0",)]}, "restored by 0.5.0"),
-        ({"identity": [("restored",)], "salt": [("",)]}, ""),
+        ({"identity": [("restored",)], "cluster_salt": [("",)]}, ""),
     ],
 )
 def test_a_restore_keeps_the_keys_of_earlier_releases(tables, salt) -> None:
     made = new_identity("", tables, "new", None)
-    assert made == {"identity": [("new",)], "adopted": [("",)], "salt": [(salt,)]}
+    assert made == {"identity": [("new",)], "adopted_identity": [("",)], "cluster_salt": [(salt,)]}
 
 
 def test_an_adopted_identity_is_foreign_only_to_another_one() -> None:

@@ -8,9 +8,16 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.node import core, durable_delivery, logs, restoring, start, suspended
+from bloomish.runtime.node import (
+    core,
+    durable_delivery,
+    logs,
+    restoring,
+    sessions,
+    start,
+    suspended,
+)
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
-from tests.operations import machines
 from tests.operations.__main__ import main
 from tests.operations.machines import Software
 from tests.operations.runs import STEPS, Run, play, software
@@ -45,7 +52,7 @@ def test_nothing_is_lost_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> No
 
 
 def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(machines, "session_of", lambda node, disk, now: node)
+    patch.setattr(sessions, "session_of", lambda node, disk, now: node)
 
 
 def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
@@ -116,10 +123,10 @@ def _durable(program: ir.Program) -> list[str]:
         (tokens_begin_again, "shared_state", 2, "fencing token"),
         (health_counts_no_votes, "coordinated", 3, "a member has no vote"),
         (any_member_may_lead, "coordinated", 3, "is no member"),
-        (answers_before_the_sync, "coordinated", 20, LOST),
+        (answers_before_the_sync, "coordinated", 20, f"{LOST}|older copy"),
         (messages_wait_for_who_has_left, "shared_state", 19, "those who have left"),
         (no_view_is_suspended, "coordinated", 2, "total"),
-        (views_resume_by_the_clock, "coordinated", 20, "no agreement"),
+        (views_resume_by_the_clock, "coordinated", 126, "no agreement"),
     ],
 )
 def test_a_fault_that_is_put_back_in_is_found(plant, name, seed, symptom, monkeypatch) -> None:

@@ -157,9 +157,9 @@ def test_a_new_leader_gets_votes_that_are_too_large_for_one_message():
 SMALL = [
     ("end_of_vote_page(votes)", "one_vote(votes)"),
     (
-        "NEVER = ",
+        "NO_OP = ",
         "from bloomish import function\n@function\ndef one_vote(votes: Any) -> int:\n"
-        "    return votes[2][0] if votes[2:] else 0\nNEVER = ",
+        "    return votes[2][0] if votes[2:] else 0\nNO_OP = ",
     ),
 ]
 """No bug: a leader then gets each vote in a page of its own."""

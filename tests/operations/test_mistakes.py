@@ -1,0 +1,141 @@
+"""The operator starts replicas with wrong disks: seeded runs of `mistakes.py`, and real nodes."""
+
+from __future__ import annotations
+
+import shutil
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from bloomish import ir
+from bloomish.runtime.network.origin import Origin
+from tests.operations.__main__ import main
+from tests.operations.machines import Software
+from tests.operations.mistakes import Careless, play
+from tests.operations.test_commands import Site
+from tests.operations.test_escrow import Sale, software, tickets
+from tests.operations.test_health import A, B, C
+from tests.operations.test_runs import LOST
+from tests.operations.workloads import coordinated, service
+from tests.runtime.nodes.support import async_test
+
+SEEDS = 200
+"""A fault must be found within so many runs."""
+
+
+class CarelessSale(Careless, Sale):
+    """The replicas hold escrow rights."""
+
+
+@pytest.mark.slow
+def test_status_names_each_wrong_disk_and_its_cure_works() -> None:
+    happened = sum((play("coordinated", seed) for seed in range(8)), Counter[str]())
+    assert {"foreign disk", "older copy, alone", "voted with an older copy"} <= happened.keys()
+
+
+@pytest.mark.campaign
+def test_wrong_disks_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> None:
+    with capsys.disabled():
+        assert main(["--mistakes", "--seeds", "60"]) == 0
+    for seed in range(10):
+        CarelessSale(tickets(), software(), seed).run()
+
+
+@pytest.mark.slow
+def test_a_replica_spends_no_rights_until_its_disk_is_confirmed() -> None:
+    run = CarelessSale(tickets(), software(), 0)
+    run.faulty = run.writing = False
+    run.found()
+    machine = run.world.all[B]
+
+    def is_answered() -> bool:
+        run._write(machine, run.workload.writes[1])
+        run.world.run(1)
+        return not run.waiting
+
+    run.world.run(1)
+    assert is_answered()
+    run._cut_off(machine, 3)
+    assert is_answered()
+    machine.crash()
+    machine.start()
+    assert machine.evaluator.contents("serving.mine") and not is_answered()
+    run._wait("answer", lambda: not run.waiting)
+
+
+def reads(rule: ir.Rule, name: str) -> bool:
+    return any(getattr(one, "collection", "").endswith(name) for one in rule.body)
+
+
+def without(head: str, read: str = ""):
+    """Return a change that deletes the rules for a collection that read another one."""
+    return lambda rule: None if rule.head.endswith(head) and reads(rule, read) else rule
+
+
+FAULTS = {
+    "no witness": (coordinated, without("stale_disk"), "report of the older copy"),
+    "no alarm": (coordinated, without("voted_stale"), LOST),
+    "old numbers of commands": (service, without("reserved", "-first_number"), LOST),
+    "old numbers of free calls": (service, without("numbered_up_to", "disk_start"), LOST),
+}
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("fault", FAULTS)
+def test_an_older_copy_does_harm_without_each_repair(fault: str) -> None:
+    make, change, symptom = FAULTS[fault]
+    planted = Software(make().version)
+    rules = tuple(filter(None, map(change, planted.rules.rules)))
+    assert rules != planted.rules.rules
+    planted.rules = replace(planted.rules, rules=rules)
+    with pytest.raises(AssertionError, match=symptom):
+        for seed in range(SEEDS):
+            Careless(make(), planted, seed).run()
+
+
+@pytest.mark.campaign
+def test_a_foreign_disk_is_missed_without_identities(monkeypatch) -> None:
+    monkeypatch.setattr(Origin, "is_foreign_to", lambda self, other: False)
+    with pytest.raises(AssertionError, match="report of the foreign disk"):
+        for seed in range(SEEDS):
+            play("coordinated", seed)
+
+
+@pytest.mark.slow
+@async_test
+async def test_an_older_copy_keeps_its_new_calls_and_is_replaced(tmp_path, capsys) -> None:
+    site = Site(tmp_path, capsys, "notes.py")
+
+    async def notes_through(name: str, *words: str) -> None:
+        await site.nodes[name].ask("claim", words[0], timeout=60)
+        for word in words:
+            await site.nodes[name].ask("note", word, timeout=60)
+        await site.nodes[name].decided()
+
+    async with site.stack:
+        await site.start(A, B, C)
+        await notes_through(B, "first")
+        await site.stop(B)
+        shutil.copytree(tmp_path / "old" / B, tmp_path / "copy" / B)
+        await site.stop(C)  # so B must vote, and A is its only witness
+        await site.start(B)
+        await notes_through(B, "second", "third")
+        await site.stop(A, B)
+
+        await site.start(B, data="copy")
+        await site.nodes[B].ask("note", "alone", timeout=60)
+        await site.start(A)
+        await site.says(f"{B}: has no vote, because its disk is an older copy")
+        await site.start(C)
+        await site.nodes[B].decided()
+        code, said = await site.run("members", "replace", B)
+        assert code == 2 and "empty data folder" in said
+
+        await site.stop(B)
+        await site.start(B, data="empty")
+        assert (await site.run("members", "replace", B))[0] == 0
+        await site.says("healthy")
+        await site.nodes[B].ask("claim", "last", timeout=60)
+        notes = {word for (word,) in await site.nodes[B].contents("notes")}
+        assert notes == {"first", "second", "third", "alone"}
