@@ -10,6 +10,8 @@ import pytest
 
 from bloomish import ir
 from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.node.health import health
+from bloomish.runtime.node.service_status import service_status
 from tests.operations.__main__ import main
 from tests.operations.machines import Software
 from tests.operations.mistakes import Careless, play
@@ -62,6 +64,27 @@ def test_a_replica_spends_no_rights_until_its_disk_is_confirmed() -> None:
     machine.start()
     assert machine.evaluator.contents("serving.mine") and not is_answered()
     run._wait("answer", lambda: not run.waiting)
+
+
+@pytest.mark.slow
+def test_status_lists_the_calls_that_the_copy_of_a_replaced_disk_has_answered() -> None:
+    run = CarelessSale(tickets(), software(), 0)
+    run.faulty = run.writing = False
+    run.found()
+    run.world.run(1)
+    old = run.world.all[B]
+    old.crash()
+    run._join(B)
+    run.world.all[B].crash()
+    run.world.all[B] = old
+    run._cut_off(old, 1)
+    old.start()
+    run._write(old, run.workload.writes[0])
+    run._wait("answer", lambda: run.acknowledged)
+    run._wait("list", lambda: service_status(old.evaluator)["lost"])
+    service = service_status(old.evaluator)
+    found = health({B: old.status() | {"service": service, "why_not_ready": ""}})
+    assert f"members have changed: {service['lost'][0]}" in found.problems[0]
 
 
 def reads(rule: ir.Rule, name: str) -> bool:
