@@ -35,14 +35,16 @@ class ClassBody(Scope):
     def __init__(self, name: str, bases: tuple[type, ...], span: ir.Span) -> None:
         super().__init__(name, bases, span)
         self.inherited = inherited(bases)
+        self._declared: dict[str, Collection | Embedding] = {}
+        """Any other name for one of these, such as the variable of a loop, may be assigned anew."""
 
     def declare(self, name: str, value: Any) -> None:
-        known = self.get(name)
+        known = self._declared.get(name)
         fresh = isinstance(value, (Collection, Embedding)) and value._root is None
         if not fresh:
-            if value is known:
+            if value is self.get(name):
                 return
-            if isinstance(known, (Collection, Embedding)):
+            if known is not None:
                 if isinstance(value, (Body, Rule)):
                     fail(
                         "RUL04",
@@ -59,7 +61,7 @@ class ClassBody(Scope):
             return
         if name in self.inherited:
             self._declared_by_base(name)
-        if isinstance(known, (Collection, Embedding)):
+        if known is not None:
             fail(
                 "DEC02",
                 f"`{name}` is declared twice",
@@ -71,6 +73,7 @@ class ClassBody(Scope):
         else:
             value._data = replace(value._data, name=value._data.name or name)
             value._root = self
+        self._declared[name] = value
         self.statements.declared.append(value)
         if isinstance(value, WithParts):
             self.statements.declared += value._name_parts(self)
