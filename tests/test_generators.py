@@ -19,7 +19,7 @@ from tests.services.random_services import service
 from tests.services.typed_services import generated
 
 UNUSED_BY_SERVICES = """
-    Antichain Default GCounter LWWRegister Lex MVRegister ORSet PNCounter Pair Renamed VectorClock
+    Antichain GCounter LWWRegister Lex MVRegister ORSet PNCounter Pair Renamed VectorClock
     and own-lattice |
 """
 UNUSED_BY_PROGRAMS = """
@@ -54,7 +54,7 @@ OF_PROGRAMS = {
 }
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
-    *"late ordered first counter escrow partition time_limit".split(),
+    *"set late ordered first counter escrow partition time_limit".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -73,8 +73,10 @@ def features(node):
 
 def _own(node):
     match node:
-        case ir.Binary(op) | ir.Rule(op=op):
+        case ir.Binary(op):
             return {op: True}
+        case ir.Rule(op=op, sets=sets):
+            return {op: True, "set": sets}
         case ir.Unary(op):
             return {f"unary:{op}": True}
         case ir.Aggregate(name, _, by):
@@ -111,6 +113,7 @@ def unused(wanted, programs):
 
 def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
+    classes += [service(seed, "columns") for seed in range(4)]
     classes += [generated(seed)[1] for seed in range(40)] + [generated(0, "groups")[1]]
     wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
     assert unused(wanted, [compile(one).program for one in classes]) == UNUSED_BY_SERVICES.split()

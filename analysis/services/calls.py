@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-from itertools import combinations
+from itertools import combinations, product
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import (
@@ -27,12 +27,13 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import Unsupported, Value
 from bloomish.analysis.services.footprints import Change
 from bloomish.analysis.services.keys import one_match_per_key
 from bloomish.analysis.services.states import Call, Machine, State, Table
 from bloomish.analysis.services.totals import ZERO
 from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part
+from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
 
 
@@ -46,6 +47,11 @@ class Writes:
         self.size = machine.written.key_size(self.name)
         self.rest = range(self.size, len(self.collection.columns))
         """The columns after the key."""
+        self.setting: dict[int, list[Change]] = {}
+        """The rules that set each column, by its place."""
+        for change in changes:
+            for place in set_places(change.rule):
+                self.setting.setdefault(place, []).append(change)
 
     def clauses(self, kind: Write) -> list[Clause]:
         """Return the rows of one kind of write."""
@@ -89,6 +95,26 @@ class Writes:
         """Return that the call does one of these to a key."""
         return or_(*(self.does[kind](*key) for kind in kinds if kind in self.does))
 
+    def sets(self, place: int, key: Sequence[Term], value: Term | None = None) -> Term:
+        """Return that the call sets a column of a key: to this value, or to any."""
+        places = [*range(self.size), *([] if value is None else [place])]
+        given = [*key, *([] if value is None else [value])]
+        clauses = map(self._clause, self.setting.get(place, ()))
+        return or_(*(one.some(one.terms(places), given) for one in clauses))
+
+    def _set_rows(self, before: Relation) -> Clause:
+        """Return the rows whose columns the call sets, as they are afterwards."""
+        old = self.machine.encoder.rows(self.collection, before)
+        key, row, variables = self._key(old), [*old.row], [*old.variables]
+        holds = [old.condition, self.doing(["set"], key)]
+        for place in self.setting:
+            new = self.machine.theory.variable(row[place].term.sort)
+            stays = and_(not_(self.sets(place, key)), equal(new, row[place].term))
+            holds.append(or_(self.sets(place, key, new), stays))
+            row[place] = Value(new, row[place].type)
+            variables.append(new)
+        return Clause(variables, and_(*holds), row)
+
     @cached_property
     def amount(self) -> Function:
         """What the call adds to a key."""
@@ -109,6 +135,8 @@ class Writes:
         for kind, places in (("put", [*self.rest]), ("merge", plain)):
             rules = [change.rule for change in self.changes if change.kind == kind]
             yield machine.clash(rules, self.state, self.size, places)
+        for place, changes in self.setting.items():
+            yield machine.clash([one.rule for one in changes], self.state, self.size, [place])
         if inserts := [
             c for c in self.changes if c.kind != "drop" and machine.footprints.compares(c)
         ]:
@@ -132,8 +160,9 @@ class Writes:
             relation = Relation(lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1]))))
             return Table(relation, has, count)
         rows = machine.encoder.rows(self.collection, before.relation)
-        kept = rows.where(not_(self.doing(["put", "drop"], self._key(rows))))
+        kept = rows.where(not_(self.doing(["put", "drop", "set"], self._key(rows))))
         clauses = [kept, *self.clauses("put"), *self.clauses("merge")]
+        clauses += [self._set_rows(before.relation)] if self.setting else []
         return Table(machine.encoder.union(self.collection, clauses), has)
 
     def same(self, other: Writes) -> Iterator[Term]:
@@ -144,6 +173,11 @@ class Writes:
             if kind in ("put", "merge") and mine != theirs:
                 relations = (machine.encoder.union(self.collection, c) for c in (mine, theirs))
                 yield machine.same(self.collection, *relations)
+            elif kind == "set" and mine != theirs:
+                for place in self.setting:
+                    value = machine.theory.variable(machine.encoder.sorts(self.collection)[place])
+                    both = (one.sets(place, key, value) for one in (self, other))
+                    yield forall([*key, value], equal(*both))
             elif mine != theirs:
                 yield forall(key, equal(self.does[kind](*key), other.does[kind](*key)))
                 yield forall(key, equal(self.amount(*key), other.amount(*key)))
@@ -157,6 +191,9 @@ class Writes:
         for mine in self.clauses("put"):
             for theirs in other.clauses("put"):
                 yield self.machine.differ(mine, theirs, self.size, self.rest)
+        for place, changes in self.setting.items():
+            for one, two in product(changes, other.setting.get(place, ())):
+                yield self.machine.differ(self._clause(one), other._clause(two), self.size, [place])
 
 
 class Outcome:

@@ -136,6 +136,8 @@ class Footprints:
         kinds = {change.kind for change in changes}
         if frozenset.intersection(*(change.minted for change in changes)):
             return True
+        if "set" in kinds:
+            return False
         return len(kinds) == 1 and (kinds != {"put"} or not self.values(changes[0].table))
 
     def values(self, table: str) -> tuple[ir.Column, ...]:

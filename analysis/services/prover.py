@@ -4,7 +4,7 @@ Take any legal state, a call f of the operation, and any other call g.
 
 1. Stable: if each succeeds there, f has the same outcome after g.
 2. Harmless: the same, with f and g exchanged.
-3. Commuting: if both write one key, they do the same to it.
+3. Commuting: if both write one key, they do the same to it, or they set different columns.
 4. Independent: if g is `late`, and f succeeds after g, then f has the same outcome without g.
 5. Timeless: nothing hangs on the time of f; see `stamps.py`.
 

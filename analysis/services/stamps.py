@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.footprints import Footprints
+from bloomish.ir.updates import stated_body
 from bloomish.ir.walk import atoms_of, walk
 
 Fault = tuple[ir.Rule, str, str]
@@ -52,7 +54,8 @@ class Stamps:
             change = changes.get(rule.name)
             if change and change.table in self.places and self.footprints.compares(change):
                 yield self._reading(rule, change.table, min(self.places[change.table]))
-            for atom in atoms_of(rule):
+            # A set does not write the columns that it fetches.
+            for atom in atoms_of(replace(rule, body=stated_body(rule)) if rule.sets else rule):
                 for place in sorted(self.places.get(atom.collection, ())):
                     arg = atom.args[place]
                     if arg != ir.Wild() and not (isinstance(arg, ir.Var) and nodes[arg] == 1):

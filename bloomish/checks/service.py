@@ -11,6 +11,7 @@ from bloomish.ir import rename
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import ADD, ANSWER, DUE, FAILED, ID, REFUSE, SERVING, part
+from bloomish.ir.updates import fetch_of, key_of, stated_body
 from bloomish.ir.walk import atoms_of, mentions
 
 _INSTEAD = {
@@ -33,7 +34,7 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
 
     In the result, each rule that belongs to an operation reads the call directly.  And `choose`
     takes the least value, so that no seed decides what a call does.  Each operation has its own
-    copy of a scratch that several of them derive.
+    copy of a scratch that several of them derive.  A rule refuses each `set` of a missing row.
     """
     program = _unshared(program, service)
     check = _Check(program, service)
@@ -43,6 +44,10 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     owners = check.owners()
     for rule in program.rules:
         check.head(rule, owners.get(rule.name))
+    for rule in [rule for rule in program.rules if rule.sets]:
+        refusal = _of_missing_row(rule, owners[rule.name])
+        owners[refusal.name] = owners[rule.name]
+        program = replace(program, rules=(*program.rules, refusal))
     operations = tuple(
         replace(one, rules=tuple(r.name for r in program.rules if owners.get(r.name) == one.name))
         for one in service.operations
@@ -117,6 +122,15 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
         raise ProgramError(facts.span, what, "keep the facts in a `const`", code="SRV13")
     rules = (copy for rule in program.rules for copy in copied(rule))
     return replace(program, collections=tuple(collections), rules=tuple(rules))
+
+
+def _of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
+    """Return the rule that refuses a call if the row that it sets is missing."""
+    body, key = stated_body(rule), key_of(rule)
+    row = (*fetch_of(rule).args[: len(key)], *(ir.Wild() for _ in rule.sets))
+    missing = ir.Atom(rule.head, row, negated=True, span=rule.span)
+    name, reason = f"{rule.name}_missing", ir.Const(f"no such row in {rule.head}")
+    return ir.Rule(name, part(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span)
 
 
 def _unseeded(rule: ir.Rule) -> ir.Rule:

@@ -311,6 +311,10 @@ class Rule:
 
     `name` is unique in the program, and stays the same if other rules change (`elected_1`).
     `origin` names the pass or notation that added a rule which the user did not write.
+
+    Only a service has rules with `sets`, for `t(k).set(c=v)`.  It has an item for each column after
+    the key: its name if the rule sets it, else "".  The operator is `<+-`, and a literal fetches
+    the other columns.  These are not written, so the sets of different columns combine.
     """
 
     name: str
@@ -320,6 +324,7 @@ class Rule:
     body: tuple[Literal, ...]
     origin: str = ""
     span: Span = field(default_factory=Span, compare=False)
+    sets: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

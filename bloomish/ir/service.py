@@ -7,6 +7,7 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
 
 REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
@@ -31,7 +32,7 @@ REPLY = f"{SERVING}.reply"
 GROUPS = f"{SERVING}.groups"
 """The const with the role of each group.  Only the nodes of a partitioned service have it."""
 
-Write = OneOf["put", "drop", "add", "merge"]
+Write = OneOf["put", "drop", "add", "merge", "set"]
 
 
 def part(owner: str, name: str) -> str:
@@ -102,7 +103,14 @@ class Written:
             return None
         if rule.op == "<-":
             return rule.head, "drop"
+        if rule.sets:
+            return rule.head, "set"
         return rule.head, "merge" if rule.op == "<+" and self.merges(rule.head) else "put"
+
+    def set_columns(self, table: str) -> list[int]:
+        """Return the places of the columns of a table that some rule sets."""
+        rules = (rule for rule in self.program.rules if rule.head == table)
+        return sorted({place for rule in rules for place in set_places(rule)})
 
     def tables_below(self, collection: str) -> set[str]:
         """Return the tables that a table or a view depends on."""

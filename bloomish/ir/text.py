@@ -12,6 +12,7 @@ from typing import assert_never
 from bloomish import ir
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import scalar_of
+from bloomish.ir.updates import key_of, stated_body
 
 _AGGREGATES = {"sum": "sum_", "min": "min_", "max": "max_"}
 
@@ -191,8 +192,17 @@ class Writer:
 
     def rule(self, rule: ir.Rule) -> str:
         """Return a rule on one line: `head <+ first & second`."""
-        body = " & ".join(map(self.literal, rule.body))
-        return f"{self.atom(rule.head, rule.args)} {rule.op} {body}"
+        head, op, body = self.sides(rule)
+        return f"{head} {op} {' & '.join(map(self.literal, body))}"
+
+    def sides(self, rule: ir.Rule) -> tuple[str, ir.Operator, tuple[ir.Literal, ...]]:
+        """Return the text of a rule's head, its operator and its body, as a user writes them."""
+        if not rule.sets:
+            return self.atom(rule.head, rule.args), rule.op, rule.body
+        key = key_of(rule)
+        pairs = zip(rule.sets, rule.args[len(key) :], strict=True)
+        values = ", ".join(f"{name}={self.expr(value)}" for name, value in pairs if name)
+        return f"{self.atom(rule.head, key)}.set({values})", "<+", stated_body(rule)
 
 
 def _is_python(expr: ir.Expr) -> bool:

@@ -16,6 +16,7 @@ from bloomish.ir.errors import counted
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
 from bloomish.notation import mistakes, scope
+from bloomish.notation.heads import may_end_after, wrong_number
 from bloomish.notation.literals import Atom, Body, Operand, Rule, operator
 from bloomish.notation.recorded import Declared, Given, Reference, Stated, with_columns
 from bloomish.notation.source import fail, span_at, user_frame
@@ -66,14 +67,9 @@ class Collection(Declared, Operand):
         names = [column.name for column in self.columns]
         self._needs_name()
         args = args if kwargs else with_keys(self._data, args)
-        if len(args) > len(names) or (len(args) < len(names) and not kwargs):
-            fail(
-                "COL01",
-                f"`{self.name}` has {counted(len(names), 'column')}, but {len(args)} "
-                f"{'is' if len(args) == 1 else 'are'} given",
-                f"write `{with_columns(self)}`; in a body you may also name only some columns: "
-                f"`{self.name}({names[0]}=x)`",
-            )
+        is_short = len(args) < len(names) and not kwargs
+        if len(args) > len(names) or (is_short and not may_end_after(self, len(args))):
+            wrong_number(self, len(args))
         by_name: dict[str, Any] = dict(zip(names, args, strict=False))
         for name, value in kwargs.items():
             if name not in names:
@@ -95,7 +91,7 @@ class Collection(Declared, Operand):
                 uses |= term._uses
                 exprs.append(getattr(term, "_aggregate", None) or term._expr)
         omitted = tuple(name for name in names if name not in by_name)
-        return Atom(self, tuple(exprs), uses, omitted)
+        return Atom(self, tuple(exprs), uses, omitted, is_short=is_short)
 
     def _no_column(self, name: object) -> NoReturn:
         """Refuse a name that is not one of the columns."""

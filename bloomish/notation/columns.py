@@ -44,7 +44,7 @@ class Key(Generic[T]):
 
 
 class Default:
-    """`Default(int, 0)`: a column that older data lacks, and the value that its rows get."""
+    """`Default(int, 0)`: a column with the value that it gets if a head or older data lacks it."""
 
     __slots__ = ("type", "value")
 

@@ -23,6 +23,7 @@ from bloomish.notation.columns import lattice_classes
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.fields import names_fields, with_places
 from bloomish.notation.functions import Function
+from bloomish.notation.heads import with_fetch
 from bloomish.notation.patterns import without_patterns
 from bloomish.notation.recorded import Boundary, Given, Reference, Stated
 from bloomish.notation.scope import Scope
@@ -234,6 +235,7 @@ class _Builder:
         built = (used for used in stated.uses if isinstance(used, Built))
         records = {one.expr: one.cls for one in sorted(built, key=lambda one: one.cls.__name__)}
         rule = without_patterns(rule, self.collections, records)
+        rule = with_fetch(replace(rule, sets=stated.sets), stated.head.columns)
         if not names_fields(rule):
             return rule
         declarations = ir.Program(

@@ -11,8 +11,8 @@ from typing import Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.text import atom_text, expr_text, literal_text
-from bloomish.notation import mistakes, scope
-from bloomish.notation.recorded import Declared, Reference, Stated, with_columns
+from bloomish.notation import heads, mistakes, scope
+from bloomish.notation.recorded import Declared, Reference, Stated
 from bloomish.notation.source import enclosing, fail, place, span_at, statement_at, user_frame
 
 
@@ -166,7 +166,16 @@ class Body(Operand):
 class Atom(Body):
     """`link(x, y)`: a literal of a body, or the head of a rule."""
 
-    __slots__ = ("_args", "_at", "_collection", "_negated", "_omitted", "_place")
+    __slots__ = (
+        "_args",
+        "_at",
+        "_collection",
+        "_is_short",
+        "_negated",
+        "_omitted",
+        "_place",
+        "_sets",
+    )
 
     def __init__(
         self,
@@ -176,11 +185,15 @@ class Atom(Body):
         omitted: tuple[str, ...] = (),
         negated: bool = False,
         at: int | None = None,
+        is_short: bool = False,
+        sets: tuple[str, ...] = (),
     ) -> None:
         super().__init__((self,), uses | {collection})
         self._collection = collection
         self._args = args
-        self._omitted = omitted  # columns that a call by keyword leaves out
+        self._omitted = omitted  # columns that the call leaves out
+        self._is_short = is_short  # whether it does so by position, which only a head may
+        self._sets = sets
         self._negated = negated
         self._at = at
         frame = user_frame()
@@ -194,6 +207,10 @@ class Atom(Body):
         return f"notin({text})" if self._negated else text
 
     def _literal(self) -> ir.Atom:
+        if self._sets:
+            fail("COL13", "`set` in the body of a rule", "write it as the head, before `<+`")
+        if self._is_short:
+            heads.wrong_number(self._collection, len(self._args) - len(self._omitted))
         args: list[ir.Expr] = []
         for arg in self._args:
             if isinstance(arg, ir.Aggregate):
@@ -211,9 +228,24 @@ class Atom(Body):
             self._omitted,
             self._negated if negated is None else negated,
             self._at if at is None else at,
+            self._is_short,
+            self._sets,
         )
 
     # as the head of a rule
+
+    def set(self, /, **values: Any) -> Atom:
+        """Change some columns of the row with this key: `issues(n).set(state="closed") <+ ...`."""
+        table = self._collection
+        names = [column.name for column in table.columns]
+        given: Atom = table(**values) if values else self
+        new = {name: arg for name, arg in zip(names, given._args, strict=True) if name in values}
+        heads.check_set(table, self._args, new)
+        self._take()
+        given._take()
+        args = tuple(new.get(name, arg) for name, arg in zip(names, self._args, strict=True))
+        sets = tuple(name if name in new else "" for name in names[heads.key_size(table) :])
+        return Atom(table, args, self._uses | given._uses, (), self._negated, self._at, sets=sets)
 
     def __le__(self, body: Any) -> Rule:
         return state(self, "<=", body)
@@ -338,29 +370,25 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
             "a comma after the first literal: Python makes a tuple of the rule and the rest",
             "join literals with `&`",
         )
-    _check_head(head, operator_)
+    args, operator_ = _completed(head, operator_)
     head._take()
     body._take()
     uses = head._uses | body._uses
+    literals, span = body._literals(), span_at(frame)
     inside.statements.rules.append(
-        Stated(head._collection, head._args, operator_, body._literals(), uses, span_at(frame))
+        Stated(head._collection, args, operator_, literals, uses, span, sets=head._sets)
     )
     return Rule()
 
 
-def _check_head(head: Atom, op: ir.Operator) -> None:
-    """Refuse a head that leaves a column without a value."""
-    name = head._collection.name
-    if head._omitted:
-        listed = ", ".join(f"`{column}`" for column in head._omitted)
-        fail("COL04", f"the head `{name}` leaves out {listed}", "give every column a value")
-    for column, arg in zip(head._collection.columns, head._args, strict=True):
-        if isinstance(arg, ir.Wild):
-            call = with_columns(head._collection)
-            fail(
-                "COL05",
-                f"`_` in the head gives the column `{column.name}` of `{name}` no value",
-                f"`<-` deletes whole rows, so bind all columns: `{call} <- {call} & ...`"
-                if op == "<-"
-                else "give every column a value",
-            )
+def _completed(head: Atom, op: ir.Operator) -> tuple[tuple[ir.HeadArg, ...], ir.Operator]:
+    """Return the arguments of a head, and the operator that the program as data has for it."""
+    if not head._sets:
+        return heads.head_args(head._collection, head._args, head._omitted, op), op
+    if op not in ("<+", "<+-"):
+        fail(
+            "COL13",
+            f"`{op}` after `set`, which changes a row after the rules have run",
+            "write `<+`",
+        )
+    return head._args, "<+-"

@@ -261,10 +261,11 @@ class _File(Names):
         line = self.rule(rule)
         if len(line) + 4 <= WIDTH:
             return [line]
-        first, *others = map(self.literal, rule.body)
+        written, op, literals = self.sides(rule)
+        first, *others = map(self.literal, literals)
         body = [first, *(f"& {literal}" for literal in others)]
-        head = f"{self.atom(rule.head, rule.args)} {rule.op} ("
-        if len(head) + 4 <= WIDTH:
+        head = f"{written} {op} ("
+        if len(head) + 4 <= WIDTH or rule.sets:
             return [head, *_filled(body), ")"]
         args = _filled(f"{self.expr(arg)}," for arg in rule.args)
         start, end = f"{self.collection(rule.head)}(", f") {rule.op} "

@@ -35,6 +35,10 @@ class Declared(Reference):
     def columns(self) -> tuple[ir.Column, ...]:
         raise NotImplementedError
 
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Return a literal or a head."""
+        raise NotImplementedError
+
 
 def with_columns(collection: Declared) -> str:
     """Return the collection as a rule would write it: `link(src, dst)`."""
@@ -43,7 +47,7 @@ def with_columns(collection: Declared) -> str:
 
 @dataclass(slots=True)
 class Stated:
-    """A rule, with everything that it refers to."""
+    """A rule, with everything that it refers to.  A `_` in its head stands for the stored value."""
 
     head: Declared
     args: tuple[ir.HeadArg, ...]
@@ -53,6 +57,7 @@ class Stated:
     span: ir.Span
     rule: ir.Rule | None = None
     """The rule as data, without its name.  Subclasses use it again."""
+    sets: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)

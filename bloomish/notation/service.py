@@ -350,6 +350,13 @@ def service_of(cls: type[Any]) -> ir.Service:
     return replace(service, partition=split, seconds=seconds)
 
 
+def _with_whole_rows(program: ir.Program) -> ir.Program:
+    """Return a program in which `set` is the `<+-` of a whole row.  Only calls write columns."""
+    if not any(rule.sets for rule in program.rules):
+        return program
+    return replace(program, rules=tuple(replace(rule, sets=()) for rule in program.rules))
+
+
 def with_service(cls: type[Any], result: Compiled) -> Compiled:
     """Return the program of a class, with what it declares as a service if it is one."""
     declared = _declared(cls)
@@ -375,7 +382,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
         fix = f"write `class {cls.__name__}(Service):`; a Program is split with `--shards`"
         raise ProgramError(span, what, fix, code="SRV08")
     if not is_service:
-        return result
+        return replace(result, program=_with_whole_rows(result.program))
     operations = [one for one in declared if isinstance(one, Operation)]
     runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
     externals = replace(result.externals, functions={**result.externals.functions, **runs})

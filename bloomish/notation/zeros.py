@@ -68,7 +68,7 @@ def with_zeros(
     group = [
         (replace(column, key=False), arg)
         for column, arg in zip(stated.head.columns, stated.args, strict=True)
-        if not isinstance(arg, ir.Aggregate) and not isinstance(column.type, ir.Lattice)
+        if not isinstance(arg, (ir.Aggregate, ir.Wild)) and not isinstance(column.type, ir.Lattice)
     ] or [(ir.Column("matched", ir.Plain("bool")), ir.Const(True))]
     outside = frozenset[str]().union(*map(variables_of, rest))
     for _, arg in group:
@@ -87,7 +87,7 @@ def with_zeros(
     unmatched = (*rest, ir.Atom(name, args, negated=True, span=stated.span))
     return (
         scratch,
-        replace(stated, head=Collection(scratch), args=args, op="<=", rule=None),
+        replace(stated, head=Collection(scratch), args=args, op="<=", rule=None, sets=()),
         replace(stated, args=zeros, body=unmatched, rule=None),
     )
 

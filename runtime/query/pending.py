@@ -28,7 +28,7 @@ def pending_tables(service: Written) -> set[str]:
 def of_base(service: Written, wanted: Selection, spare: int) -> Selection:
     """Return the rows of the base from which a selection follows, with up to `spare` writes."""
     table, tests, limit = wanted
-    if table in service.counters or service.merges(table):
+    if table in service.counters or service.merges(table) or service.set_columns(table):
         tests = tuple(test for test in tests if test.column < service.key_size(table))
     return Selection(
         table, tests, None if limit is None or tests != wanted.tests else limit + spare
@@ -52,6 +52,11 @@ def with_pending(
         if kind == "drop":
             rows.pop(order_key(tuple(cells)), None)
             continue
+        if kind == "set":
+            *named, place, value = cells
+            if (old := rows.get(key := order_key(tuple(named)))) is not None:
+                rows[key] = schema.row((*old[:place], value, *old[place + 1 :]))
+            continue
         row: Any = schema.row(cells)
         key = order_key(row[:size])
         if kind == "add" and key in rows:
@@ -62,4 +67,4 @@ def with_pending(
     return list(rows.values())
 
 
-_STAGES = ("drop", "put", "add", "merge")
+_STAGES = ("drop", "put", "add", "merge", "set")

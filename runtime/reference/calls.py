@@ -25,12 +25,17 @@ class KeyWrites:
     inserted: list[Row] = field(default_factory=list)
     replacing: list[Row] = field(default_factory=list)
     added: list[Row] = field(default_factory=list)
+    cells: list[tuple[int, object]] = field(default_factory=list)
+    """The new values of single columns, each with its place."""
     dropped: bool = False
 
     def note(self, rule: ir.Rule, table: str, row: Row) -> None:
         """Add a row that a rule has derived for a table."""
         if rule.op == "<-":
             self.dropped = True
+        elif rule.sets:
+            named = enumerate(rule.sets, len(row) - len(rule.sets))
+            self.cells += ((place, row[place]) for place, name in named if name)
         elif rule.head != table:
             self.added.append(row)
         else:
@@ -41,6 +46,8 @@ class KeyWrites:
 
         Raise Misfit if a counter overflows.
         """
+        if self.cells:
+            return None if self.inserted or self.replacing or self.dropped else self._set(old)
         stays = [] if old is None else [old]
         merged, inserted = (self.inserted, []) if schema.merged else ([], self.inserted)
         puts = {schema.identity(row): row for row in (*inserted, *self.replacing)}
@@ -56,6 +63,13 @@ class KeyWrites:
             return stays + merged
         gives_way = old is None or self.dropped or self.replacing or schema.identity(old) in puts
         return list(puts.values()) if gives_way else None
+
+    def _set(self, old: Row | None) -> list[Row] | None:
+        """Return the old row with its new cells; None if a column gets two values."""
+        new = dict(self.cells)
+        if old is None or any(order_key(new[at]) != order_key(one) for at, one in self.cells):
+            return None
+        return [tuple(new.get(place, one) for place, one in enumerate(old))]
 
 
 def amount_of(row: Row) -> int:

@@ -3,6 +3,7 @@
 python -m tests.services.random_services 17            prints the service of a seed
 python -m tests.services.random_services 17 escrow     the same with a counter that has escrow
 python -m tests.services.random_services 17 groups     a partitioned service
+python -m tests.services.random_services 17 columns    writes that name only some columns
 """
 
 import itertools
@@ -131,7 +132,32 @@ KEYED = {
     if name != "r"
 }
 """What a partitioned service may use: the key of each row follows from the arguments."""
+COLUMNS = {
+    "u": (
+        "table(k=Key(int), v=int, w=Default(int, 0))",
+        ["u(k=k)", "notin(u(k=v))", "u(k, v, _)", "u(k=k, w=1)", "notin(u(w=v))"],
+        [
+            *["u(k).set(v=1) <+ @", "u(k).set(w=1) <+ @"] * 5,
+            "u(k).set(v=v) <+ @",
+            "u(k).set(w=v) <+ @",
+            "u(v).set(w=0) <+ @",
+            "u(k).set(v=1, w=0) <+ @",
+            "u(k).set(w=n) <+ @ & u(k, n, _)",
+            "u(j).set(v=1) <+ @ & each(j, (k, v))",
+            "u(0).set(v=j) <+ @ & each(j, (k, v))",
+            "u(k).set(w=max_(n)) <+ @ & u(v=n)",
+            "u(k, v) <+ @",
+            "u(k=k, v=v) <+- @",
+            "u(k) <- @",
+            "u(k, v, _) <- @",
+        ],
+        "u(j, t, x) & (n == t + x)",
+    ),
+    "a": TABLES["a"],
+}
+"""Writes that name only some columns.  An invariant over `rows_u` spans two columns."""
 ROWS = {
+    "u": [[None, *((k, v, w) for v in (0, 1) for w in (0, 1))] for k in KEYS],
     "a": [[None, (k,)] for k in KEYS],
     "b": [[None, (k,)] for k in KEYS],
     "m": [[None, (k, 0), (k, 1)] for k in KEYS],
@@ -158,18 +184,26 @@ LOWERING = [
 
 
 def source(seed, kind=""):
-    """Return the text of a random service.  `kind` may be "escrow" or "groups"."""
-    chance, tables = random.Random(f"service/{seed}"), KEYED if kind == "groups" else TABLES
-    names = sorted(chance.sample(sorted(tables), chance.choice((1, 2, 2, 3))))
+    """Return the text of a random service.  `kind` may be "escrow", "groups" or "columns"."""
+    chance = random.Random(f"service/{seed}")
+    tables = {"groups": KEYED, "columns": COLUMNS}.get(kind, TABLES)
+    if kind == "columns":
+        names = chance.choice((["u"], ["u"], ["a", "u"]))
+        if seed % 3:  # most puts and drops order all other writes
+            declaration, tests, writes, rows = tables["u"]
+            tables = tables | {"u": (declaration, tests, [w for w in writes if ".set" in w], rows)}
+    else:
+        names = sorted(chance.sample(sorted(tables), chance.choice((1, 2, 2, 3))))
     lines = ["remember(hours=1 / 3600)"] * (seed % 2)
     if kind == "groups":
         names = sorted({*names, chance.choice("acm")})  # one table at least must be split
         lines.append(f'partition(by="k", groups={chance.choice((2, 2, 3))})')
-    lines += [f"{name} = {TABLES[name][0]}" for name in names]
+    lines += [f"{name} = {tables[name][0]}" for name in names]
+    lines += ["u <= [(0, 0, 0), (1, 0, 0)]"] * ("u" in names)
     lines += [f"rows_{name} = scratch(j=int, n=int)" for name in names]
     lines += ["least = scratch(j=Key(int), n=int)"] * ("q" in names)
     for name in names:
-        lines += f"rows_{name}(j, n) <= {TABLES[name][3]}".split("; ")
+        lines += f"rows_{name}(j, n) <= {tables[name][3]}".split("; ")
     lines += _invariant(chance, names, kind) if chance.random() < 0.4 else []
     for name in ("f", "g", "e")[: chance.choice((2, 3))]:
         lines += ["", *_operation(chance, name, names, tables)]
@@ -177,6 +211,7 @@ def source(seed, kind=""):
     lines += ["", *(_keyed_queries(names) if kind == "groups" else _queries(names))]
     lines += ["", *_escrow(chance, names)] if kind == "escrow" else []
     lines += ["", *_task(chance, names)] if seed % 4 == 3 else []
+    lines += ["cells = query().returns(k=int, v=int, w=int)", "cells.answer <= u"] * ("u" in names)
     lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
     lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
     return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)

@@ -52,6 +52,13 @@ def test_runs_with_escrow():
     assert len(list(judged_runs(1, 3, "escrow"))) == 3
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [3, 14])
+def test_runs_with_writes_of_columns(number):
+    assert frees_by_brute_force(number, 12, "columns")
+    assert len(list(judged_runs(number, 2, "columns"))) == 2
+
+
 def test_runs_with_groups():
     assert len(list(judged_runs(1, 3, "groups"))) == 3
 
@@ -78,7 +85,8 @@ def test_campaign_with_groups(number):
 @pytest.mark.campaign
 @pytest.mark.parametrize(
     ("number", "kind"),
-    [(number, "") for number in range(100)] + [(number, "escrow") for number in range(25)],
+    [(number, "") for number in range(100)]
+    + [(number, kind) for kind in ("escrow", "columns") for number in range(25)],
 )
 def test_campaign(number, kind):
     frees_by_brute_force(number, 500, kind)

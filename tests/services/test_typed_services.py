@@ -69,8 +69,14 @@ def test_a_partitioned_service_agrees_with_one_machine(seed):
     agrees_with_one_machine(seed, "groups")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 3])
+def test_writes_of_columns_agree_with_one_machine(seed):
+    agrees_with_one_machine(seed, "columns")
+
+
 @pytest.mark.campaign
-@pytest.mark.parametrize("kind", ["", "groups"])
+@pytest.mark.parametrize("kind", ["", "groups", "columns"])
 @pytest.mark.parametrize("tens", range(10))
 def test_many_services_agree_with_one_machine(tens, kind, many_seeds):
     for seed in many_seeds[10 * tens :][:10]:

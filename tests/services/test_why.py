@@ -41,6 +41,7 @@ from bloomish.runtime.why.question import answer, question
 from bloomish.runtime.why.state import State
 from bloomish.runtime.why.steps import lines
 from tests.services.random_services import service as random_service
+from tests.services.test_columns import Cells
 
 SHOP = shop.__file__
 beds, n, room, user = variables("beds n room user")
@@ -92,6 +93,7 @@ def state_of(rules: Rules, tables: machine.State, now: float = 0.0) -> State:
 @pytest.mark.parametrize(
     "service",
     [Rooms, shop.Shop, tickets.Tickets, bank.Bank, feed.Feed, scheduler.Scheduler]
+    + [Cells]
     + [random_service(seed) for seed in (5, 32)],  # an answer fails; a blind drop conflicts
 )
 def test_calls_end_as_on_one_machine(service: Any) -> None:

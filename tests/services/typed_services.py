@@ -115,6 +115,17 @@ WRITES = [
     "highest(K, V) <+ @",
     "highest(K, V) <+- @",
 ]
+PARTIAL_WRITES = [
+    "rows(K).set(v=V) <+ @",
+    "rows(k=K).set(v=PICK(y)) <+ @ & each(y, vs)",
+    "lines(K, 0).set(v=V) <+ @",
+    "lines(K, 0, V) <+- @",
+    "lines(K, 0) <- @",
+    "rows(K, V) <+- @",
+    "rows(K) <- @",
+    "marks(K) <- @",
+]
+"""The writes of the kind "columns"."""
 TESTS = [
     "rows(K, _)",
     "notin(rows(K, _))",
@@ -171,7 +182,7 @@ class Writer:
         self.is_split = kind == "groups"
         self.key = chance.choice(SPLITTING if self.is_split else list(TYPES))
         self.value = chance.choice(list(TYPES))
-        self.writes = chance.sample(WRITES, 5)
+        self.writes = chance.sample(PARTIAL_WRITES if kind == "columns" else WRITES, 5)
         self.facts = [f"{name} <= [(KEY, VALUE)]" for name in ("rows", "pairs")] * (seed % 2)
 
     def lines(self):
@@ -246,7 +257,7 @@ def _loaded(text, name):
 
 @cache
 def generated(seed, kind=""):
-    """Return the text and the class of a service.  `kind` may be "groups"."""
+    """Return the text and the class of a service.  `kind` may be "groups" or "columns"."""
     for attempt in range(20):
         writer = Writer(seed + 1_000_003 * attempt, kind)
         head, lines = writer.typed(HEAD), writer.lines()

@@ -1,7 +1,7 @@
 """The two states that rules read: the base, and the view, which also has the pending writes.
 
 Both a bundle and the view apply a sequence of writes to the base.  For each key, the last put or
-drop counts, and then all adds and merges after it.
+drop counts, and then all adds and merges after it, and the last set of each column.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
+    ANY,
     INT,
     STR,
     WILD,
@@ -27,7 +28,9 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.service import Write, Written
 
-_NUMBER, _WRITE, _LAST, _AMOUNT = map(ir.Var, ("number", "write", "last", "amount"))
+_NUMBER, _WRITE, _LAST, _AMOUNT, _VALUE = map(
+    ir.Var, ("number", "write", "last", "amount", "value")
+)
 ALL = ir.Const(0)
 """Stands where the changes of a call have its id, so that a table needs no key."""
 
@@ -44,7 +47,10 @@ class Changes:
 
 
 def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.TupleExpr:
-    """Return a write as a pending call keeps it.  A drop has only the key."""
+    """Return a write as a pending call keeps it.
+
+    A drop has only the key.  A set has the key, the place of one column, and its value.
+    """
     return ir.TupleExpr((ir.Const(table), ir.Const(kind), *values))
 
 
@@ -61,6 +67,23 @@ def apply(
         out.rule(stored, changes.rows(tag, *row), *guard, op="<+-" if changes.replaces else "<+")
 
 
+def with_cells(
+    out: Builder, path: str, tag: ir.Expr, rows: Scratch, size: int, cells: Mapping[int, Scratch]
+) -> Scratch:
+    """Return the rows with new values in some columns.
+
+    Each scratch begins with the `tag`.  That of a column goes on with a key and a value.
+    """
+    columns = out.collections[rows.name].columns
+    row = fresh("v", len(columns) - 1)
+    for place, values in cells.items():
+        before, rows = rows, out.scratch(f"{path}.with_{columns[place + 1].name}", columns)
+        old, new = before(tag, *row), rows(tag, *row[:place], _VALUE, *row[place + 1 :])
+        out.rule(new, old, values(tag, *row[:size], _VALUE))
+        out.rule(rows(tag, *row), old, absent(values(tag, *row[:size], WILD)))
+    return rows
+
+
 def folded(
     out: Builder, service: Written, table: str, kinds: set[Write], writes: str, path: str
 ) -> Changes:
@@ -72,7 +95,8 @@ def folded(
     of_key, of_row = (tag, *unkeyed(columns[:size])), (tag, *unkeyed(columns))
 
     def decoded(kind: Write) -> Scratch:
-        own = unkeyed(columns[:size] if kind == "drop" else columns)
+        own = unkeyed(columns[:size] if kind in ("drop", "set") else columns)
+        own = (*own, ir.Column("place", INT), ir.Column("value", ANY)) if kind == "set" else own
         found = out.scratch(f"{path}.{kind}", (number, *own))
         out.rule(
             found(_NUMBER, *unpacked(_WRITE, own, 2)),
@@ -80,6 +104,22 @@ def folded(
             test("==", ir.Field(_WRITE, 0, STR), ir.Const(table)),
             test("==", ir.Field(_WRITE, 1, STR), ir.Const(kind)),
         )
+        return found
+
+    def last_set(place: int) -> Scratch:
+        """Return the last value of a column for each key, unless a put or a drop follows it."""
+        (column,) = unkeyed([columns[place]])
+        counting = out.scratch(f"{path}.sets_{column.name}", (*of_key, number))
+        latest = out.scratch(f"{path}.last_{column.name}", (*of_key, number))
+        found = out.scratch(f"{path}.new_{column.name}", (*of_key, column))
+        any_value, this_value = (
+            each["set"](_NUMBER, *key, ir.Const(place), v) for v in (WILD, _VALUE)
+        )
+        out.rule(counting(ALL, *key, _NUMBER), any_value, never_reset)
+        out.rule(counting(ALL, *key, _NUMBER), any_value, *after_reset)
+        out.rule(latest(ALL, *key, ir.Aggregate("max", _NUMBER)), counting(ALL, *key, _NUMBER))
+        typed = ir.Field(ir.TupleExpr((_VALUE,)), 0, column.type)
+        out.rule(found(ALL, *key, typed), latest(ALL, *key, _NUMBER), this_value)
         return found
 
     each = {kind: decoded(kind) for kind in sorted(kinds)}
@@ -111,6 +151,12 @@ def folded(
         out.rule(terms(ALL, *row, _NUMBER), added, *after_reset)
         out.rule(terms(ALL, *row, ir.Const(0)), any_added, atom(table, *row), never_reset)
         out.rule(rows(ALL, *key, ir.Aggregate("sum", _AMOUNT)), terms(ALL, *key, _AMOUNT, WILD))
+    if "set" in each:
+        any_set = each["set"](WILD, *key, WILD, WILD)
+        out.rule(masked(ALL, *key), any_set)
+        out.rule(rows(ALL, *row), any_set, atom(table, *row), never_reset)
+        cells = {place: last_set(place) for place in service.set_columns(table)}
+        rows = with_cells(out, path, ALL, rows, size, cells)
     return Changes(masked, rows)
 
 

@@ -1,4 +1,4 @@
-"""What one call does to one table: it puts, drops, adds or merges, and some mixtures conflict."""
+"""What one call does to one table: it puts, drops, sets, adds or merges, or these conflict."""
 
 from __future__ import annotations
 
@@ -20,17 +20,23 @@ from bloomish.analysis.services.compiler.builder import (
     unkeyed,
 )
 from bloomish.analysis.services.compiler.reading import Reader, head_of
-from bloomish.analysis.services.compiler.states import Changes, packed_write
+from bloomish.analysis.services.compiler.states import Changes, packed_write, with_cells
 from bloomish.analysis.services.compiler.views import aggregates_of
 from bloomish.checks.drops import blind_body
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ID, Written, part
+from bloomish.ir.updates import set_places
 from bloomish.ir.walk import variables_of
 
 Body = list[ir.Literal]
 LARGEST = 1 << 62
 """No call takes a counter further beyond this, so the adds of free calls never overflow."""
 LARGEST_EARLY_ADD = 1 << 31
+_EXCLUSIVE = (
+    *(("add", "drop"), ("merge", "drop"), ("merge", "put")),
+    *(("set", "drop"), ("set", "put"), ("set", "insert")),
+)
+"""The writes that a call cannot both do to one key."""
 
 
 def _beyond(value: ir.Expr, limit: int) -> ir.Condition:
@@ -80,6 +86,8 @@ class Writes:
         self._row = fresh("v", len(self._columns))
         self.key = self._row[: self._size]
         self._made: dict[str, Scratch] = {}
+        self._cells: dict[int, Scratch] = {}
+        """For the place of each column that is set: the keys, each with its new value."""
         coming = [rule for rule in rules if rule.op != "<-"]
         self._has_one_value = len(coming) == 1 and _has_one_value(self._service, coming[0])
         for number, rule in enumerate(rules):
@@ -88,6 +96,8 @@ class Writes:
                 self._drop(rule)
             elif kind == "add":
                 self._add(rule, number)
+            elif kind == "set":
+                self._set(rule)
             else:
                 self._put(rule, kind, number)
         self.changes = self._changes()
@@ -130,6 +140,30 @@ class Writes:
         head = terms(CALL, *key, amount, ir.Const(number))
         self._out.rule(head, *self._body_of(rule), source=rule)
 
+    def _set(self, rule: ir.Rule) -> None:
+        out, path = self._out, f"{self._reader.path}.{self.table}"
+        row, body = self._matches(rule)
+        wanted = out.per_call(f"{path}.wanted", self._columns)
+        out.rule(wanted(CALL, *row), *body, source=rule)
+        for place in set_places(rule):
+            column = self._columns[place]
+            if place not in self._cells:
+                columns = (*self._columns[: self._size], column)
+                self._cells[place] = out.per_call(f"{path}.new_{column.name}", columns)
+            out.rule(
+                self._cells[place](CALL, *self.key, self._row[place]), wanted(CALL, *self._row)
+            )
+
+    def _set_rows(self) -> Scratch:
+        """Return the stored rows whose columns are set, with the new values."""
+        path = f"{self._reader.path}.{self.table}"
+        old = self._out.per_call(f"{path}.old", self._columns)
+        for cells in self._cells.values():
+            self._out.rule(
+                old(CALL, *self._row), cells(CALL, *self.key, WILD), self._stored(*self._row)
+            )
+        return with_cells(self._out, path, CALL, old, self._size, self._cells)
+
     def _put(self, rule: ir.Rule, kind: str, number: int) -> None:
         row, body = self._matches(rule)
         if kind == "merge":
@@ -148,6 +182,8 @@ class Writes:
         out, made, row, key = self._out, self._made, self._row, self.key
         if "variants" in made:
             out.rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
+        if self._cells:
+            made["set"] = self._set_rows()
         if "terms" in made:
             total = ir.Aggregate("sum", row[-1])
             out.rule(self._scratch("add")(CALL, *key, total), made["terms"](CALL, *row, WILD))
@@ -156,7 +192,7 @@ class Writes:
             out.rule(sums(CALL, *row), added, absent(self._stored(*key, WILD)))
             after = ir.Binary("+", before, row[-1])
             out.rule(sums(CALL, *key, after), added, self._stored(*key, before))
-        masking = [name for name in ("put", "add") if name in made and row != key]
+        masking = [name for name in ("put", "add", "set") if name in made and row != key]
         # Without a key column, as in a counter of one number, `<+-` would find no row to replace.
         replaces = bool(masking and self._size) and "merge" not in made
         if masking and (not replaces or "insert" in made or self._service.invariants):
@@ -165,7 +201,7 @@ class Writes:
                 out.rule(masked, made[name](CALL, *row))
             if "drop" in made:
                 out.rule(masked, made["drop"](CALL, *key))
-        coming = [made[name] for name in ("put", "insert", "merge", "sum") if name in made]
+        coming = [made[name] for name in ("put", "insert", "merge", "sum", "set") if name in made]
         if len(coming) > 1:
             for rows in coming:
                 out.rule(self._scratch("rows")(CALL, *row), rows(CALL, *row))
@@ -179,14 +215,14 @@ class Writes:
         differ = test("!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :]))
         if "variants" in made:
             yield [made["variants"](CALL, *row, WILD), made["variants"](CALL, *other, WILD), differ]
-        elif row != key and ("put" in made or "insert" in made) and not self._has_one_value:
+        elif row != key and made.keys() & {"put", "insert", "set"} and not self._has_one_value:
             assert self.changes.rows is not None
             yield [self.changes.rows(CALL, *row), self.changes.rows(CALL, *other), differ]
         if "insert" in made:
             masked = self.changes.masked
             stays = [] if masked is None else [absent(masked(CALL, *key))]
             yield [made["insert"](CALL, *row), self._stored(*other), differ, *stays]
-        for one, two in (("add", "drop"), ("merge", "drop"), ("merge", "put")):
+        for one, two in _EXCLUSIVE:
             if one in made and two in made:
                 yield [made[one](CALL, *row), made[two](CALL, *(key if two == "drop" else other))]
 
@@ -216,6 +252,9 @@ class Writes:
         for name, kind in (("put", "put"), ("insert", "put"), ("add", "add"), ("merge", "merge")):
             if name in made:
                 yield packed_write(self.table, kind, row), [made[name](CALL, *row)]  # type: ignore[arg-type]
+        for place, cells in self._cells.items():
+            write = packed_write(self.table, "set", (*key, ir.Const(place), row[place]))
+            yield write, [cells(CALL, *key, row[place])]
         if "drop" in made:
             rows, rest = self.changes.rows, (WILD for _ in row[self._size :])
             beaten = [] if rows is None else [absent(rows(CALL, *key, *rest))]

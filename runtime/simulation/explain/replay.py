@@ -77,7 +77,12 @@ class Replay:
             key = named[: len(self.machine.schemas[table].key_places)]
             yield from (f"puts {self._row(table, row)}" for row in wanted.replacing)
             yield from (f"puts {self._row(table, row)}" for row in wanted.inserted)
-            if wanted.added:
+            if wanted.cells:
+                columns = self.machine.schemas[table].collection.columns
+                for place, value in wanted.cells:
+                    column, row = columns[place], self._row(table, key)
+                    yield f"sets {column.name} of {row} to {_cell(value, column.type)}"
+            elif wanted.added:
                 total = sum(row[-1] for row in wanted.added if isinstance(row[-1], int))
                 yield f"adds {total} to {self._row(table, key)}"
             elif not wanted.replacing and not wanted.inserted:

@@ -1,0 +1,29 @@
+"""The parts of a rule that sets columns.  `Rule.sets` describes such a rule."""
+
+from __future__ import annotations
+
+from bloomish import ir
+
+
+def set_places(rule: ir.Rule) -> list[int]:
+    """Return the places of the columns that a rule sets."""
+    return [place for place, name in enumerate(rule.sets, len(key_of(rule))) if name]
+
+
+def key_of(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
+    """Return the key of the row that a rule changes."""
+    return rule.args[: len(rule.args) - len(rule.sets)]
+
+
+def fetch_of(rule: ir.Rule) -> ir.Atom:
+    """Return the literal that reads the row which a rule changes."""
+    places = set_places(rule)
+    args = (ir.Wild() if place in places else arg for place, arg in enumerate(rule.args))
+    return ir.Atom(rule.head, tuple(args))  # type: ignore[arg-type]  # only new values aggregate
+
+
+def stated_body(rule: ir.Rule) -> tuple[ir.Literal, ...]:
+    """Return the body of a rule without the literal that fetches the row."""
+    body = list(reversed(rule.body))
+    body.remove(fetch_of(rule))
+    return tuple(reversed(body))

@@ -1,0 +1,124 @@
+"""Heads that name only some columns.
+
+The program as data has whole rows in its heads.  A put gets the defaults of the other columns.  A
+drop and a `set` fetch them from the table:
+
+    issues(n) <- erase(n)
+    issues(n, old_title, old_state) <- erase(n) & issues(n, old_title, old_state)
+
+    issues(n).set(state="closed") <+ close(n)
+    issues(n, old_title, "closed") <+- close(n) & issues(n, old_title, _)
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import replace
+from typing import NoReturn
+
+from bloomish import ir
+from bloomish.checks.safety import order_body
+from bloomish.ir.errors import counted
+from bloomish.ir.updates import fetch_of
+from bloomish.ir.walk import variables_of
+from bloomish.notation.recorded import Declared, with_columns
+from bloomish.notation.source import fail
+
+
+def key_size(collection: Declared) -> int:
+    """Return how many leading columns are the key.  Without a `Key`, all of them are."""
+    return sum(column.key for column in collection.columns) or len(collection.columns)
+
+
+def may_end_after(collection: Declared, count: int) -> bool:
+    """Return whether a head may give only so many columns by position."""
+    rest = collection.columns[count:]
+    return count > 0 and (count == key_size(collection) or all(one.default for one in rest))
+
+
+def wrong_number(collection: Declared, count: int) -> NoReturn:
+    """Refuse a literal or a head that gives so many columns by position."""
+    name, columns = collection.name, collection.columns
+    fail(
+        "COL01",
+        f"`{name}` has {counted(len(columns), 'column')}, but {count} "
+        f"{'is' if count == 1 else 'are'} given",
+        f"write `{with_columns(collection)}`; in a body you may also name only some columns: "
+        f"`{name}({columns[0].name}=x)`",
+    )
+
+
+def head_args(
+    head: Declared, args: tuple[ir.HeadArg, ...], omitted: Container[str], op: ir.Operator
+) -> tuple[ir.HeadArg, ...]:
+    """Return the arguments of a head, with defaults.  Only a drop has `_`, outside its key."""
+    needed = key_size(head) if op == "<-" else len(args)
+    filled = tuple(
+        ir.Const(*one.default) if one.default and one.name in omitted and op != "<-" else arg
+        for one, arg in zip(head.columns, args, strict=True)
+    )
+    lacking = [
+        one.name
+        for one, arg in zip(head.columns[:needed], filled, strict=False)
+        if arg == ir.Wild()
+    ]
+    if left_out := ", ".join(f"`{name}`" for name in lacking if name in omitted):
+        fix = "give the whole key" if op == "<-" else "give every column a value"
+        fail("COL04", f"the head `{head.name}` leaves out {left_out}", fix)
+    if lacking:
+        call = with_columns(head)
+        fail(
+            "COL05",
+            f"`_` in the head gives the column `{lacking[0]}` of `{head.name}` no value",
+            f"`<-` needs the whole key, so bind it in the body: `{call} <- {call} & ...`"
+            if op == "<-"
+            else "give every column a value",
+        )
+    if ir.Wild() in filled and any(isinstance(arg, ir.Aggregate) for arg in filled):
+        fail(
+            "COL04",
+            f"a drop with an aggregate leaves out columns of `{head.name}`",
+            "compute the aggregate in a scratch, and read that here",
+        )
+    return filled
+
+
+def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir.HeadArg]) -> None:
+    """Refuse a `set` unless it has exactly the key, and values for other columns."""
+    size = key_size(table)
+    names, rest = [one.name for one in table.columns], table.columns[size:]
+    if table.kind != "table" or not rest:
+        fail(
+            "COL13",
+            f"`set` changes a row of a table with a `Key` and other columns, unlike `{table.name}`",
+            f"derive whole rows: `{with_columns(table)}`",
+        )
+    if any(isinstance(one.type, ir.Lattice) for one in rest):
+        fail(
+            "COL13",
+            f"`set` cannot change `{table.name}`, whose columns are lattices",
+            f"merge into them with `{with_columns(table)} <+ ...`, or replace the row with `<+-`",
+        )
+    example = f"write `{table.name}({', '.join(names[:size])}).set({rest[-1].name}=...)`"
+    has_key = not any(isinstance(arg, (ir.Wild, ir.Aggregate)) for arg in key[:size])
+    if not has_key or any(arg != ir.Wild() for arg in key[size:]):
+        fail("COL13", f"`set` follows the key of `{table.name}`, and no other column", example)
+    if not values or ir.Wild() in values.values() or not values.keys().isdisjoint(names[:size]):
+        fail("COL13", "`set` takes new values for columns outside the key", example)
+
+
+def with_fetch(rule: ir.Rule, columns: tuple[ir.Column, ...]) -> ir.Rule:
+    """Return a drop or a `set` that reads from its table the columns that its head lacks."""
+    if not rule.sets and ir.Wild() not in rule.args:
+        return rule
+    # If the table could bind a variable of the head, a wrong one would match all rows.
+    order_body(rule)
+    prefix = "old_"
+    while any(name.startswith(prefix) for name in variables_of(rule)):
+        prefix += "_"
+    args = (
+        ir.Var(prefix + column.name) if arg == ir.Wild() else arg
+        for column, arg in zip(columns, rule.args, strict=True)
+    )
+    rule = replace(rule, args=tuple(args))
+    return replace(rule, body=(*rule.body, replace(fetch_of(rule), span=rule.span)))
