@@ -108,6 +108,7 @@ __all__ = [
     "protocol",
     "query",
     "random",
+    "reference",
     "remember",
     "roster",
     "scratch",
@@ -193,6 +194,7 @@ if TYPE_CHECKING:
     )
     from bloomish.notation.program import Program, Service, compile
     from bloomish.notation.promises import assume, converged, ghost, protocol
+    from bloomish.notation.references import reference
     from bloomish.notation.service import (
         counter,
         operation,
@@ -278,6 +280,7 @@ _WORDS = {
     "bloomish.notation.program": "Program Service compile",
     "bloomish.notation.service": "counter operation partition query remember task time_limit timer",
     "bloomish.notation.promises": "assume converged ghost protocol",
+    "bloomish.notation.references": "reference",
     "bloomish.notation.terms": "either not_ when",
     "bloomish.notation.zeros": "or_zero",
     "bloomish.readers.sql.embed": "sql",

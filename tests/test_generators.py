@@ -54,7 +54,7 @@ OF_PROGRAMS = {
 }
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
-    *"set late ordered first counter escrow partition time_limit".split(),
+    *"set cascade position late ordered first counter escrow partition time_limit".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -75,8 +75,10 @@ def _own(node):
     match node:
         case ir.Binary(op):
             return {op: True}
-        case ir.Rule(op=op, sets=sets):
-            return {op: True, "set": sets}
+        case ir.Rule(op=op, sets=sets, origin=origin):
+            return {op: True, "set": sets, "cascade": origin == "cascade"}
+        case ir.Method(name):
+            return {"position": name == "enumerated"}
         case ir.Unary(op):
             return {f"unary:{op}": True}
         case ir.Aggregate(name, _, by):
@@ -115,6 +117,7 @@ def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
     classes += [generated(seed)[1] for seed in range(40)] + [generated(0, "groups")[1]]
+    classes += [generated(seed, "columns")[1] for seed in (3, 10)]
     wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
     assert unused(wanted, [compile(one).program for one in classes]) == UNUSED_BY_SERVICES.split()
 

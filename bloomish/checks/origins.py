@@ -18,6 +18,7 @@ from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.scalars import BY_NAME, scalar_of
 from bloomish.ir.service import CALL_ID, ID, Written, part
 from bloomish.ir.walk import atoms_of, group_of
+from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import expand
 
 ARGUMENTS, CALL = ir.Var("arguments"), ir.Var(CALL_ID)
@@ -129,6 +130,9 @@ class _Tracer:
             for name, value in assignments(literal.test):
                 yield ir.Var(name), _of(value, known)
         elif isinstance(literal, ir.Each):
+            match literal:
+                case ir.Each((_, item), ir.Method(name, source)) if name == ENUMERATED:
+                    literal = ir.Each((item,), source)
             yield literal.items[0], _elements(literal, known)
 
     def accesses(self) -> Iterator[Access]:

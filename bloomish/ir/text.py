@@ -185,6 +185,10 @@ class Writer:
                 return self._call("notin", text)[0] if negated else text
             case ir.Condition(test):
                 return self._test(test)
+            case ir.Each((position, item), ir.Method("enumerated", source, ())):
+                return self._call(
+                    "each", self._list((item, source)), f"position={self.expr(position)}"
+                )[0]
             case ir.Each(items, source):
                 return self._call("each", self._list((*items, source)))[0]
             case _:

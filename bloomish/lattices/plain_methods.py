@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
-from bloomish.lattices.structure import FLOAT, INT, item_of
+from bloomish.lattices.structure import FLOAT, INT, item_of, leaves
 
 _ANY, _BOOL, _STR = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("str")
 
@@ -40,12 +40,19 @@ def _contains(whole: Any, part: Any) -> bool:
     return order_key(part) in map(order_key, items)
 
 
+def _enumerated(items: Any) -> tuple[tuple[int, Any], ...]:
+    if not isinstance(items, tuple):
+        raise TypeError("only the items of a list or a tuple have positions")
+    return tuple(enumerate(items))
+
+
 def _split(text: str, separator: str | None = None) -> tuple[str, ...]:
     return tuple(text.split(separator))
 
 
 CONTAINS = PlainMethod(_contains, (_ANY,), _BOOL)
-"""The only method of a tuple."""
+ENUMERATED = "enumerated"
+"""The method behind `each(x, items, position=i)`: the pairs of a position and an item."""
 OF_TEXT = {
     "casefold": PlainMethod(str.casefold, (), _STR),
     "contains": CONTAINS._replace(parameters=(_STR,)),
@@ -94,12 +101,22 @@ _OF_NUMBERS = {
 }
 
 
+def _item(type_: ir.Type) -> ir.Type:
+    """Return the type that all items of a list or a tuple have."""
+    if isinstance(type_, ir.TupleOf) and len(set(type_.items)) == 1:
+        is_plain = all(isinstance(part, ir.Plain) for part in leaves(type_))
+        return type_.items[0] if is_plain else _ANY
+    return item_of(type_) or _ANY
+
+
 def plain_methods(type_: ir.Type) -> dict[str, PlainMethod]:
     """Return the methods of a type that is no lattice."""
     if type_ in (_STR, ir.Plain("Address")):
         return OF_TEXT
     if isinstance(type_, ir.TupleOf) or type_ == _ANY or item_of(type_):
-        return {"contains": CONTAINS}
+        pairs = ir.Plain("List", ir.TupleOf((INT, _item(type_))))
+        enumerated = PlainMethod(_enumerated, (), pairs, total=type_ != _ANY)
+        return {"contains": CONTAINS, ENUMERATED: enumerated}
     if not isinstance(type_, ir.Plain):
         return {}
     results = BY_NAME[type_.name].methods if type_.name in BY_NAME else {}

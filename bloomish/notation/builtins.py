@@ -7,6 +7,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.text import expr_text
+from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import column_type, is_record, lattice_classes
 from bloomish.notation.literals import Atom, Body, as_body
@@ -159,8 +160,11 @@ def notin(literal: Any) -> Atom:
     return literal._changed(negated=True)
 
 
-def each(*items_and_source: Any) -> Body:
-    """Range over a set or tuple, `each(x, values)`, or over a map, `each(k, v, counts)`."""
+def each(*items_and_source: Any, position: Any = None) -> Body:
+    """Range over a set or tuple, `each(x, values)`, or over a map, `each(k, v, counts)`.
+
+    Equal items of a list match once.  With `position=i`, every item matches, and `i` counts from 0.
+    """
     if len(items_and_source) not in (2, 3):
         fail(
             "TYP08",
@@ -177,6 +181,12 @@ def each(*items_and_source: Any) -> Body:
     ):
         items = list(first)  # each((k, v), counts)
     values = operand(source, "`each`")
+    if position is not None:
+        if len(items) != 1:
+            fix = "write `each(x, values, position=i)`"
+            fail("TYP08", "with `position`, `each` takes one variable or record for the item", fix)
+        items = [position, *items]
+        values = Expression(ir.Method(ENUMERATED, values._expr), values._uses)
     terms = [
         term if isinstance(term := lift(item), Wild) else operand(term, "`each`") for item in items
     ]

@@ -15,6 +15,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
+from bloomish.checks.lists import warn_of_merged_items
 from bloomish.checks.narrow import narrow
 from bloomish.checks.passes import check
 from bloomish.deprecated.programs import moved_collection, repaired
@@ -24,6 +25,7 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited
 from bloomish.notation.embedding import Embedding, names_of
 from bloomish.notation.literals import Body, Rule
+from bloomish.notation.references import ForeignKey
 from bloomish.notation.scope import Scope, current
 from bloomish.notation.service import WithParts, with_service
 from bloomish.notation.source import fail, is_annotated, refresh, span_at, statement_at, user_frame
@@ -77,6 +79,8 @@ class ClassBody(Scope):
         self.statements.declared.append(value)
         if isinstance(value, WithParts):
             self.statements.declared += value._name_parts(self)
+        if isinstance(value, ForeignKey):
+            self.statements.rules.append(value._rule())
 
     def _declared_by_base(self, name: str) -> NoReturn:
         owner = self.inherited[name]
@@ -218,7 +222,10 @@ class ProgramMeta(type):
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
         narrow(result.program)
-        type.__setattr__(cls, "_bloomish_compiled", with_service(cls, result))
+        result = with_service(cls, result)
+        spans = {rule.span for rule in new}
+        warn_of_merged_items(result.program, (r for r in result.program.rules if r.span in spans))
+        type.__setattr__(cls, "_bloomish_compiled", result)
 
     def __call__(cls, *args: Any, **kwargs: Any) -> NoReturn:
         fail(

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Self
 
 from bloomish import ir
+from bloomish.checks.cascades import with_cascades
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import (
@@ -31,6 +32,7 @@ from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
+from bloomish.notation.references import ForeignKey
 from bloomish.notation.source import comment_at, fail, span_at, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
@@ -376,6 +378,11 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 "inherit from the service, or give it a role of its own in the cluster",
                 code="SRV08",
             )
+    cascades = [one._cascade() for one in declared if isinstance(one, ForeignKey) and one._cascades]
+    if cascades and not is_service:
+        what = f"`cascade` belongs in a service, but {cls.__name__} is a Program"
+        fix = f"write `class {cls.__name__}(Service):`, or delete the rows with a rule"
+        raise ProgramError(cascades[0].span, what, fix, code="SRV08")
     split, span = getattr(cls, _PARTITION, (None, ir.Span()))
     if split is not None and not is_service:
         what = f"`partition` belongs in a service, but {cls.__name__} is a Program"
@@ -386,7 +393,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     operations = [one for one in declared if isinstance(one, Operation)]
     runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
-    program = checked_service(result.program, service_of(cls))
+    program = with_cascades(checked_service(result.program, service_of(cls)), cascades)
     if split is not None:
         from bloomish.checks.partition import Partitioning  # few programs need it
 

@@ -3,7 +3,7 @@
 python -m tests.services.random_services 17            prints the service of a seed
 python -m tests.services.random_services 17 escrow     the same with a counter that has escrow
 python -m tests.services.random_services 17 groups     a partitioned service
-python -m tests.services.random_services 17 columns    writes that name only some columns
+python -m tests.services.random_services 17 columns    writes of some columns, and references
 """
 
 import itertools
@@ -200,6 +200,9 @@ def source(seed, kind=""):
         lines.append(f'partition(by="k", groups={chance.choice((2, 2, 3))})')
     lines += [f"{name} = {tables[name][0]}" for name in names]
     lines += ["u <= [(0, 0, 0), (1, 0, 0)]"] * ("u" in names)
+    if names == ["a", "u"] and seed % 4 < 2:
+        lines.append(f'of_u = reference(a, "k", to=u, cascade={seed % 4 == 0})')
+        lines += ["erase = operation(k=int, late=True)", "u(k) <- erase(k) & (k > 0)"]
     lines += [f"rows_{name} = scratch(j=int, n=int)" for name in names]
     lines += ["least = scratch(j=Key(int), n=int)"] * ("q" in names)
     for name in names:

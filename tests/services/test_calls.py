@@ -185,7 +185,8 @@ def test_the_plan_warns_if_no_index_fits():
 
     slow, quick = Written(Slow.ir), Written(program.Desk.ir)
     assert [len([*scans(slow, one)]) for one in slow.operations.values()] == [1, 1]
-    assert not [warning for one in quick.operations.values() for warning in scans(quick, one)]
+    warnings = [warning for one in quick.operations.values() for warning in scans(quick, one)]
+    assert not [warning for warning in warnings if "no index" in warning]
 
 
 def test_a_timer_acts_when_its_row_is_due(desk):

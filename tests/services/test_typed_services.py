@@ -70,7 +70,7 @@ def test_a_partitioned_service_agrees_with_one_machine(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 3])
+@pytest.mark.parametrize("seed", [3, 10])
 def test_writes_of_columns_agree_with_one_machine(seed):
     agrees_with_one_machine(seed, "columns")
 

@@ -12,6 +12,7 @@ import linecache
 import random
 import re
 import sys
+import warnings
 from functools import cache
 
 from bloomish import ProgramError, compile
@@ -124,6 +125,8 @@ PARTIAL_WRITES = [
     "rows(K, V) <+- @",
     "rows(K) <- @",
     "marks(K) <- @",
+    "lines(K, n, y) <+- @ & each(y, vs, position=n)",
+    "total.add(x, 1) <+ @ & each(x, ks, position=_)",
 ]
 """The writes of the kind "columns"."""
 TESTS = [
@@ -183,6 +186,7 @@ class Writer:
         self.key = chance.choice(SPLITTING if self.is_split else list(TYPES))
         self.value = chance.choice(list(TYPES))
         self.writes = chance.sample(PARTIAL_WRITES if kind == "columns" else WRITES, 5)
+        self.referring = ("lines", "marks", "total") if kind == "columns" and seed % 4 > 1 else ()
         self.facts = [f"{name} <= [(KEY, VALUE)]" for name in ("rows", "pairs")] * (seed % 2)
 
     def lines(self):
@@ -190,6 +194,7 @@ class Writer:
         lines = ['partition(by="k", groups=2)'] * self.is_split
         lines += ["time_limit(seconds=5)"] * (chance.random() < 0.2)
         lines += [f"{name} = {self.typed(text)}" for name, text in TABLES.items()]
+        lines += [f'of_{t} = reference({t}, "k", to=rows, cascade=True)' for t in self.referring]
         has_invariant = chance.random() < 0.6
         # With groups, an old violation excuses fewer calls than on one machine.
         lines += [*map(self.typed, VIEWS), *self.facts * (not (self.is_split and has_invariant))]
@@ -250,7 +255,8 @@ class Writer:
 def _loaded(text, name):
     linecache.cache[name] = (len(text), None, text.splitlines(True), name)
     names = {"__name__": "typed_service"}
-    exec(builtins.compile(text, name, "exec"), names)
+    with warnings.catch_warnings(action="ignore", category=UserWarning):  # of totals over lists
+        exec(builtins.compile(text, name, "exec"), names)
     compile(names["Typed"])
     return names["Typed"]
 

@@ -82,7 +82,7 @@ class Shop(Service):
     orders(id, Status.OPEN, now().to_datetime(), day, note) <+ place(id, _, _, day, note)
     contents(id, lines) <+ place(id=id, lines=lines)
     charges(id, line.item, sum_(price * line.qty)) <+ (
-        place(id=id, lines=lines) & each(line, lines) & prices(line.item, price)
+        place(id=id, lines=lines) & each(line, lines, position=_) & prices(line.item, price)
     )
     charges(id, None, shipping(way, lines)) <+ place(id, lines, way, _, _)
     place.answer(when(day.weekday() == 6, day + timedelta(days=1), day)) <= place(wanted=day)

@@ -8,9 +8,11 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import CALL, NOW, test
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
+from bloomish.analysis.services.keys import one_row_per_key
 from bloomish.ir.binding import is_positive
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import ANSWER, DUE, Written, part
+from bloomish.ir.text import expr_text
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 from bloomish.lattices.structure import is_optional
 
@@ -60,7 +62,7 @@ def for_due(service: Written, rule: ir.Rule) -> ir.Rule:
 
 
 def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
-    """Yield a warning for each rule of an operation that wants an ordered index, and gets none."""
+    """Yield a warning for each rule of an operation that lacks an ordered index, or loses ties."""
     views = Views(service)
     for rule in service.rules_of(operation.name):
         wants = operation.first and rule.head == part(operation.name, ANSWER)
@@ -70,12 +72,35 @@ def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
                 f"an index needs a rule without aggregates, and `{operation.by}` in a table's "
                 "column of numbers, texts or times that is no lattice"
             )
+        if wants and (test_ := _skipping_ties(service, operation, rule)) is not None:
+            yield (
+                f"pages by `{expr_text(test_)}` in line {rule.span.line} skip the rows that tie "
+                "with the last row of a page; also pass the other columns of that row, and keep "
+                f"the rows with the same `{operation.by}` that are greater in these"
+            )
     for rule in views.rules(part(operation.name, DUE)):
         if mentions(rule, ir.Now) and for_due(service, rule) is rule:
             yield (
                 f"no index fits line {rule.span.line}, so the leader tests all its rows ten times "
                 "a second; an index needs a column of a table in a test such as `until <= now()`"
             )
+
+
+def _skipping_ties(service: Written, operation: ir.Operation, rule: ir.Rule) -> ir.Expr | None:
+    """Return the test by which an `answer` rule begins after a value that several rows may have."""
+    by = rule.args[[one.name for one in service.collections[rule.head].columns].index(operation.by)]
+    if one_row_per_key(service, replace(rule, args=(by, *rule.args)), 1):
+        return None
+    calls = (one for one in filter(is_positive, rule.body) if one.collection == operation.name)
+    given = {arg for one in calls for arg in one.args if isinstance(arg, ir.Var)}
+    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    for comparison in (one for whole in tests for one in conjuncts(whole)):
+        if isinstance(comparison, ir.Binary) and comparison.op in ("<", ">"):
+            is_left_later = (comparison.op == "<") == operation.descending
+            later, bound = (comparison.left, comparison.right)[:: 1 if is_left_later else -1]
+            if later == by and bound in given:
+                return comparison
+    return None
 
 
 def _deadlines(comparison: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:

@@ -30,7 +30,7 @@ class Corners(Service):
 
     lines(order, index(item), item) <+ place(items) & place.id(order) & each(item, items)
     place.answer(index(item), item) <= place(items) & each(item, items)
-    sold.add(item, 1) <+ buy(items) & each(item, items)
+    sold.add(item, 1) <+ buy(items) & each(item, items, position=_)
     sold.add(item, n) <+ add(item, n)
     quota(plan, n) <+- offer(plan, n)
     quota(plan, n) <- withdraw(plan, n)

@@ -1,0 +1,70 @@
+"""Warns of totals that lose the equal items of a list, because rules derive sets."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable, Iterator
+
+from bloomish import ir
+from bloomish.checks.type_relations import plain
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import where
+from bloomish.ir.service import ADD, part
+from bloomish.ir.text import expr_text, literal_text
+from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.structure import item_of
+
+
+def warn_of_merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
+    """Warn of each of these rules that adds up, or counts, a list without its positions."""
+    counters = program.service.counters if program.service else ()
+    adds = {part(one.name, ADD) for one in counters}
+    found: dict[tuple[str, int], str] = {}
+    for rule in rules:
+        if total := "`add`" if rule.head in adds else _total(rule):
+            for each in _over_lists(program, rule):
+                found.setdefault((rule.span.file, rule.span.line), _text(total, rule, each))
+    for (file, line), text in found.items():
+        warnings.warn_explicit(text, UserWarning, file, line)
+
+
+def _total(rule: ir.Rule) -> str:
+    """Return the aggregate of a rule to which each match contributes, or ""."""
+    for arg in rule.args:
+        match arg:
+            case ir.Aggregate("sum"):
+                return "`sum_`"
+            case ir.Aggregate("avg") | ir.Aggregate("count", None):
+                return f"`{arg.name}`"
+    return ""
+
+
+def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
+    """Yield the `each` literals over lists without positions, in a rule and in its scratches."""
+    read = {one.collection for one in filter(is_positive, total.body)}
+    read &= {one.name for one in program.collections if one.kind == "scratch"}
+    copying = (
+        rule
+        for rule in program.rules
+        if rule.head in read and not any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+    )
+    for rule in (total, *copying):
+        for each in (one for one in rule.body if isinstance(one, ir.Each)):
+            if not (isinstance(each.source, ir.Method) and each.source.name == ENUMERATED):
+                checker = RuleChecker(program)
+                if item_of(plain(checker.expr(each.source, checker.rule(rule)))):
+                    yield each
+
+
+def _text(total: str, rule: ir.Rule, each: ir.Each) -> str:
+    written, source = literal_text(each), expr_text(each.source)
+    what = f"{total} sees equal items of the list `{source}` only once"
+    item = expr_text(each.items[0]) if len(each.items) == 1 else "pair"
+    if each not in rule.body:
+        return (
+            f"{what}, because of `{written}` at {where(each.span)}\n"
+            f"  help: write `each({item}, {source}, position=i)` there, and give the scratch a "
+            "column for `i`; to merge equal items, write `position=_`"
+        )
+    return f"{what}\n  help: to match every item, write `each({item}, {source}, position=_)`"
