@@ -93,6 +93,9 @@ class Collection(Declared, Operand):
         omitted = tuple(name for name in names if name not in by_name)
         return Atom(self, tuple(exprs), uses, omitted, is_short=is_short)
 
+    def _default(self, column: ir.Column) -> ir.Expr:
+        return lift(*column.default)._expr
+
     def _no_column(self, name: object) -> NoReturn:
         """Refuse a name that is not one of the columns."""
         known = ", ".join(f"`{column.name}`" for column in self.columns)

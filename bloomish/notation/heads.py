@@ -54,7 +54,7 @@ def head_args(
     """Return the arguments of a head, with defaults.  Only a drop has `_`, outside its key."""
     needed = key_size(head) if op == "<-" else len(args)
     filled = tuple(
-        ir.Const(*one.default) if one.default and one.name in omitted and op != "<-" else arg
+        head._default(one) if one.default and one.name in omitted and op != "<-" else arg
         for one, arg in zip(head.columns, args, strict=True)
     )
     lacking = [

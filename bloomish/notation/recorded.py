@@ -39,6 +39,10 @@ class Declared(Reference):
         """Return a literal or a head."""
         raise NotImplementedError
 
+    def _default(self, column: ir.Column) -> ir.Expr:
+        """Return the default of a column as a head would give it."""
+        raise NotImplementedError
+
 
 def with_columns(collection: Declared) -> str:
     """Return the collection as a rule would write it: `link(src, dst)`."""

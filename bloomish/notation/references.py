@@ -47,13 +47,13 @@ class ForeignKey(Collection):
         key = tuple(ir.Var(column.name) for column in self.columns)
         at = dict(zip(self._places, key, strict=True))
         row = tuple(at.get(place, ir.Wild()) for place in range(len(source.columns)))
-        named = (*key, *(ir.Wild() for _ in target.columns[len(key) :]))
+        named: tuple[ir.Expr, ...] = (*key, *(ir.Wild() for _ in target.columns[len(key) :]))
         given = (
             ir.Condition(ir.Binary("!=", variable, ir.Const(None)), span)
             for variable, column in zip(key, self.columns, strict=True)
             if is_optional(column.type)
         )
-        body = (
+        body: tuple[ir.Literal, ...] = (
             ir.Atom(source.name, row, span=span),
             *given,
             ir.Atom(target.name, named, negated=True, span=span),

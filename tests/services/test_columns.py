@@ -10,10 +10,13 @@ from bloomish import (
     Cluster,
     Default,
     Key,
+    MapUnion,
+    Max,
     Program,
     ProgramError,
     Refused,
     Service,
+    SetUnion,
     _,
     compile,
     count,
@@ -281,6 +284,27 @@ def test_a_set_may_count_no_rows():
         state = machine.run(state, Call("recount", (key,))).state
     assert machine.view(state, "t") == [(1, 2, 9), (2, 0, 9)]
     assert machine.run(state, Call("recount", (3,))).reason == "no such row in t"
+
+
+@pytest.mark.parametrize(
+    ("type_", "value"),
+    [
+        (State, State.OPEN),
+        (Decimal, 1),
+        (list[str], ["a"]),
+        (str | None, None),
+        (SetUnion(int), set()),
+        (MapUnion(str, Max(int)), {"a": 1}),
+    ],
+)
+def test_a_put_fills_in_a_default_of_any_type(type_, value):
+    class Short(Service):
+        t = table(k=Key(int), a=Default(type_, value))
+        f = operation(k=int)
+        t(k=k) < +f(k)
+
+    machine = machine_of(Short)
+    assert machine.run(machine.first, Call("f", (1,))).state == machine.state({"t": [(1, value)]})
 
 
 def test_a_program_gets_the_rules_for_whole_rows():
