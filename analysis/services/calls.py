@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from itertools import combinations, product
@@ -17,6 +17,7 @@ from bloomish.analysis.logic.formulas import (
     TRUE,
     Function,
     Term,
+    all_equal,
     and_,
     apply,
     equal,
@@ -27,7 +28,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import Unsupported, Value
+from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.services.footprints import Change
 from bloomish.analysis.services.keys import one_match_per_key
 from bloomish.analysis.services.states import Call, Machine, State, Table
@@ -102,18 +103,38 @@ class Writes:
         clauses = map(self._clause, self.setting.get(place, ()))
         return or_(*(one.some(one.terms(places), given) for one in clauses))
 
-    def _set_rows(self, before: Relation) -> Clause:
-        """Return the rows whose columns the call sets, as they are afterwards."""
-        old = self.machine.encoder.rows(self.collection, before)
-        key, row, variables = self._key(old), [*old.row], [*old.variables]
-        holds = [old.condition, self.doing(["set"], key)]
+    def _columns(self, table: Table) -> Mapping[int, Function]:
+        """Return each column after the key as a function of the key."""
+        if table.columns:
+            return table.columns
+        theory = self.machine.theory
+        rows = self.machine.encoder.rows(self.collection, table.relation)
+        key = self._key(rows)
+        sorts = [x.sort for x in key]
+        columns = {place: theory.function(sorts, rows.row[place].term.sort) for place in self.rest}
+        chosen = table.relation.has(*key, *(column(*key) for column in columns.values()))
+        theory.assume(forall(rows.variables, implies(rows.condition, chosen)))
+        return columns
+
+    def _with_sets(self, before: Table) -> Table:
+        """Return a table after the sets of the call.
+
+        If a column gets two values, it has either one.  So the axioms exclude no call.
+        """
+        theory, key = self.machine.theory, self.machine.key(self.name)
+        columns, sorts = {**self._columns(before)}, self.machine.encoder.sorts(self.collection)
         for place in self.setting:
-            new = self.machine.theory.variable(row[place].term.sort)
-            stays = and_(not_(self.sets(place, key)), equal(new, row[place].term))
-            holds.append(or_(self.sets(place, key, new), stays))
-            row[place] = Value(new, row[place].type)
-            variables.append(new)
-        return Clause(variables, and_(*holds), row)
+            new = theory.function(sorts[: self.size], sorts[place])(*key)
+            is_set = self.sets(place, key)
+            theory.assume(forall(key, implies(is_set, self.sets(place, key, new))))
+            columns[place] = theory.define(key, if_(is_set, new, columns[place](*key)))
+
+        def has_row(*row: Term) -> Term:
+            key, values = row[: self.size], row[self.size :]
+            stored = [columns[place](*key) for place in self.rest]
+            return and_(before.has(*key), all_equal(values, stored))
+
+        return Table(Relation(has_row), before.has, columns=columns)
 
     @cached_property
     def amount(self) -> Function:
@@ -151,6 +172,10 @@ class Writes:
         """Return the table after the call."""
         machine, key = self.machine, self.machine.key(self.name)
         before, theory = machine.table(self.name, self.state), machine.theory
+        if self.setting:
+            before = self._with_sets(before)
+            if self.does.keys() == {"set"}:
+                return before
         stays = and_(before.has(*key), not_(self.doing(["drop"], key)))
         has = theory.define(key, or_(stays, self.doing(["put", "merge", "add"], key)))
         if self.name in machine.written.counters:
@@ -160,9 +185,8 @@ class Writes:
             relation = Relation(lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1]))))
             return Table(relation, has, count)
         rows = machine.encoder.rows(self.collection, before.relation)
-        kept = rows.where(not_(self.doing(["put", "drop", "set"], self._key(rows))))
+        kept = rows.where(not_(self.doing(["put", "drop"], self._key(rows))))
         clauses = [kept, *self.clauses("put"), *self.clauses("merge")]
-        clauses += [self._set_rows(before.relation)] if self.setting else []
         return Table(machine.encoder.union(self.collection, clauses), has)
 
     def same(self, other: Writes) -> Iterator[Term]:

@@ -58,6 +58,8 @@ class Table:
     relation: Relation
     has: Function
     count: Function | None = None
+    columns: Mapping[int, Function] = field(default_factory=dict)
+    """The plain columns after the key as functions of the key, if these are known."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -180,8 +182,12 @@ class Machine:
         def reader(place: int) -> Callable[..., Value]:
             return lambda *plain: cell(place, plain[:size])
 
+        def column(place: int) -> Function:
+            return lambda *key: cell(place, key).term
+
         relation = Relation(has_row, {place: reader(place) for place in cell_places(collection)})
-        return Table(relation, has, lambda *key: cell(size, key).term)
+        columns = {place: column(place) for place in plain_places(collection)[size:]}
+        return Table(relation, has, column(size), columns)
 
     def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> Value:
         terms = iter(range(2))

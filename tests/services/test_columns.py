@@ -109,6 +109,12 @@ class WithLateRename(Issues):
     Issues.issues(k).set(title=a, at=now()) <+ rename(k, a)
 
 
+class WithLateEdit(WithLateRename):
+    edit = operation(id=str, title=str | None, state=State | None, late=True)
+    Issues.issues(k).set(title=a) <+ edit(k, a, _) & (a != None)  # noqa: E711
+    Issues.issues(k).set(state=b) <+ edit(k, _, b) & (b != None)  # noqa: E711
+
+
 class WithErase(Issues):
     erase = operation(id=str)
     Issues.issues(k) <- erase(k)
@@ -150,6 +156,7 @@ def test_what_a_call_does(call, result):
         (WithInvariant, "report"),
         (WithReopen, "pin report"),
         (WithLateRename, "close pin rename report"),
+        (WithLateEdit, "edit pin rename report"),
         (WithErase, ""),
         (WithCopy, "close report"),
     ],
