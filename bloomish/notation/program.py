@@ -82,6 +82,10 @@ class ClassBody(Scope):
         if isinstance(value, ForeignKey):
             self.statements.rules.append(value._rule())
 
+    def __delitem__(self, name: str) -> None:
+        self._declared.pop(name, None)
+        super().__delitem__(name)
+
     def _declared_by_base(self, name: str) -> NoReturn:
         owner = self.inherited[name]
         fail(

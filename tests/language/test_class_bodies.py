@@ -45,6 +45,15 @@ def test_a_loop_may_range_over_inherited_operations_and_its_variable_is_free_aga
     assert Looped.op.kind == "table"
 
 
+def test_del_frees_the_name_of_a_declaration():
+    class Deleted(Service):
+        writers = table(user=str)
+        del writers
+        writers = 3  # noqa: PIE794
+
+    assert Deleted.writers == 3
+
+
 def test_the_variable_of_a_loop_cannot_hide_a_declaration():
     with pytest.raises(ProgramError, match="DEC02 `close` is already declared"):
         class Looped(Service):
