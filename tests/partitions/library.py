@@ -74,7 +74,7 @@ class Library(Service):
     send = operation(shelf=str, moves=list[Move]).returns(book=int)
     sending = scratch(source=str, book=int, to=str, title=str)
     sending(a, move.book, move.to, text) <= (
-        send(a, moves) & each(move, moves) & books(a, move.book, text)
+        send(a, moves) & each(move, moves, position=_) & books(a, move.book, text)
     )
     send.refuse("banned") <= sending(_, book, _, _) & banned(book)
     books(a, book, text) <- sending(a, book, _, text)

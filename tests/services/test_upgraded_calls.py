@@ -1,14 +1,16 @@
 """No upgrade changes what a value means, or lets a repeated call take effect again."""
 
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
 from benchmarks.embedded import free_ports
-from bloomish import BloomishError, join
+from bloomish import BloomishError, NodeUnavailable, join
 from bloomish.ir.meaning import forgotten_keys
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.load import load
+from tests.services.test_calls import until
 
 SOURCE = """
 from enum import Enum, auto
@@ -68,22 +70,57 @@ def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forget
         check_upgrade(before, after, tmp_path)
 
 
+def started(tmp_path, name, source):
+    (tmp_path / name).write_text(source)
+    file, (port,) = tmp_path / "cluster.toml", free_ports(1)
+    file.write_text(f'name = "t"\nprogram = "{name}"\n[nodes]\ntill-0 = "127.0.0.1:{port}"\n')
+    return join(file, name="till-0", data=tmp_path)
+
+
 @pytest.mark.slow(quick=["invoice 7"])
 @pytest.mark.parametrize("key", [None, "invoice 7"])
 def test_parameters_change_only_while_no_given_key_is_remembered(tmp_path, key):
-    def started(name, source):
-        (tmp_path / name).write_text(source)
-        file, (port,) = tmp_path / "cluster.toml", free_ports(1)
-        file.write_text(f'name = "t"\nprogram = "{name}"\n[nodes]\ntill-0 = "127.0.0.1:{port}"\n')
-        return join(file, name="till-0", data=tmp_path)
-
-    with started("first.py", SOURCE) as node:
+    with started(tmp_path, "first.py", SOURCE) as node:
         node.ask("pay", "ada", 100, idempotency_key=key)
     try:
-        with started("second.py", SOURCE.replace("cents=int", "sum=int")) as node:
+        with started(tmp_path, "second.py", SOURCE.replace("cents=int", "sum=int")) as node:
             assert key is None and node.ask("total", latest=True).rows == [("ada", 1)]
     except BloomishError as error:
         assert key and "would take effect again" in str(error)
-        with started("first.py", SOURCE) as node:
+        with started(tmp_path, "first.py", SOURCE) as node:
             node.ask("pay", "ada", 100, idempotency_key=key)
             assert node.ask("total", latest=True).rows == [("ada", 1)]
+
+
+NAMED_COLUMNS = """
+from bloomish import *
+n = variables("n")
+class Till(Service):
+    orders = table(number=Key(int), paid=Default(bool, False))
+    place = operation(number=int)
+    pay = operation(number=int)
+    cancel = operation(number=int)
+    orders(number=n) <+ place(n)
+    orders(n).set(paid=True) <+ pay(n)
+    orders(n) <- cancel(n)
+cluster = Cluster(till=Till * 1)
+"""
+
+
+@pytest.mark.slow
+def test_a_new_column_with_a_default_breaks_no_rule_that_names_its_columns(tmp_path):
+    with started(tmp_path, "narrow.py", NAMED_COLUMNS) as node:
+        node.ask("place", 1)
+        node.ask("place", 2)
+    wider = NAMED_COLUMNS.replace("False))", 'False), note=Default(str, "none"))')
+    with started(tmp_path, "wide.py", wider) as node:
+
+        def has_switched():
+            with suppress(NodeUnavailable):
+                return [len(row) for row in node.contents("orders")] == [3, 3]
+
+        until(has_switched)
+        for call in (("pay", 1), ("cancel", 2), ("place", 3)):
+            node.ask(*call)
+        node.decided()
+        assert sorted(node.contents("orders")) == [(1, True, "none"), (3, False, "none")]
