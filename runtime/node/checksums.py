@@ -103,6 +103,7 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
 
 
 def _hash(row: Row) -> int:
+    """Return the hash of a row.  It must never change: replicas of two releases compare it."""
     return int.from_bytes(blake2b(_packed(row), digest_size=8).digest())
 
 

@@ -115,11 +115,12 @@ def test_a_table_that_takes_local_rows_is_not_compared():
 
 
 @pytest.mark.slow
-def test_a_set_has_one_checksum_under_every_hash_seed():
+def test_a_set_has_one_checksum_under_every_hash_seed_and_release():
     row = "(frozenset({(word, frozenset(word)) for word in ('tea', 'jam', 'milk')}), 1.0)"
     code = f"from {checksums.__name__} import _hash; print(_hash({row}))"
     seeds = ({"PYTHONHASHSEED": seed, "PYTHONPATH": ":".join(sys.path)} for seed in "12")
-    assert len({subprocess.check_output([sys.executable, "-c", code], env=e) for e in seeds}) == 1
+    hashes = {int(subprocess.check_output([sys.executable, "-c", code], env=e)) for e in seeds}
+    assert hashes == {10035170644555020599}
 
 
 def test_a_difference_without_a_majority_names_all():
