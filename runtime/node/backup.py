@@ -32,9 +32,9 @@ from bloomish.programs.serving.groups import cuts
 from bloomish.readers.text import file_lines
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.checksums import differences_text
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.founding import DISKS, IDENTITY
-from bloomish.runtime.node.health import differences_text
 from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.restoring import restored
 from bloomish.runtime.node.versions import Version, version_of

@@ -102,6 +102,12 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
     return sorted(one for one in set(tables).difference(local) if not one.startswith(scopes))
 
 
+def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
+    """Return from whom a replica differs, and where."""
+    tables = sorted({table for tables in differences.values() for table in tables})
+    return f"holds other rows than {', '.join(sorted(differences))} in {', '.join(tables)}"
+
+
 def _hash(row: Row) -> int:
     """Return the hash of a row.  It must never change: replicas of two releases compare it."""
     return int.from_bytes(blake2b(_packed(row), digest_size=8).digest())

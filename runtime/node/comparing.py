@@ -8,9 +8,8 @@ import traceback
 from typing import Any
 
 from bloomish.runtime.network.context import Context
-from bloomish.runtime.node.checksums import PERIOD
+from bloomish.runtime.node.checksums import PERIOD, differences_text
 from bloomish.runtime.node.founding import REACH
-from bloomish.runtime.node.health import differences_text
 from bloomish.runtime.node.node import Node
 
 POLL = PERIOD / 4

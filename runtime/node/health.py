@@ -7,7 +7,7 @@ member must be up, have its vote, and be heard by the others.  A *warning* needs
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -18,6 +18,7 @@ from bloomish.ir.service import SERVING
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import expiry_warning
+from bloomish.runtime.node.checksums import differences_text
 from bloomish.runtime.node.clocks import times_ahead, wrong_clocks
 from bloomish.runtime.node.logs import STUCK
 
@@ -115,12 +116,6 @@ def _of_identities(up: Mapping[str, Status]) -> Iterator[str]:
                 f"{name}: has a disk of another cluster; these are replicas of different clusters: "
                 f"{named}\n{foreign_disk_help(name)}"
             )
-
-
-def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
-    """Return from whom a replica differs, and where."""
-    tables = sorted({table for tables in differences.values() for table in tables})
-    return f"holds other rows than {', '.join(sorted(differences))} in {', '.join(tables)}"
 
 
 def _of_differences(up: Mapping[str, Status]) -> Iterator[str]:

@@ -91,6 +91,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
     )  # fmt: skip
     status = node.status()
     assert status.pop("memory_bytes") > 0 and status.pop("idle_seconds") >= 0
+    assert status.pop("clock")["agreed"] is None
     assert status == {
         "address": "x-0", "program": "Standing", "evaluator": node.evaluator.name,
         "incarnation": 1, "tick": 6, "counters": counted.as_dict(),
@@ -99,6 +100,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "pending": False, "rejected_rows": 0, "clients": 0, "why_not_ready": "", "logs": [],
         "store_bytes": 0, "disk_free_bytes": None, "identity": None, "suspended": [],
         "undecided_seconds": 0.0, "certificate_days": None, "service": None,
+        "checksums": {}, "differences": {}, "outvoted": False,
     }  # fmt: skip
     node.wake()
     assert node.status()["pending"]
