@@ -92,7 +92,7 @@ def check_vector(seed: int, count: int) -> None:
         assert is_before is bool(other.causes >> one.position & 1)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["check_lamport"])
 @pytest.mark.parametrize("check", [check_lamport, check_vector])
 def test_a_clock_knows_what_came_before(check: object) -> None:
     assert callable(check)

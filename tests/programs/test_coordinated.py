@@ -43,7 +43,7 @@ def test_the_plan(application: Application) -> None:
     assert plan_of(application.target) == file_of(application.target).read_text()
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["bank"])
 @every
 def test_the_flag_is_gone(application: Application) -> None:
     assert coordinated(application.target).after.status == 0

@@ -28,7 +28,7 @@ def test_the_verdicts(application: Application) -> None:
     assert points == application.points
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["bank"])
 @every
 def test_the_command_says_so(application: Application, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["check", application.target]) == 1
