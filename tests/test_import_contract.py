@@ -163,6 +163,7 @@ def test_imports_go_downwards(path: Path) -> None:
         assert may_import(here, there), f"{where}: {here} may not import {module} ({there})"
 
 
+@pytest.mark.slow
 def test_no_files_import_each_other_in_a_circle() -> None:
     graph = nx.DiGraph(
         (module_of(path), module)

@@ -101,7 +101,7 @@ def asking() -> Report:
     return check(Asking)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "collection",
     ["total", "direct", "missing", "stored", "first", "one", "through", "grown"],

@@ -234,6 +234,7 @@ def page(api, browser):
     browser.get("about:blank")
 
 
+@pytest.mark.slow
 def test_the_page_shows_classes_makes_calls_and_follows_all_replicas(api, page):
     classes = dict(zip(page.texts("summary .name"), page.texts("summary .class"), strict=True))
     expected = {"bake": "free", "buy": "ordered", "forget": "ordered", "shelf": "query"}

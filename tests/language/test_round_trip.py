@@ -80,7 +80,7 @@ def test_printed_dedalus_says_the_same(path: Path, tmp_path: Path) -> None:
     assert says_the_same(path, tmp_path).notation == "dedalus"
 
 
-@pytest.mark.slow(quick=11)
+@pytest.mark.slow(quick=4)
 @pytest.mark.parametrize("name", OTHERS)
 def test_other_notations_are_printed_as_programs_that_say_the_same(
     name: str, tmp_path: Path

@@ -105,6 +105,7 @@ def test_a_cluster_of_several_roles_is_refused() -> None:
 # ------------------------------------------------------------------- processes
 
 
+@pytest.mark.slow
 @async_test
 async def test_nodes_as_processes() -> None:
     async with Processes(["bloomish.programs.maelstrom.lin_kv", "--coordinate"], 3) as nodes:

@@ -85,6 +85,7 @@ def test_workload_during_many_cuts(name: str, seed: int) -> None:
         assert problems(done, workload) == []
 
 
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_the_analyzer_knows_which_programs_need_coordination(name: str) -> None:
     solution = SOLUTIONS[name]

@@ -113,7 +113,7 @@ def _durable(program: ir.Program) -> list[str]:
     return [one.name for one in program.collections if one.durable]
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("plant", "name", "seed", "symptom"),
     [

@@ -98,7 +98,7 @@ def expects_what_breaks(system: System) -> bool:
     return any(re.search(rf"\b{name}\s*\(", path.read_text()) for path in system.story_files)
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     "system",
     [one for one in SYSTEMS if one.has("system") and expects_what_breaks(one)],

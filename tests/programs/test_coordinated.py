@@ -67,6 +67,7 @@ def without_rules(deployed: CompiledCluster) -> set[str]:
     return set(wires.values()) - {wire for key, wire in wires.items() if key in named}
 
 
+@pytest.mark.slow(quick=["bank"])
 @every
 def test_no_channel_is_left_without_rules(application: Application) -> None:
     """Otherwise, the explorer and the simulator would invent rows for it, as for an input."""

@@ -43,6 +43,7 @@ def test_of_the_puts_that_share_a_tick_the_latest_request_wins() -> None:
     asyncio.run(asyncio.wait_for(session(), 60))
 
 
+@pytest.mark.slow
 def test_the_store_outlives_its_process(tmp_path: Path) -> None:
     async def session() -> None:
         async with launch(TARGET, data=tmp_path, restart="on-failure") as cluster:

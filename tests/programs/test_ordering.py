@@ -449,7 +449,7 @@ def test_schedules_with_equal_logs_end_equally(cluster: str, crashes: int, state
 # ------------------------------------------------------------------ campaigns
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_all_faults(cluster: str) -> None:
     bugs = SEQUENCED if cluster == "sequenced" else REPLICATED

@@ -165,6 +165,7 @@ SMALL = [
 """No bug: a leader then gets each vote in a page of its own."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(100), marks=pytest.mark.campaign)])
 def test_small_pages_are_safe_under_faults(seeds, tmp_path):
     runs = campaign(

@@ -80,14 +80,7 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
             await asyncio.wait_for(running.finish(found), 40)
 
 
-@pytest.mark.slow(
-    quick=[
-        "0.5.0-tables-killed",
-        "0.5.0-seats-killed",
-        "0.5.0-kiosk-killed",
-        "0.5.0-key_values-killed",
-    ]
-)
+@pytest.mark.slow(quick=["0.5.0-tables-killed", "0.5.0-kiosk-killed"])
 @pytest.mark.parametrize(
     ("release", "name", "end"),
     [

@@ -168,6 +168,7 @@ def test_an_ordered_call_gets_the_rights_back_and_grants_pause():
     assert [is_early(run, "a", 1) for _ in range(3)][-1]
 
 
+@pytest.mark.slow
 def test_idle_rights_return():
     run = stocked()
     for _second in range(13):

@@ -164,7 +164,7 @@ TRAPS = {
 }
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(
     "rights time out",
     "rights are spent while they are given back",

@@ -12,6 +12,7 @@ def explored(service, free, states=10_000):
     return machine, every_order(machine, free.split(), invented_calls(machine, 1, 0), states)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(
     ("service", "free"),
     [

@@ -155,5 +155,6 @@ def test_a_trap_is_caught(name, monkeypatch):
     assert promise in broken_promises(mistake(sound()), faults, story)
 
 
+@pytest.mark.slow
 def test_invented_calls_meet_locks_and_keep_the_promises():
     fire_without_violations(sound(), "blocked_1 resumed_1 resending_1 forwarding_1", 3)

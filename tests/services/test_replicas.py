@@ -88,6 +88,7 @@ def run(folder, story):
     asyncio.run(main())
 
 
+@pytest.mark.slow
 def test_an_upgrade_waits_for_pending_calls_and_excuses_old_rows(tmp_path):
     async def story(pages):
         await pages.stop(0, 1)
@@ -123,6 +124,7 @@ def test_a_replica_that_is_rolled_back_answers_early_in_a_new_epoch(tmp_path):
     run(tmp_path, story)
 
 
+@pytest.mark.slow
 def test_a_session_is_lost_while_its_replica_is_away_and_its_id_stays(tmp_path):
     async def story(pages):
         await pages.stop(0, 1)

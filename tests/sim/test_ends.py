@@ -159,6 +159,7 @@ TOTALS = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_word_count_on_processes_says_exact_totals_once(tmp_path: Path) -> None:
     path = tmp_path / "lines.csv"
     path.write_text(LINES)

@@ -92,7 +92,7 @@ def test_a_node_that_cannot_go_on_is_named() -> None:
 # ------------------------------------------------------------------ known counts
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "managers", "states"), [("three", 3, 288), ("five", 5, 8832)])
 def test_two_phase_commit_has_the_states_of_its_specification(
     name: str, managers: int, states: int

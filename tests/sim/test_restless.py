@@ -84,6 +84,7 @@ def test_without_a_circle_the_timer_is_named(
     assert found == {"said(node, n) <~ beat(n) & nodes(node)"}
 
 
+@pytest.mark.slow
 def test_heartbeats_of_embedded_protocols_are_not_blamed_rule_by_rule(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -206,7 +206,7 @@ MUTANTS = {
 }
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_planted_bug_is_found(

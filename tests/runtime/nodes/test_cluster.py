@@ -123,6 +123,7 @@ async def test_missing_coordination_is_logged(caplog: pytest.LogCaptureFixture) 
         assert "running without the coordination that these need: receiver." in warning
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_node_that_dies_is_restarted_when_asked_to() -> None:
     told: list[str] = []

@@ -64,7 +64,7 @@ def at(alone):
     return "--cluster", alone / "cluster.toml", "--node", "store-0"
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("asked", SEEN, ids=" ".join)
 def test_a_replica_and_its_store_show_the_pending_calls(rows, alone, at, asked):
     assert rows(*at, *asked) == SEEN[asked]
