@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import Seconds
+from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import (
@@ -53,13 +53,7 @@ Disks = Mapping[str, str]
 )
 @click.argument("name", required=False, default="")
 @click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
-@click.option(
-    "--patience",
-    type=Seconds(0),
-    default=60,
-    show_default=True,
-    help="Give up after this many seconds. The change may still happen later.",
-)
+@PATIENCE_FOR_A_CHANGE
 @click.option(
     "--force", is_flag=True, help="Remove a replica even if that loses calls or the majority."
 )

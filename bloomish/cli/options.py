@@ -171,3 +171,12 @@ def replay(**changes: Any) -> str:
             text = ",".join(value) if isinstance(value, tuple) else str(value)
             words += [parameter.opts[0], text]
     return shlex.join(words)
+
+
+PATIENCE_FOR_A_CHANGE = click.option(
+    "--patience",
+    type=Seconds(0),
+    default=60,
+    show_default=True,
+    help="Give up after this many seconds. The change may still happen later.",
+)

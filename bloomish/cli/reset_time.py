@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import Seconds
+from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
 from bloomish.cli.status import ask_all
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
@@ -29,13 +29,7 @@ Clocks = Mapping[str, Mapping[str, Any]]
 
 @click.command("reset-time")
 @click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
-@click.option(
-    "--patience",
-    type=Seconds(0),
-    default=60,
-    show_default=True,
-    help="Give up after this many seconds. The change may still happen later.",
-)
+@PATIENCE_FOR_A_CHANGE
 def reset_time(cluster_file: str, patience: float) -> int:
     """Set the agreed time of a service back to the clocks.
 
