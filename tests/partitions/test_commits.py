@@ -145,6 +145,7 @@ def test_the_total_never_changes_while_a_replica_of_each_group_dies(seed):
             expected[source] -= amount
             expected[target] += amount
     run.world.heal()
+    run.go(3)  # a replica that is behind has no locks either
     run.go(10, lambda: not any(run.rows(name, n) for name in AT_REST for n in range(3)))
     for replica in range(3):
         assert not any(run.rows(name, replica) for name in AT_REST)
