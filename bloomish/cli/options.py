@@ -114,6 +114,13 @@ MECHANISM = click.option(
     type=click.Choice(["paxos", "2pc", "seal"]),
     help="Insert only this mechanism: a log, two-phase commit or seals.",
 )
+PATIENCE_FOR_A_CHANGE = click.option(
+    "--patience",
+    type=Seconds(0),
+    default=60,
+    show_default=True,
+    help="Give up after this many seconds. The change may still happen later.",
+)
 SHARDS = click.option(
     "--shards",
     type=Number(1),
@@ -171,12 +178,3 @@ def replay(**changes: Any) -> str:
             text = ",".join(value) if isinstance(value, tuple) else str(value)
             words += [parameter.opts[0], text]
     return shlex.join(words)
-
-
-PATIENCE_FOR_A_CHANGE = click.option(
-    "--patience",
-    type=Seconds(0),
-    default=60,
-    show_default=True,
-    help="Give up after this many seconds. The change may still happen later.",
-)

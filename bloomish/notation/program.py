@@ -38,7 +38,7 @@ class ClassBody(Scope):
         super().__init__(name, bases, span)
         self.inherited = inherited(bases)
         self._declared: dict[str, Collection | Embedding] = {}
-        """Any other name for one of these, such as the variable of a loop, may be assigned anew."""
+        """The declared names.  An alias, such as the variable of a loop, may be assigned again."""
 
     def declare(self, name: str, value: Any) -> None:
         known = self._declared.get(name)

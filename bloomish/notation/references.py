@@ -20,6 +20,7 @@ from bloomish.ir.errors import counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.structure import is_optional
 from bloomish.notation.collections import Collection
+from bloomish.notation.heads import key_size
 from bloomish.notation.recorded import Stated
 from bloomish.notation.source import comment_at, fail, span_at, user_frame
 
@@ -91,7 +92,7 @@ def reference(
 
 def _check_key(source: Collection, places: tuple[int, ...], target: Collection) -> None:
     """Refuse columns that cannot hold a key of the target."""
-    key = [column for column in target.columns if column.key] or list(target.columns)
+    key = target.columns[: key_size(target)]
     if len(set(places)) != len(places) or len(places) != len(key):
         fail(
             "KEY07",

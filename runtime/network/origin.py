@@ -11,7 +11,7 @@ class Origin(NamedTuple):
 
     A cluster gets an identity when it is founded, and another one when it is restored.  Releases up
     to 0.5.0 have founded clusters with the identity "".  Such a cluster adopts one through its log.
-    Greetings have that in a field of its own, because old nodes and clients must go on seeing "".
+    Greetings carry the adopted one apart, because old nodes and clients must go on seeing "".
     """
 
     identity: str | None = None

@@ -44,7 +44,7 @@ AGAIN = 600.0
 KEPT = 4
 """How many positions a replica remembers, for others that are behind."""
 TRIES = 3
-"""How often a replica asks another one for a checksum that this one may lack for good."""
+"""How often a replica asks a member for one position.  The member may have skipped it."""
 
 AIM, STOP, PAUSED = "-aim", "-stop", "-paused"
 """The round before which the log should pause: as an input, as a table, and once it is reached."""
@@ -55,7 +55,7 @@ Sums = Mapping[str, str]
 
 
 def with_pauses(program: ir.Program) -> ir.Program:
-    """Return the program whose only log can pause before a round."""
+    """Add rules with which a log can pause before a round, if the program has exactly one log."""
     logs, names = log_prefixes(program), {one.name for one in program.collections}
     if len(logs) != 1 or not names >= {logs[0] + ROUND, logs[0] + STEP}:
         return program
@@ -80,7 +80,7 @@ def with_pauses(program: ir.Program) -> ir.Program:
 
 
 def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
-    """Return those of some tables that only logs write.
+    """Return the given tables that only logs write.
 
     A program may put a table into its snapshots that also takes local rows.  A protocol deletes its
     own rows whenever it likes, but what it delivers is the same at all replicas.
@@ -94,10 +94,11 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
     ]
     for rule in program.rules:
         if not rule.head.startswith(scopes):
-            local += [rule.head] * (is_volatile(rule) or mentions(rule, ir.Here))
+            if is_volatile(rule) or mentions(rule, ir.Here):
+                local.append(rule.head)
             for atom in atoms_of(rule):
                 readers[atom.collection].add(rule.head)
-    for name in local:
+    for name in local:  # the list grows while it is read, until it has all readers
         local += readers.pop(name, ())
     return sorted(one for one in set(tables).difference(local) if not one.startswith(scopes))
 
@@ -172,7 +173,7 @@ class Checksums:
         return self._pauses
 
     def serve(self) -> bool:
-        """Copy the tables if the log has paused, and let it go on.  Return whether it had."""
+        """Copy the tables if the log has paused, and let it go on.  Return whether it paused."""
         if not (self._pauses and self._evaluator.count(self._logs[0] + PAUSED)):
             return False
         if self._evaluator.count(self._logs[0] + BUSY):

@@ -75,7 +75,7 @@ def wrong_clocks(statuses: Statuses) -> Iterator[str]:
 
 
 def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str]]:
-    """Yield each agreed time that is ahead of the clocks, and first whether that is a problem."""
+    """For each agreed time that is ahead of the clocks, yield whether it is harmful, and a text."""
     leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
     for name, status in statuses.items():
         if (clock := status.get("clock")) and clock["agreed"] is not None:

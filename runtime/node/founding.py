@@ -142,7 +142,7 @@ class Founding:
     async def _ask_around(
         self, others: Sequence[str], read: Callable[[Origin], str | None]
     ) -> str | None:
-        """Return what some replica knows.  Only in the first log may that be nothing."""
+        """Return the first answer of another replica.  Only the first log goes on without one."""
         asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
         while True:
             for origin in await asyncio.gather(*map(self._origin_of, asked)):

@@ -72,7 +72,7 @@ def with_cells(
 ) -> Scratch:
     """Return the rows with new values in some columns.
 
-    Each scratch begins with the `tag`.  That of a column goes on with a key and a value.
+    All rows begin with the `tag`.  In `cells`, a key and the column's new value follow it.
     """
     columns = out.collections[rows.name].columns
     row = fresh("v", len(columns) - 1)

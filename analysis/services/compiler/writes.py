@@ -1,4 +1,4 @@
-"""What one call does to one table: it puts, drops, sets, adds or merges, or these conflict."""
+"""What one call does to one table: it puts, drops, sets, adds or merges.  Some pairs conflict."""
 
 from __future__ import annotations
 
@@ -33,8 +33,12 @@ LARGEST = 1 << 62
 """No call takes a counter further beyond this, so the adds of free calls never overflow."""
 LARGEST_EARLY_ADD = 1 << 31
 _EXCLUSIVE = (
-    *(("add", "drop"), ("merge", "drop"), ("merge", "put")),
-    *(("set", "drop"), ("set", "put"), ("set", "insert")),
+    ("add", "drop"),
+    ("merge", "drop"),
+    ("merge", "put"),
+    ("set", "drop"),
+    ("set", "put"),
+    ("set", "insert"),
 )
 """The writes that a call cannot both do to one key."""
 
