@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import __version__
+from tests.archives import unpack
 from tests.test_references import files
 
 ROOT = Path(__file__).parent.parent
@@ -107,7 +108,7 @@ def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> 
         names = archive.getnames()
         assert any(name.endswith("runtime/engine/Cargo.toml") for name in names)
         assert not any("/target/" in name for name in names)
-        archive.extractall(tmp_path / "source", filter="data")
+    unpack(sdist, tmp_path / "source")
     (source,) = (tmp_path / "source").iterdir()
     run(sys.executable, *build, "--wheel", str(source), cwd=tmp_path, **quickly)
     (wheel,) = dist.glob("*.whl")

@@ -91,7 +91,9 @@ def _package(name: str, version: str, cache: Path) -> Path:
         command = ["npm", "pack", "--silent", f"{name}@{version}"]
         subprocess.run(command, cwd=cache, check=True, stdout=subprocess.DEVNULL)
         with TemporaryDirectory(dir=cache) as fresh, tarfile.open(f"{folder}.tgz") as archive:
-            archive.extractall(fresh, filter="data")
+            # Python has this filter from 3.11.4 on.
+            archive.extraction_filter = getattr(tarfile, "data_filter", None)
+            archive.extractall(fresh)
             (Path(fresh) / "package").rename(folder)  # so the folder is never incomplete
     return folder
 

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import socket
-import tarfile
 from contextlib import AsyncExitStack, ExitStack
 
 import pytest
@@ -11,6 +10,7 @@ import pytest
 from bloomish import BloomishError, join
 from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.targets.load import load
+from tests.archives import unpack
 from tests.releases.record import HERE, RELEASES
 from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS
 
@@ -19,9 +19,7 @@ LATER = 1000
 
 
 def unpacked(release, name, tmp_path):
-    with tarfile.open(release / "data.tar.xz") as archive:
-        members = [one for one in archive if one.name.split("/")[0] == name]
-        archive.extractall(tmp_path, members, filter="data")
+    unpack(release / "data.tar.xz", tmp_path, name)
     return tmp_path / name
 
 

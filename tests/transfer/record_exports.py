@@ -11,6 +11,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from tests.archives import unpack
 from tests.releases.record import HERE as RELEASES
 from tests.releases.record import check_out
 
@@ -30,8 +31,7 @@ def record(name):
     commit = EXPORTED_BY.get(name) or json.loads((release / "release.json").read_text())["commit"]
     with tempfile.TemporaryDirectory() as temporary:
         data, environment = Path(temporary, "data"), check_out(commit, Path(temporary, "code"))
-        with tarfile.open(release / "data.tar.xz") as archive:
-            archive.extractall(data, filter="data")
+        unpack(release / "data.tar.xz", data)
         command = [sys.executable, "-c", EXPORT, *map(str, data.glob("*-stopped/*.sqlite"))]
         subprocess.run(command, cwd=RELEASES / "programs", env=environment, check=True)
         with tarfile.open(EXPORTS / f"{name}.tar.xz", "w:xz") as archive:

@@ -3,11 +3,11 @@
 import asyncio
 import io
 import json
-import tarfile
 
 import pytest
 
 from bloomish.cli.main import run
+from tests.archives import unpack
 from tests.releases.record import HERE, RELEASES
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import cluster_file, open_and_write, unpacked
@@ -33,9 +33,7 @@ def cases(names):
 
 def stores_and_exports(release, name, tmp_path):
     folder = unpacked(HERE / release, f"{name}-stopped", tmp_path)
-    with tarfile.open(EXPORTS / f"{release}.tar.xz") as archive:
-        members = [one for one in archive if one.name.startswith(f"{folder.name}/")]
-        archive.extractall(tmp_path, members, filter="data")
+    unpack(EXPORTS / f"{release}.tar.xz", tmp_path, folder.name)
     return folder, json.loads((folder / "writes.json").read_text())
 
 

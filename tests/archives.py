@@ -1,0 +1,11 @@
+"""Unpacks the archives that tests have recorded or built."""
+
+import tarfile
+
+
+def unpack(path, folder, only=None):
+    """Unpack an archive, or only the file or folder of this name at its top."""
+    with tarfile.open(path) as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # from Python 3.11.4 on
+        members = [one for one in archive if only in (None, one.name.partition("/")[0])]
+        archive.extractall(folder, members)
