@@ -3,9 +3,7 @@
 Replicas that have applied the same rounds must be equal.  A function that is not deterministic
 breaks that, and so does damaged memory.  So each replica keeps *checksums* of its tables, each with
 its position in the log, and compares them with those of the other members.
-
-1. The replica copies its tables between two rounds.  That is quick, as for a snapshot.
-2. It sums the hashes of the copied rows, in short steps between which the node goes on.
+`table_digests.py` computes them from the writes, and checks them with a slow scan.
 
 Replicas need no message to choose the same positions.  At rest, they all stand at one.  Under load,
 each pauses its log at the next multiple of a power of two, which follows from the rate of rounds.
@@ -16,31 +14,26 @@ from __future__ import annotations
 
 import time
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property
-from hashlib import blake2b
-from sys import maxsize
+from functools import cached_property, partial
 from typing import Any
-
-import msgpack
 
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES, is_volatile
-from bloomish.ir.scalars import to_extension
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.log.interface import APPLIED, BUSY, INSTALLED, ROUND, RUNNING, STEP
-from bloomish.runtime.evaluator import Evaluator, Row
+from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.snapshots import copied_tables
-from bloomish.runtime.selection import Selection
+from bloomish.runtime.node.table_digests import TableDigests
 
 PERIOD = 2.0
 """The least number of seconds between two checksums."""
 SHARE = 0.02
-"""Checksums take at most this share of the time.  So larger tables get a longer period."""
+"""Without a disk, each checksum needs a scan.  These take at most this share of the time."""
 AGAIN = 600.0
-"""After so many seconds at rest, a replica sums the same rows again."""
+"""After so many seconds, a replica scans its tables again."""
 KEPT = 4
 """How many positions a replica remembers, for others that are behind."""
 TRIES = 3
@@ -109,27 +102,11 @@ def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
     return f"holds other rows than {', '.join(sorted(differences))} in {', '.join(tables)}"
 
 
-def _hash(row: Row) -> int:
-    """Return the hash of a row.  It must never change: replicas of two releases compare it."""
-    return int.from_bytes(blake2b(_packed(row), digest_size=8).digest())
-
-
-def _packed(value: object) -> bytes:
-    return bytes(msgpack.packb(value, default=_extension))
-
-
-def _extension(value: object) -> Any:
-    """Return what MessagePack lacks.  The order of a set differs between processes."""
-    if isinstance(value, frozenset):
-        return {"set": sorted(map(_packed, value))}
-    return msgpack.ExtType(*to_extension(value))
-
-
 class Checksums:
     """The checksums of one replica, and how they compare with those of the others."""
 
-    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
-        self._program, self._evaluator = program, evaluator
+    def __init__(self, program: ir.Program, evaluator: Evaluator, has_disk: bool = False) -> None:
+        self._program, self._evaluator, self._has_disk = program, evaluator, has_disk
         self._logs = log_prefixes(program)
         self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
         self.sums: dict[str, Sums] = {}
@@ -138,10 +115,12 @@ class Checksums:
         """For each member that holds other rows than this replica: the tables."""
         self.is_outvoted = False
         """Whether a majority agrees on other rows."""
-        self._summing: Iterator[None] | None = None
+        self._is_summing = False
+        self._is_corrected = False
+        """Whether a scan has ended since the last checksum."""
         self._cost = 0.0
-        """How many seconds of processor time the last checksum has taken."""
-        self._looked = self._summed = 0.0
+        """How many seconds of processor time the last checksum has taken, if it needed a scan."""
+        self._looked = self._scanned = 0.0
         self._rounds: list[int] = []
         """Where the logs were at the last look."""
         self._asked = Counter[str]()
@@ -152,20 +131,32 @@ class Checksums:
         """The tables that must be equal at all replicas."""
         return determined(self._program, copied_tables(self._evaluator.program))
 
+    @cached_property
+    def _digests(self) -> TableDigests:
+        return TableDigests(self._evaluator, self.tables, self._has_disk)
+
     # -- summing
+
+    def follow(self, packed: Mapping[str, bytes]) -> None:
+        """Take the changes of a commit.  The first scan finds those before the first look."""
+        if self._rounds:
+            self._digests.follow(packed)
 
     def look(self, now: float) -> bool:
         """Begin or plan a checksum, if one is due.  Return whether a row waits for a tick."""
-        if self._summing or abs(now - self._looked) < max(PERIOD, self._cost / SHARE):
+        if self._rounds:
+            self._digests.catch_up()
+            self._is_corrected |= self._digests.scan_slowly()
+        if self._is_summing or abs(now - self._looked) < max(PERIOD, self._cost / SHARE):
             return False
         before, self._looked = self._rounds, now
         self._rounds = [self._cell(log + APPLIED) for log in self._logs]
         if not (before and any(self._rounds) and self.tables):
             return False
         if self._rounds == before:
-            is_new = self._position() not in self.sums or abs(now - self._summed) > AGAIN
-            if is_new and self._is_between_rounds():
-                self._copy()
+            is_new = self._position() not in self.sums or self._is_corrected
+            if (is_new or self._is_scan_due()) and self._is_between_rounds():
+                self._read()
             return False
         if self._pauses:
             distance = 1 << (self._rounds[0] - before[0] - 1).bit_length()
@@ -173,24 +164,25 @@ class Checksums:
         return self._pauses
 
     def serve(self) -> bool:
-        """Copy the tables if the log has paused, and let it go on.  Return whether it paused."""
+        """Take a checksum if the log has paused, and let it go on.  Return whether it paused."""
         if not (self._pauses and self._evaluator.count(self._logs[0] + PAUSED)):
             return False
         if self._evaluator.count(self._logs[0] + BUSY):
             return False
-        if not self._summing and self._position() not in self.sums and self._is_between_rounds():
-            self._copy()
+        if not self._is_summing and self._position() not in self.sums and self._is_between_rounds():
+            self._read()
         self._aim(NOWHERE)
         return True
 
     def step(self) -> bool:
-        """Sum some copied rows.  Return whether more are left."""
-        if self._summing is not None:
-            began = time.thread_time()
-            if next(self._summing, True):
-                self._summing = None
+        """Sum some rows.  Return whether more are left."""
+        if not self._rounds:
+            return False
+        began = time.thread_time()
+        has_more = self._digests.step()
+        if not self._digests.follows_writes:
             self._cost += time.thread_time() - began
-        return self._summing is not None
+        return has_more
 
     def _aim(self, number: int) -> None:
         self._evaluator.insert(self._logs[0] + AIM, [(number,)])
@@ -207,21 +199,20 @@ class Checksums:
         count = self._evaluator.count
         return not any(count(log + one) for log in self._logs for one in (ROUND, BUSY, INSTALLED))
 
-    def _copy(self) -> None:
-        began = time.thread_time()
-        copies = self._evaluator.select([Selection(table) for table in self.tables], maxsize)
-        self._summing, self._summed = self._sum(self._position(), copies), self._looked
-        self._cost = time.thread_time() - began
+    def _is_scan_due(self) -> bool:
+        """Return whether to scan.  A sum may stay wrong after a damaged row has been deleted."""
+        return bool(self.differences) or abs(self._looked - self._scanned) > AGAIN
 
-    def _sum(self, position: str, copies: Sequence[Iterator[list[Row]]]) -> Iterator[None]:
-        sums = {}
-        for table, steps in zip(self.tables, copies, strict=True):
-            total = 0
-            for rows in steps:
-                total += sum(map(_hash, rows))
-                yield
-            sums[table] = f"{total % (1 << 64):016x}"
+    def _read(self) -> None:
+        scan = self._is_scan_due()
+        if scan:
+            self._scanned = self._looked
+        self._is_summing, self._is_corrected, self._cost = True, False, 0.0
+        self._digests.read(partial(self._keep, self._position()), scan)
+
+    def _keep(self, position: str, sums: Sums) -> None:
         self.sums = dict([*self.sums.items(), (position, sums)][-KEPT:])
+        self._is_summing = False
         self._asked.clear()
 
     # -- comparing

@@ -98,7 +98,7 @@ class Core:
         self.evaluator = evaluator
         self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
         self.logs = Logs(program, evaluator)
-        self.checksums = Checksums(program, evaluator)
+        self.checksums = Checksums(program, evaluator, has_disk)
         self.rejected_rows = RejectedRows()
         self.suspended = suspended or SuspendedViews()
         self.tick_number = 0
@@ -298,6 +298,7 @@ class Core:
         # The first write marks a disk as used, even if it is empty.
         if self._has_disk and (done.packed or not self.tick_number):
             self._writes.append(done.packed)
+            self.checksums.follow(done.packed)
             if not done.packed.keys().isdisjoint(self.logs.configurations):
                 self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
             self._unsynced = True

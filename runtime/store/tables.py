@@ -92,7 +92,7 @@ class StoredTable:
 
         The caller takes it modulo DIGESTS.
         """
-        return (_engine.digest if ENGINE else digest_in_python)(self.salt, rows)
+        return _digest(self.salt, rows)
 
     def pages(
         self,
@@ -126,6 +126,22 @@ class StoredTable:
     def digest_read(self, rows: list[SqlRow]) -> int:
         """Return the sum of the digests of rows that SQL returned."""
         return self.digest(_translated([column.as_written for column in self.columns], rows))
+
+
+def digest_of(collection: ir.Collection) -> Callable[[Iterable[Row]], int]:
+    """Return the function that sums the digests of a table's rows, as a store would."""
+    keys = _keys(collection)
+    plain = (_plain_column(one.type, at in keys) for at, one in enumerate(collection.columns))
+    to_sql, salt = [one.to_sql if one else _json_writer() for one in plain], _salt(collection)
+    return lambda rows: _digest(salt, _translated(to_sql, rows))
+
+
+def _salt(collection: ir.Collection) -> bytes:
+    return ascii(collection.name).encode() + b"\0"
+
+
+def _digest(salt: bytes, rows: list[SqlRow]) -> int:
+    return (_engine.digest if ENGINE else digest_in_python)(salt, rows)
 
 
 def digest_in_python(salt: bytes, rows: list[SqlRow]) -> int:
@@ -204,7 +220,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> St
         row_key(collection),
         keys,
         columns,
-        ascii(collection.name).encode() + b"\0",
+        _salt(collection),
     )
 
 
@@ -234,26 +250,33 @@ def _exact(value: object) -> object:
     return value if type(value) is str else order_key(value)
 
 
-def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
+def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
+    """Return the column of a type that SQL has, or None if the values become JSON."""
     plain: ir.Type = type_
     if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
         plain = type_.args[0]  # their bottom is None, which is NULL in SQL
     elif isinstance(type_, ir.Plain) and type_.of and is_optional(type_) and not key:
         plain = type_.of  # a primary key cannot be NULL
-    if isinstance(plain, ir.Plain) and plain.name in _PLAIN:
-        return _PLAIN[plain.name]
+    return _PLAIN.get(plain.name) if isinstance(plain, ir.Plain) else None
+
+
+def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
+    if plain := _plain_column(type_, key):
+        return plain
     conform = values.conform(type_)
 
     def read(text: str) -> object:
         return conform(_from_json(json.loads(text)))
 
     if not ENGINE:
-        return SqlColumn("TEXT", _json, read, _unchanged)
+        return SqlColumn("TEXT", _json_writer(), read, _unchanged)
     shape = _shape(type_)
     quickly = partial(_engine.from_json, shape, read)
-    return SqlColumn(
-        "TEXT", partial(_engine.to_json, _json, _in_order), quickly, _unchanged, (shape,)
-    )
+    return SqlColumn("TEXT", _json_writer(), quickly, _unchanged, (shape,))
+
+
+def _json_writer() -> Callable[[Any], str]:
+    return partial(_engine.to_json, _json, _in_order) if ENGINE else _json
 
 
 def _shape(type_: ir.Type) -> object:

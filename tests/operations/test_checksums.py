@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from dataclasses import replace
 
 import pytest
 
 from bloomish.runtime.node import checksums, comparing
 from bloomish.runtime.node.health import health
+from bloomish.runtime.node.table_digests import TableDigests
 from bloomish.runtime.store.changes import pack_changes
 from tests.operations.machines import Machine
 from tests.operations.runs import Run, software
@@ -66,15 +65,20 @@ def test_faults_and_an_operator_raise_no_alarm(name, seeds, comparing_machines):
         assert happened["compared"] and not happened["differs"], f"seed {seed}"
 
 
-@pytest.mark.parametrize("writing", [True, False], ids=["under load", "at rest"])
-def test_a_changed_row_is_found_and_a_new_disk_cures_it(writing, comparing_machines):
-    run = Run(WORKLOADS["coordinated"](), software("coordinated"), seed=1)
+def writing_machines(name):
+    run = Run(WORKLOADS[name](), software(name), seed=1)
     run.workload = replace(run.workload, hostile=None)
-    machines = [Machine(run.world, name, "", "", "1") for name in (A, B, C)]
+    machines = [Machine(run.world, node, "", "", "1") for node in (A, B, C)]
     for machine in machines:
         machine.start()
     run._client()
     run._wait("write", lambda: run._words(machines[2], run.workload.writes[0]))
+    return run, machines
+
+
+@pytest.mark.parametrize("writing", [True, False], ids=["under load", "at rest"])
+def test_a_changed_row_is_found_and_a_new_disk_cures_it(writing, comparing_machines):
+    run, machines = writing_machines("coordinated")
     run.writing = writing
     run.world.run(1)
     damaged = machines[2]
@@ -114,13 +118,43 @@ def test_a_table_that_takes_local_rows_is_not_compared():
     assert checksums.determined(program, local) == ["numbers"]
 
 
-@pytest.mark.slow
-def test_a_set_has_one_checksum_under_every_hash_seed_and_release():
-    row = "(frozenset({(word, frozenset(word)) for word in ('tea', 'jam', 'milk')}), 1.0)"
-    code = f"from {checksums.__name__} import _hash; print(_hash({row}))"
-    seeds = ({"PYTHONHASHSEED": seed, "PYTHONPATH": ":".join(sys.path)} for seed in "12")
-    hashes = {int(subprocess.check_output([sys.executable, "-c", code], env=e)) for e in seeds}
-    assert hashes == {10035170644555020599}
+@pytest.mark.slow(quick=["coordinated"])
+@pytest.mark.parametrize("name", ["coordinated", "shared_state", "service"])
+def test_the_writes_give_the_checksum_that_a_scan_gives(name, comparing_machines, monkeypatch):
+    scans, select = [], TableDigests._scan
+    monkeypatch.setattr(TableDigests, "_scan", lambda *given: scans.append(1) or select(*given))
+    run, machines = writing_machines(name)
+    run._wait("sums", lambda: all(len(one.core.checksums.sums) > 2 for one in machines))
+    run.writing = False
+    run.world.run(3)
+    assert len(scans) == len(machines)
+    for core in (one.core for one in machines):
+        scanned = []
+        digests = TableDigests(core.evaluator, core.checksums.tables, has_disk=False)
+        digests.read(scanned.append, scan=True)
+        while digests.step():
+            pass
+        first, *_, last = core.checksums.sums.values()
+        assert first != last and scanned == [last]
+
+
+def test_a_slow_scan_finds_a_row_that_changed_without_a_write(comparing_machines, monkeypatch):
+    run, machines = writing_machines("coordinated")
+    run._wait("sums", lambda: all(one.core.checksums.sums for one in machines))
+    core = machines[2].core
+
+    def flipped(selections, work=0):
+        rows = {one.collection: core.evaluator.contents(one.collection) for one in selections}
+        (word, number), *others = rows["numbers"]
+        return [
+            iter([one]) for one in (rows | {"numbers": [(word, number ^ 64), *others]}).values()
+        ]
+
+    monkeypatch.setattr(core.evaluator, "select", flipped)
+    run.world.run(2)
+    assert not core.checksums.differences
+    monkeypatch.setattr(checksums, "AGAIN", 1.0)
+    run._wait("alarm", lambda: core.checksums.differences == {A: ["numbers"], B: ["numbers"]})
 
 
 def test_a_difference_without_a_majority_names_all():
