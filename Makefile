@@ -3,7 +3,9 @@
 # They create a virtual environment in .venv and install this clone there (editable). This builds the
 # Rust engine if `cargo` is installed. Without it, everything runs on the reference evaluator.
 
-PYTHON ?= python3
+# The system's Python comes first, if it will do: one that pyenv has compiled takes a third longer.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null \
+	&& echo /usr/bin/python3 || echo python3)
 NEWEST ?= python3.14
 BIN := .venv/bin
 # When one of these files changes, the next command installs the clone again.
@@ -34,7 +36,7 @@ help:
 	@echo "make test    test every part of the product: six minutes; IN=tests/programs narrows it"
 	@echo "make test-all    also the pages, the site, packaging and all releases: 23 minutes"
 	@echo "make test-slow   only what test-all adds"
-	@echo "make test-hosted the tests on Ray, under gunicorn and under Celery"
+	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, and in network namespaces"
 	@echo "make campaign MINUTES=30          the long runs; the next run goes on where this one ends"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
@@ -57,10 +59,13 @@ test-slow: .venv/for-test
 	$(BIN)/python $(PYTEST) --tier slow $(IN)
 
 # The hosts are beside .venv, so that no other test depends on whether they are there.
-test-hosted: .venv/for-test
-	$(BIN)/python -m pip install --quiet --upgrade --target build/hosts ray gunicorn celery
+build/hosts: | $(BIN)/python
+	$(BIN)/python -m pip install --quiet --target $@.new ray gunicorn celery && mv $@.new $@
+
+test-hosted: .venv/for-test build/hosts
 	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
-		tests/runtime/nodes/test_ray.py tests/runtime/nodes/test_forks.py
+		tests/runtime/nodes/test_ray.py tests/runtime/nodes/test_forks.py \
+		tests/operations/test_hosts.py
 
 campaign: .venv/for-test build/dbt/bin/dbt
 	DBT=$(CURDIR)/build/dbt/bin/dbt $(BIN)/python -m tests.campaign $(MINUTES:%=--minutes %) \
@@ -72,16 +77,18 @@ build/dbt/bin/dbt:
 	$(PYTHON) -m venv build/dbt
 	build/dbt/bin/python -m pip install --quiet dbt-duckdb 'dbt-core<1.11'
 
-lowest: .venv/for-test
-	rm -rf build/lowest
-	$(BIN)/python -m pip install --quiet --no-warn-conflicts --target build/lowest \
+build/lowest: pyproject.toml | $(BIN)/python
+	rm -rf $@
+	$(BIN)/python -m pip install --quiet --no-warn-conflicts --target $@ \
 		$$($(DEPENDENCIES) | sed 's/>=/==/')
+
+lowest: .venv/for-test build/lowest
 	PYTHONPATH=$(CURDIR)/build/lowest $(BIN)/python $(PYTEST) $(SELECTION)
 
 # The engine that .venv has built serves every Python.
 newest: .venv/for-test
 	$(NEWEST) -m venv --clear build/newest
-	build/newest/bin/python -m pip install --quiet \
+	build/newest/bin/python -m pip install --quiet --no-compile \
 		$$($(DEPENDENCIES)) pytest pytest-timeout pytest-xdist hypothesis duckdb
 	PYTHONPATH=$(CURDIR) build/newest/bin/python $(PYTEST) $(SELECTION)
 
@@ -144,7 +151,7 @@ $(BIN)/python:
 		echo "Everything runs on the reference evaluator, which is correct but slow."; \
 		echo "To try again: rm -r .venv"; \
 		echo "****************************************************************"; }
-	@touch $@
+	@touch $@ .venv/for-demo $(if $(findstring test,$(EXTRAS)),.venv/for-test)
 
 clean:
 	rm -rf .venv build dist *.egg-info runtime/engine/target bloomish/_engine*.so

@@ -122,9 +122,10 @@ def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> 
         assert f"bloomish/{module.relative_to(ROOT)}" in names
 
     home = tmp_path / "home"
-    run(sys.executable, "-m", "venv", home, cwd=tmp_path)
+    run(sys.executable, "-m", "venv", "--without-pip", home, cwd=tmp_path)
     python = home / "bin" / "python"
-    run(python, "-m", "pip", "install", "--quiet", "--no-deps", wheel, cwd=tmp_path)
+    pip = (sys.executable, "-m", "pip", "--python", python)
+    run(*pip, "install", "--quiet", "--no-deps", "--no-compile", wheel, cwd=tmp_path)
     # The dependencies come from this environment. A path in a .pth file is only added: Python does
     # not read .pth files in that folder, such as the one of this clone's own editable installation.
     site = Path(run(python, "-c", "import sysconfig; print(sysconfig.get_path('purelib'))",

@@ -160,7 +160,9 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     filter_streams()
     sys.setrecursionlimit(3_000)  # several calls for each level of the deepest expression
     gc.set_threshold(50_000)  # imports make many objects that stay, so collecting is in vain
-    sys.exit(run(arguments))
+    status = run(arguments)
+    gc.freeze()  # otherwise Python looks for garbage at its exit, for a fifth of a short command
+    sys.exit(status)
 
 
 def run(arguments: Sequence[str] | None = None) -> int:
