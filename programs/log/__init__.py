@@ -1,6 +1,7 @@
 """The replicated log: it puts commands into one order for all replicas.
 
 - `interface.py`: what a runtime may know of the log. Nothing else here is read by its name.
+- `port.py`: what the rules of a program may know of the log.
 - `functions.py`: the Python functions that the rules call.
 - `paxos.py`: decides the slots, and applies them.
 - `membership.py`: which nodes are the replicas.

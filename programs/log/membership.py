@@ -90,7 +90,7 @@ class Epochs(Members):
     `configuration`.
 
     To change the replicas, insert into `add` or `remove` at any of them. Repeat that if the replica
-    crashes before `members` shows the result.
+    crashes or takes a snapshot before `members` shows the result.
     """
 
     new_disk = input(disk=str)
@@ -157,11 +157,12 @@ class Epochs(Members):
         & (node != here)
     )
 
-    # --- changes: what somebody wishes stays here until it is so
+    # --- changes: what somebody wishes stays here until it is so. A wish counts only in the epoch
+    # --- in which it was sent, because a later one may have fulfilled it, and then undone it
 
     wishes = table(wish=Wish)
     next = scratch(wish=Wish)
-    wished = channel(to=Address, wish=Wish)
+    wished = channel(to=Address, wish=Wish, epoch=int)
     chosen = scratch(wish=Wish)
     proposed = scratch(replicas=Any, version=str)
 
@@ -173,8 +174,8 @@ class Epochs(Members):
     )
     # Grow before you shrink: until a new replica has the state, the old ones keep it safe.
     next(max_(wish)) <= wishes(wish)
-    wished(leader, wish) <~ next(wish) & Members.detector.leader(leader)
-    chosen(max_(wish)) <= wished(_, wish)
+    wished(leader, wish, epoch) <~ next(wish) & Members.detector.leader(leader) & quorum(epoch, _)
+    chosen(max_(wish)) <= wished(_, wish, epoch) & quorum(epoch, _)
     proposed(after, now.version) <= (
         chosen(wish) & configuration(now) & (replicas == now.members)
         & (after == step(replicas, wish)) & (after != replicas)

@@ -34,7 +34,7 @@ from typing import NamedTuple
 
 from bloomish import (
     Address, Any, Key, Max, Program, SetUnion, _, as_record, channel, collect, each,
-    either, field, here, input, min_, notin, protocol, scratch, size, table, variables,
+    either, here, input, min_, notin, protocol, scratch, size, table, variables,
 )
 from bloomish.notation.collections import named
 from bloomish.programs.log.functions import NEVER, Ballot, Batch, Vote, Votes, above, after, gaps
@@ -70,6 +70,13 @@ class Named(NamedTuple):
 
     name: str
     value: str
+
+
+class Special(NamedTuple):
+    """The content of a batch without commands: a `Change`, or a `Named` with the name `ADOPTED`."""
+
+    subject: Any
+    text: str
 
 
 NO_OP = (0, ())
@@ -121,6 +128,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     current = table(slot=Max(int), base=Max(int), durable=True) # its slot and base
     truncated = named("floor", table(slot=Max(int), durable=True))  # all below is deleted
     installed = scratch(number=int, parts=Any)                  # the parts of a snapshot
+    stateless = scratch(yes=bool)                               # a new replica lacks the state
     protocol(
         by=("ballot order", "majorities meet", "one round per tick"),
         regained=(log, apply, applied, current, truncated, installed, Witnesses.witnessed),
@@ -196,6 +204,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
 
     campaign(above(ballot, here)) <+ (
         Epochs.detector.leader(here) & promised(ballot) & notin(campaign(ballot))
+        & notin(stateless(_))
     )
     promised(ballot) <= campaign(ballot)
     leading(ballot) <= Epochs.detector.leader(here) & campaign(ballot) & promised(ballot)
@@ -366,14 +375,14 @@ class Log(MultiPaxos, Snapshots, Witnesses):
 
     # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
 
-    special_entry = scratch(slot=int, content=Any)    # the entry that is due has no commands
+    special_entry = scratch(slot=int, subject=Any, text=str)    # the due entry has no commands
     changed = scratch(slot=int, replicas=Any, version=str)
 
-    special_entry(slot, change) <= (
+    special_entry(slot, as_record(change, Special).subject, as_record(change, Special).text) <= (
         due(slot, end, end) & log(slot, batch) & (change == batch.content) & (change != ())
     )
-    changed(slot, as_record(change, Change).members, as_record(change, Change).version) <= (
-        special_entry(slot, change) & (field(change, 0, Any) != ADOPTED)
+    changed(slot, replicas, version) <= (
+        special_entry(slot, replicas, version) & (replicas != ADOPTED)
     )
     Epochs.configuration(Configuration(slot + 1, replicas, version)) <+ (
         changed(slot, replicas, version)
@@ -449,6 +458,22 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     )
     truncated(reached.slot) <+ installed(_, _) & Snapshots.finished(reached)
     Epochs.configuration(reached.configuration) <+ installed(_, _) & Snapshots.finished(reached)
+    # The snapshot may pass over the epoch that has fulfilled a wish.
+    Epochs.wishes(one) <- installed(_, _) & Epochs.wishes(one)
+
+    # A new member with a later version cannot take the state until the others have switched, and
+    # they may need its vote for that. So it takes the configuration alone, and votes.
+    stateless(True) <= notin(Epochs.configuration(_))
+    stateless(True) <= Epochs.configuration(now) & current(slot, _) & (slot < now.epoch)
+    Versions.halted(True) <= stateless(_)
+    Epochs.configuration(reached.configuration) <+ (
+        Snapshots.offer(_, _, reached, _) & stateless(_) & Versions.running(_, version)
+        & (reached.configuration.version != version)
+    )
+    Epochs.failures(here, times + 1) <+ (
+        Epochs.detector.beat(_) & stateless(_) & Epochs.detector.leader(here)
+        & Epochs.failures(here, times)
+    )
 
     # --- the identity and the salt of the cluster, which a new replica learns from its snapshot.
     # --- A log that has begun without an identity adopts the first one that is an entry
@@ -481,9 +506,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     )
     proposal(ballot, slot, Batch(0, Named(ADOPTED, value))) <= naming_slot(ballot, slot, value)
     free(ballot, slot + 1) <+- naming_slot(ballot, slot, _)
-    adopted_identity(as_record(change, Named).value) <+ (
-        special_entry(_, change) & (field(change, 0, Any) == ADOPTED) & known_as("")
-    )
+    adopted_identity(value) <+ special_entry(_, ADOPTED, value) & known_as("")
 
     Snapshots.part(Named(IDENTITY, value)) <= (
         Snapshots.copying(_) & identity(value) & (value != "")

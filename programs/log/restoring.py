@@ -16,7 +16,10 @@ Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 
 NOT_TO_SEND = -1
 """The number of a kept command that its node must not send."""
-WITNESSES = ("last_start", "last_marks", "last_confirmed", "witnessed", STALE, VOTED_STALE)
+WITNESSES = (
+    "last_start", "last_marks", "forgotten_starts", "last_confirmed", "witnessed", STALE,
+    VOTED_STALE,
+)
 """The tables that know about the old disks."""
 
 

@@ -73,5 +73,4 @@ class Versions(Epochs):
     )
     switch(version) <= Epochs.detector.beat(_) & demanded(version)
     halted(True) <= demanded(_)
-    halted(True) <= notin(Epochs.configuration(_))
     halted(True) <= Epochs.runs(_)

@@ -3,7 +3,8 @@
 A replica with an older copy of its disk has forgotten votes. It cannot know that, but others can.
 
 - Each start of a replica has a number that no other start has: its time. A *mark* is such a number,
-  with the greatest promise and the last voted slot. The disk keeps the last mark of each start.
+  with the greatest promise and the last voted slot. The disk keeps the last mark of each start
+  that a witness may still know.
 - At each beat, a replica tells its mark to the other members, the *witnesses*. A mark leaves the
   replica only when its disk has it. So a power failure takes nothing that a witness knows.
 - A witness replaces its mark of a replica only by a later one of the same start, or when the
@@ -18,8 +19,8 @@ Nothing here runs without a row in `disk_start`.
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Key, Max, _, as_record, channel, count, each, here, input, max_, notin,
-    scratch, table, variables,
+    Address, Key, Max, _, as_record, channel, count, each, here, input, max_, min_,
+    notin, scratch, table, variables,
 )
 from bloomish.programs.log.functions import NEVER, Ballot
 from bloomish.programs.log.interface import Member
@@ -137,6 +138,30 @@ class Witnesses(Epochs):
     checked_mark(witness, max_(mark)) <+- fitting_mark(witness, mark)
     told_witness(witness) <+ fitting_mark(witness, _)
     stale_disk(witness) <+ missed_mark(witness, _)
+
+    # --- it forgets the starts that all witnesses have left behind
+
+    forgotten_starts = table(below=Max(int), durable=True)
+    other_witness = scratch(witness=Address)
+    unchecked_witness = scratch(witness=Address)
+    oldest_known = scratch(start=int)
+
+    other_witness(witness) <= Epochs.members(witness) & (witness != here)
+    unchecked_witness(witness) <= other_witness(witness) & notin(checked_mark(witness, _))
+    oldest_known(min_(mark.start)) <= (
+        other_witness(witness) & checked_mark(witness, mark) & notin(unchecked_witness(_))
+    )
+    forgotten_starts(start) <+ oldest_known(start)
+    last_marks(start, ballot, slot) <- (
+        last_marks(start, ballot, slot) & forgotten_starts(least) & (start < least)
+    )
+    last_marks(start, ballot, slot) <- (
+        last_marks(start, ballot, slot) & Epochs.voting(_) & notin(other_witness(_))
+    )
+    # Only a witness whose own disk went back in time has such a mark.
+    fitting_mark(witness, mark) <= (
+        recalled_mark(witness, mark) & forgotten_starts(least) & (mark.start < least)
+    )
 
     # --- it abstains until its disk is confirmed
 

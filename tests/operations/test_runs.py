@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
+from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.node import (
     core,
     durable_delivery,
@@ -19,7 +20,7 @@ from bloomish.runtime.node import (
 )
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
 from tests.operations.__main__ import main
-from tests.operations.machines import Software
+from tests.operations.machines import Machine, Software
 from tests.operations.runs import STEPS, Run, play, software
 from tests.operations.workloads import WORKLOADS
 
@@ -43,6 +44,23 @@ def test_nothing_is_lost(name: str, seeds: int) -> None:
     everything = {"replace", "add", "remove", "restore", "switch", "crash before a sync", "write"}
     assert everything <= happened.keys()
     assert name != "coordinated" or happened["suspended view"]
+
+
+def test_a_single_replica_takes_in_a_machine_with_the_next_version() -> None:
+    run = Run(WORKLOADS["coordinated"](), software("coordinated"), seed=1)
+    run.faulty = False
+    run.found()
+    for name in run.software.founders[1:]:
+        run._change(REMOVE, (name,), None)
+        run.world.all.pop(name).crash()
+    newcomer = Machine(run.world, name, "new disk", "", "2")
+    newcomer.start()
+    run._change(ADD, (name, "new disk"), "new disk")
+    first, run.version = run._machines()[0], "2"
+    first.crash()
+    first.installed = "2"
+    first.start()
+    run._judge()
 
 
 @pytest.mark.campaign

@@ -99,10 +99,12 @@ def test_a_majority_is_more_than_half(size: int, needed: int) -> None:
 def test_wishes_go_to_the_leader_one_at_a_time_until_they_are_true() -> None:
     """A replica with another disk leaves before it joins. New replicas come first."""
     node = replica().gets("remove", (C,))
-    join, leave = [(A, (True, E, "new"))], [(A, (False, C, ""))]
-    assert node.hears("add", (E, "new")) == {"wished": join}
+    join, leave = (A, (True, E, "new")), (A, (False, C, ""))
+    assert node.hears("add", (E, "new")) == {"wished": [(*join, 1)]}
     steps = (MEMBERS[:4], (*MEMBERS[:4], (E, "new")), (*MEMBERS[:2], MEMBERS[3], (E, "new")))
-    for slot, (members, wished) in enumerate(zip(steps, (join, leave, []), strict=True), 1):
+    for slot, (members, wished) in enumerate(
+        zip(steps, ([(*join, 2)], [(*leave, 3)], []), strict=True), 1
+    ):
         node.hears("entry", (slot, change(members)))
         assert node.repeats()["wished"] == wished
 
@@ -117,7 +119,34 @@ def test_wishes_go_to_the_leader_one_at_a_time_until_they_are_true() -> None:
     ],
 )
 def test_a_leader_takes_one_step_towards_a_wish(wishes: list[Any], slots: dict[int, Any]) -> None:
-    assert proposed(elected().hears("wished", *[(wish,) for wish in wishes])) == slots
+    assert proposed(elected().hears("wished", *[(wish, 1) for wish in wishes])) == slots
+
+
+def test_a_late_wish_does_not_bring_back_a_replica_that_was_removed() -> None:
+    leader = elected().gets("wished", ((False, E, ""), 1))
+    vote_for(leader, 1)
+    leader.hears("promise", *[((2, 1, A), one, (NO_VOTE,)) for one in FIVE[1:3]])
+    assert proposed(leader.hears("wished", ((True, E, ""), 1))) == {}
+    assert {row[-1] for row in leader.hears("wished", ((True, E, ""), 2))["accept"]} == {
+        change(MEMBERS)
+    }
+
+
+def test_a_snapshot_ends_the_wishes_that_it_may_have_passed_over() -> None:
+    node = replica().gets("add", ("spare-0", "new"))
+    take_image(node, 5, MEMBERS)
+    assert node.repeats()["wished"] == []
+
+
+def test_a_new_member_with_a_later_version_votes_before_it_has_the_state() -> None:
+    """A single replica that has added it cannot switch to that version without its vote."""
+    node = replica(new_disk="new", runs="two")
+    node.hears("offer", (C, (1, 2, 1, (2, ((C, ""), (B, "new")), "one")), 1))
+    assert votes(node, 2)
+    node.write()
+    node.restart(runs="one")
+    node.hears("entry", (1, batch("a")))
+    assert node.rows("current") == [(1, 1)] and not node.beat(times=20)["prepare"]
 
 
 def test_the_last_replica_stays() -> None:

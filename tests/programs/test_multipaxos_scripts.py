@@ -241,7 +241,7 @@ def test_who_no_longer_leads_proposes_nothing_and_passes_requests_on() -> None:
     assert request(leader, "d") == {"request": [(B, *call("d"), A)]}
     assert leader.hears("request", (*call("d"), C)) == {}  # else it could go round in a circle
     assert read(leader, "r").keys() == {"request"}
-    assert leader.hears("wished", ((False, E, ""),)) == {}
+    assert leader.hears("wished", ((False, E, ""), 1)) == {}
     leader.beat(FIVE, PATIENCE + 1)
     again = leader.hears("failed", *[(other, 1) for other in FIVE[1:]])
     assert proposed(again) == {2: batch("b")}
@@ -251,7 +251,7 @@ def test_who_no_longer_leads_proposes_nothing_and_passes_requests_on() -> None:
 
 
 def test_a_change_of_the_replicas_has_a_slot_of_its_own() -> None:
-    leader = elected().gets("wished", ((False, E, ""),))
+    leader = elected().gets("wished", ((False, E, ""), 1))
     assert proposed(request(leader, "a")) == {1: change(MEMBERS[:4]), 2: batch("a")}
     said = vote_for(leader, 1)
     assert said["prepare"] == [(to, (2, 1, A), A, 2) for to in FIVE[:4]]
@@ -261,7 +261,7 @@ def test_a_change_of_the_replicas_has_a_slot_of_its_own() -> None:
 
 def test_a_leader_that_has_removed_itself_decides_nothing_behind_the_change() -> None:
     """It takes no new ballot, so it still has its proposal for slot 2."""
-    leader = elected().gets("wished", ((False, A, ""),))
+    leader = elected().gets("wished", ((False, A, ""), 1))
     assert proposed(request(leader, "a")) == {1: change(MEMBERS[1:]), 2: batch("a")}
     vote_for(leader, 1)
     assert vote_for(leader, 2) == {}

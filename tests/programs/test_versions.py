@@ -42,7 +42,7 @@ def test_the_version_in_use_is_not_proposed_again() -> None:
 def test_a_change_of_the_replicas_comes_before_a_new_version() -> None:
     leader = offer(elected(), "new", *FIVE[1:])
     leader.hears("offers", ("new",))
-    assert proposed(leader.gets("wished", ((False, E, ""),)).beat()) == {1: change(MEMBERS[:4])}
+    assert proposed(leader.gets("wished", ((False, E, ""), 1)).beat()) == {1: change(MEMBERS[:4])}
 
 
 def test_a_replica_offers_its_newest_version_to_who_is_alive_until_it_is_in_use() -> None:

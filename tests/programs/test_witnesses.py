@@ -66,6 +66,17 @@ def test_a_witness_that_comes_too_late_raises_an_alarm_even_after_a_restart() ->
     assert node.beat()["stale_alarm"] == [(one, B, E) for one in sorted(OTHERS)]
 
 
+def test_a_disk_keeps_only_the_starts_that_a_witness_may_know() -> None:
+    node = voter()
+    for start in (30, 40, 50):
+        confirm(started(node, start), start, *OTHERS[:-1], mark=(start - 10, BALLOT, 3))
+    assert [row[0] for row in node.rows("last_marks")] == [10, 20, 30, 40]  # one witness is away
+    confirm(node, 50, E, mark=(30, BALLOT, 3))
+    assert [row[0] for row in node.rows("last_marks")] == [30, 40]
+    confirm(started(node, 60), 60, *OTHERS, mark=(10, BALLOT, 3))
+    assert votes(node, 4)
+
+
 def test_a_witness_keeps_its_mark_until_the_replica_has_checked_it() -> None:
     node, member = replica(), (C, "")
     known, other = (10, BALLOT, 5), (20, BALLOT, 9)
