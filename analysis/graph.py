@@ -304,9 +304,10 @@ class System:
         queue = list(found)
         for id in queue:
             for unit in self.producers[id] if past(id) else ():
-                new = {use.node: None for use in unit.uses if use.node not in found}
-                found |= new
-                queue += new
+                for use in unit.uses:
+                    if use.node not in found:
+                        found[use.node] = None
+                        queue.append(use.node)
         return queue
 
     def shrinking(self, unit: Unit) -> str:

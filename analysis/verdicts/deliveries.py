@@ -63,6 +63,8 @@ class Deliveries:
 
         They are those of the nearest durable tables. The next ones show once these are fixed.
         """
+        if not any(loss.differs for loss in self.losses.values()):
+            return []
 
         def differing(id: str) -> list[int]:
             return [loss.unit.id for loss in self._by_table.get(id, ()) if loss.differs]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cache, cached_property
 
 from bloomish import ir
 from bloomish.analysis.findings import Finding, PointKind
@@ -98,6 +98,8 @@ class Judge:
         self.split = self.system.downstream(self._rules_for_some_nodes())
         """Collections that depend on log entries for some of the replicas only."""
         self._labels: dict[Blame, dict[str, str]] = {}
+        self._guess = cache(self._guessed)
+        self._guards = cache(lambda unit: guards(self.inference, self.system.units[unit]))
 
     def report(self) -> Report:
         verdicts = tuple(map(self.verdict, counted("judging", self.system.sinks)))
@@ -151,7 +153,7 @@ class Judge:
             if mode is NONDET and second[id] in (CONST, GROW, EVENT, FLUX)
         )
 
-    def _guess(self, id: str) -> Guess:
+    def _guessed(self, id: str) -> Guess:
         guess = self._guess_by(id, self.blame)
         if guess.word == FLAGGED and self.after_sharing is not None:
             guess = self._guess_by(id, self.after_sharing)
@@ -171,7 +173,7 @@ class Judge:
             findings = (Finding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
         rejections = () if findings else blame.rejections.get(id, ())
         if findings := findings or rejections:
-            guarded = all(guards(self.inference, self.system.units[f.unit]) for f in findings)
+            guarded = all(self._guards(f.unit) for f in findings)
             return Guess("protocol" if guarded else FLAGGED, findings, blame, bool(rejections))
         if mode is SEQ and self.protocols.keeps_a_log(node):
             return Guess("protocol", (), blame)
@@ -303,7 +305,7 @@ class Judge:
 
     def _flag(self, finding: Finding, blame: Blame, id: str, is_open: bool) -> Flag:
         """Return a point with its path.  No protocol answers for one that `is_open`."""
-        key = finding, is_open and bool(guards(self.inference, self._unit(finding)))
+        key = finding, is_open and bool(self._guards(finding.unit))
         if key not in self.points:
             point = self._described(f"P{len(self.points) + 1}", finding, blame)
             self.points[key] = replace(point, guards=()) if is_open else point
@@ -329,7 +331,7 @@ class Judge:
             finding.through,
             blame.entry(finding),
             fixes(self.system, finding, origin),
-            guards(self.inference, unit),
+            self._guards(finding.unit),
         )
 
     def _final_anyway(self) -> Iterator[str]:
