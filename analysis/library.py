@@ -12,3 +12,12 @@ PROGRAMS = Path(__file__).resolve().parent.parent / "programs"
 def in_library(file: str) -> bool:
     """Return whether a source file is one of `bloomish.programs`, which the tests verify."""
     return bool(file) and Path(file).resolve().is_relative_to(PROGRAMS)
+
+
+@cache
+def tested_together(rules: str, protocol: str) -> bool:
+    """Return whether the rules in one file are tested with the shipped protocol in another one.
+
+    A module at the top of the library stands alone.  Some of these have races on purpose.
+    """
+    return in_library(rules) and (rules == protocol or Path(rules).resolve().parent != PROGRAMS)

@@ -6,7 +6,7 @@ a function of them.  A client says in a `Moment` which relation each atom reads.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
 from typing import NamedTuple
@@ -20,6 +20,7 @@ from bloomish.analysis.logic.formulas import (
     Sort,
     Term,
     Theory,
+    all_equal,
     and_,
     compare,
     equal,
@@ -43,7 +44,7 @@ from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, firmness, is_positive, ranged
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import mentions, variables_of
+from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 PICKING = ("min", "max", "argmin", "argmax", "choose")
 """Aggregates whose result is the value of one match."""
@@ -181,6 +182,7 @@ class Encoder:
         plain, row = [*at.values()], []
 
         def fresh(sort: Sort) -> Term:
+            """Return a new variable of the clause."""
             variables.append(self.theory.variable(sort))
             return variables[-1]
 
@@ -207,9 +209,11 @@ class Encoder:
 
         @cache
         def merged(place: int) -> Callable[..., Value]:  # late: an unused axiom only costs time
+            """Return the merged cells of one lattice column."""
             return self._cell(collection.columns[place].type, place, clauses, keys, xs)
 
         def cell(place: int, *key: Term) -> Value:
+            """Return the merged cell of one key."""
             return merged(place)(*key)
 
         places = cell_places(collection)
@@ -230,6 +234,7 @@ class Encoder:
         cells = [clause.row[place] for clause in clauses]
 
         def somewhere(test: Callable[[Value], Term]) -> Term:
+            """Return that some row with the key has a cell that passes a test."""
             both = zip(clauses, cells, keys, strict=True)
             return or_(*(clause.where(test(cell)).some(key, xs) for clause, cell, key in both))
 
@@ -307,6 +312,7 @@ class Encoder:
         clocks: dict[ir.Expr, Term] = {}
 
         def outside(expr: ir.Expr) -> Term:
+            """Return the term for `here`, the size of a roster, a clock or a random number."""
             if isinstance(expr, ir.Here):
                 return moment.here
             if isinstance(expr, ir.Size):
@@ -444,6 +450,7 @@ class Encoder:
             return Clause((), FALSE, row)
 
         def fresh(sort: Sort) -> Term:
+            """Return a new variable of the clause."""
             variables.append(self.theory.variable(sort))
             return variables[-1]
 
@@ -504,7 +511,11 @@ class Encoder:
         if arg.name == "count" and exact and operands and len(ws) == 1:
             ints = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
             counted = Clause(xs, member, [Value(ws[0], operands[0].type)])
-            self.bound_count(rule, place, counted, values.total("size", bag(*xs), sorts), ints)
+            limits = [Clause((), TRUE, [Value(x, INT)]) for x in ints]
+            for limit in (scope.value(one) for one in _limits(rule, arg.value)):
+                if limit.type == INT and limit.is_certain and limit not in plain:
+                    limits.append(matches.where(all_equal(group, xs))._replace(row=[limit]))
+            self.bound_count(rule, place, counted, values.total("size", bag(*xs), sorts), limits)
         if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):
             name = "size" if arg.name == "count" else "sum"
             return Value(values.total(name, bag(*group), sorts), INT)
@@ -539,6 +550,16 @@ class Encoder:
         return Value(self.values.total("size", bag(*per, value), ["Real"]), INT)
 
     def bound_count(
-        self, rule: ir.Rule, place: int, counted: Clause, size: Term, ints: Sequence[Term]
+        self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
     ) -> None:
-        """Let a client state bounds on the `size` of a group, whose int columns are `ints`."""
+        """Let a client state bounds on the `size` of a group.  `limits` has ints of the group."""
+
+
+def _limits(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
+    """Yield the variables of which a condition says that they are no less than a value."""
+    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    for test in (one for whole in tests for one in conjuncts(whole)):
+        if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
+            low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
+            if low == value and isinstance(high, ir.Var):
+                yield high

@@ -64,6 +64,7 @@ class Scope:
             pairs = [(self.column(k, entry[0]), self.column(v, entry[1])) for k, v in expr.items]
 
             def atoms(key: Term, *atom: Term) -> Term:
+                """Return that a pair of the map has this key, and this atom in its value."""
                 has = (
                     and_(equal(key, k.term), values.has_atom(v, entry[1], atom)) for k, v in pairs
                 )

@@ -171,6 +171,7 @@ class Theory:
         self._declarations.append(f"(declare-fun {name} {signature})")
 
         def function(*args: Term) -> Term:
+            """Return the function, applied to arguments."""
             return apply(name, *args, sort=result)
 
         if key is not None:

@@ -109,6 +109,7 @@ def _sealed(
     seen: set[tuple[Place, str]] = set()
 
     def is_fixed(arg: ir.Expr) -> bool:
+        """Return whether an argument has one value for each group."""
         named = isinstance(arg, ir.Var) and (group is None or arg in group)
         return named or isinstance(arg, ir.Const)
 

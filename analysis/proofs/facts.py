@@ -85,21 +85,28 @@ def ends_empty(place: Place, depth: int = 3) -> bool:
     )
 
 
-@proves(Fact.ENDS)
-def composed(place: Place) -> Premises:
+@proves(Fact.ENDS, Fact.FOLLOWS)
+def composed(place: Place, shared: Sources | None = None) -> Premises:
     """Conclude that a place has one end, because each node is a function of its arrivals.
 
     Premises: the place and all that is sent to it are FUNCTIONs.  What feeds a cursor, queue or
     seal is one too, and KEEPS its rows.  A seal gets its rows IN TIME.  No conflict loses an
-    arrival.
+    arrival.  For FOLLOWS, the `shared` places count as inputs, and must be SHARED.
     Reason: no send is taken back, so each node's function is monotone.  At rest the messages are
     the least fixed point of these functions (Kahn, 1974).
     """
-    yield from functions(place, places := upstream(place))
+    normal = place.role.normal
+    cut = upstream(normal.cut(shared or frozenset()).own(place))
+    places = [*map(normal.own, cut)]
+    if shared is not None:
+        used = [one for one in places if one in shared]
+        require(used and all(one.role.is_replicated for one in used))
+        yield from map(Fact.SHARED, used)
+    yield from _functions(cut[0], cut)
     yield from accepts(places)
 
 
-def functions(place: Place, places: list[Place]) -> Premises:
+def _functions(place: Place, places: list[Place]) -> Premises:
     """Yield what makes a place a function of the inputs, given all places that feed it."""
     yield from map(Fact.FUNCTION, (*(one for one in places if one.opaque), place))
     for one in places:
@@ -110,18 +117,7 @@ def functions(place: Place, places: list[Place]) -> Premises:
             yield from map(Fact.IN_TIME, one.needs if one.promise else ())
 
 
-@proves(Fact.FUNCTION)
-def source(place: Place) -> Premises:
-    """Conclude that a constant, or a place without rules, is a function of its arrivals.
-
-    Premises: none.
-    Reason: it has just its facts and what arrives.
-    """
-    require(place.constant or not place.rules)
-    yield None
-
-
-@proves(Fact.FUNCTION, "cursor")
+@proves(Fact.FUNCTION, method="cursor")
 def cursor(place: Place) -> Premises:
     """Conclude that a cursor is a function of its steps.
 
@@ -134,14 +130,16 @@ def cursor(place: Place) -> Premises:
 
 @proves(Fact.FUNCTION)
 def view(place: Place) -> Premises:
-    """Conclude that a view is a function if all that it reads is one.
+    """Conclude that a place without a memory of its own is a function if all that it reads is one.
 
-    Premises: no passing row feeds it, and each other place below it is a FUNCTION.
-    Reason: at rest a view follows from the ends of what it reads.
+    Premises: it is a constant, or has no rules.  Or it is a view that no passing row feeds, and
+    each other place below it is a FUNCTION.
+    Reason: at rest it follows from its facts, its arrivals, and the ends of what it reads.
     """
-    places = reach([place], lambda one: one.reads() if one.is_view else ())
-    require(place.is_view and not any(one.passing for one in places))
-    yield from (Fact.FUNCTION(one) for one in places if not one.is_view)
+    if place.rules and not place.constant:
+        places = reach([place], lambda one: one.reads() if one.is_view else ())
+        require(place.is_view and not any(one.passing for one in places))
+        yield from (Fact.FUNCTION(one) for one in places if not one.is_view)
 
 
 @proves(Fact.FUNCTION)
@@ -191,49 +189,39 @@ def above(place: Place, sources: Sources) -> Premises:
 def stays(place: Place) -> Premises:
     """Conclude that a place keeps its rows, because no rule takes one away.
 
-    Premises: it is a constant, what is sent, or a table without `<-` and `<+-`.
-    Reason: only these two operators remove a row or lower a cell.
+    Premises: it is a constant, what is sent, or a table without `<-` and `<+-`.  Or only the rules
+    of a module fill it, and that module names it in `protocol(sealed=...)`.
+    Reason: only these two operators remove a row or lower a cell.  A module promises that a sealed
+    collection loses no row, but not which rows it gets.
     """
-    require(place.constant or place.is_sent or (place.table and not place.loses_rows))
-    yield place.promise
-
-
-@proves(Fact.KEEPS, "promise")
-def sealed(place: Place) -> Premises:
-    """Conclude that a collection keeps its rows, because the seal of a module says so.
-
-    Premises: `protocol(sealed=...)` names it, and only rules of that module fill it.
-    Reason: this is a part of the promise.  Which rows it gets is no part of it.
-    """
-    seals = (guard for *named, guard in place.role.seals if place in named and guard.scope)
-    require((guard := next(seals, None)) and place.guard and not place.passing)
-    yield guard
+    if place.constant or place.is_sent or (place.table and not place.loses_rows):
+        yield place.promise
+    else:
+        seals = (guard for *named, guard in place.role.seals if place in named and guard.scope)
+        require((guard := next(seals, None)) and place.guard and not place.passing)
+        yield guard
 
 
 @proves(Fact.KEEPS)
 def grows(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
-    """Conclude that views grow if their rules rise with what grows.
+    """Conclude that places take no row back, because their rules rise with what grows.
 
-    Premises: each rule of the `inner` places RISES, and all else that they read KEEPS its rows.
-    Reason: by induction over the ticks, and over the rounds of a recursion.
+    Premises: each rule of the `inner` places derives events, or RISES with places that do not pass.
+    These are `inner` too, or KEEP their rows.
+    Reason: an event is handed over for good.  Each other row is derived again in every tick: by
+    induction over the ticks, and over the rounds of a recursion.
     """
-    outer = yield from rising(inner, reads)
-    require(place in inner and not any(one.passing for one in (*inner, *outer)))
+    require(place in inner)
+    for one in inner:
+        require(one.passing or not one.opaque)
+        lasting = (i for i, rule in enumerate(one.rules) if not _derives_events(one, rule))
+        yield from standing(one, lasting, reads, inner)
 
 
-@proves(Fact.KEEPS)
-def hands_over(place: Place, reads: Reads) -> Premises:
-    """Conclude that a passing place never takes a row back.
-
-    Premises: each of its rules derives events, or RISES with places that KEEP their rows.
-    Reason: an event is handed over for good, and each other row is derived again in every tick.
-    """
+def _derives_events(place: Place, rule: ir.Rule) -> bool:
+    """Return whether the rows of a rule pass, and no reader takes them for a live view."""
     role = place.role
-
-    def is_event(rule: ir.Rule) -> bool:
-        written = (one for one in role.written.rules if one.name == rule.name)
-        passes = is_volatile(rule) or any(read.passing for read in role.positives(rule))
-        return passes and all(is_ephemeral(role.written, one, role.events) for one in written)
-
-    require(place.passing)
-    yield from standing(place, [i for i, r in enumerate(place.rules) if not is_event(r)], reads)
+    if not place.passing or not (is_volatile(rule) or any(p.passing for p in role.positives(rule))):
+        return False
+    written = (one for one in role.written.rules if one.name == rule.name)
+    return all(is_ephemeral(role.written, one, role.events) for one in written)

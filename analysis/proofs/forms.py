@@ -78,6 +78,7 @@ def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
     """Return rules that derive the same rows, with the bodies of the first view that is read."""
 
     def copies(view: Place, maker: ir.Rule) -> bool:
+        """Return whether a rule of a view only passes on columns, with their types."""
         atoms = (zip(a.args, role.places[a.collection].types, strict=True) for a in _now(maker))
         columns = {*zip(maker.args, view.types, strict=True)}
         plain = maker.op == "<=" and are_names(maker.args) and not mentions(maker, ir.Random)
@@ -108,6 +109,7 @@ def _first_tick(reader: Place) -> None:
     role = reader.role
 
     def constant(atom: ir.Literal) -> ir.Literal:
+        """Return an atom that reads the first tick as one that reads a constant."""
         if not isinstance(atom, ir.Atom) or atom.at != 1:
             return atom
         old = role.places[atom.collection]
@@ -153,6 +155,7 @@ def _without_repeats(table: Place) -> None:
     """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing."""
 
     def plain(rule: ir.Rule) -> list[ir.Rule]:
+        """Return rules that add the same rows, without the test that the table lacks them."""
         inlined = [rule] if without_own(rule) is not rule else _inlined(table.role, rule)
         shorter = [*map(without_own, inlined)]
         return shorter if shorter != inlined else [rule]
@@ -170,6 +173,7 @@ def _maxima(table: Place) -> None:
     role = table.role
 
     def rewritten(rule: ir.Rule) -> ir.Rule:
+        """Return a rule that reads the best value from a new view, if it has the form."""
         sides: dict[ir.Expr, ir.AggregateName] = {}
         for low, high in _less(rule):
             sides |= {high: "max", low: "min"}
@@ -199,6 +203,7 @@ def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool
     source.given, source.needs = True, [rows]
 
     def rewritten(rule: ir.Rule) -> ir.Rule:
+        """Return a rule that reads the source in place of the two atoms."""
         for one in (atom for atom in _now(rule) if atom.collection == picker.name):
             for row in (atom for atom in _now(rule) if atom.collection == rows.name):
                 if joins(one, row):
@@ -262,6 +267,7 @@ def _cursor(at: Place) -> None:
         return
 
     def joins(cursor: ir.Atom, other: ir.Atom) -> bool:
+        """Return whether an atom reads the row at which the cursor stands."""
         return all(
             arg in (model, ir.Wild())
             if isinstance(model, ir.Const)
@@ -270,6 +276,7 @@ def _cursor(at: Place) -> None:
         )
 
     def is_passed(rule: ir.Rule) -> bool:
+        """Return whether a rule deletes only rows that the cursor has reached."""
         *key, number = (rule.args[row.args.index(x)] if x in names else x for x in own.args)
         return are_names([rule.args[i] for i in places]) and any(
             all(atom.args[i] == rule.args[i] for i in places)
@@ -334,6 +341,7 @@ def _queue(queue: Place) -> None:
     places = [args.index(x) for x in picked if isinstance(x, ir.Var) and x in args]
 
     def is_outside(one: Place) -> bool:
+        """Return whether only arrivals fill a place."""
         return one.kind in ("channel", "input") and not (one.table or one.makers or one.facts)
 
     if (

@@ -25,9 +25,12 @@ def rising(
     return [*outer]
 
 
-def standing(place: Place, numbers: Iterable[int], reads: Reads) -> Premises:
-    """Yield that some rules of a place never take back a row that they have derived."""
+def standing(
+    place: Place, numbers: Iterable[int], reads: Reads, inner: Collection[Place] = ()
+) -> Premises:
+    """Yield that some rules of a place never take back a row, if the `inner` places lose none."""
     for i in numbers:
-        require(not any(one.passing for one in reads(place, i)))
-        yield from map(Fact.KEEPS, reads(place, i))
-        yield Fact.RISES(place, i, reads(place, i), False)
+        found = reads(place, i)
+        require(not any(one.passing for one in found))
+        yield from (Fact.KEEPS(one) for one in found if one not in inner)
+        yield Fact.RISES(place, i, found, False)

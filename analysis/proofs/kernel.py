@@ -69,10 +69,10 @@ class Theorem(NamedTuple):
 
 Premises = Iterator[Claim | Goal | Promise | None]
 Step = TypeVar("Step", bound=Callable[..., Premises])
-STEPS: dict[Callable[..., Premises], tuple[Fact, str]] = {}
+STEPS: dict[Callable[..., Premises], tuple[tuple[Fact, ...], str]] = {}
 
 
-def proves(fact: Fact, method: str = "core") -> Callable[[Step], Step]:
+def proves(*facts: Fact, method: str = "core") -> Callable[[Step], Step]:
     """Declare a step.  If it asks the solver, its own name is that of its method.
 
     The docstring of a step has its statement, then its `Premises:`, then the `Reason:` why it is
@@ -80,7 +80,8 @@ def proves(fact: Fact, method: str = "core") -> Callable[[Step], Step]:
     """
 
     def declare(step: Step) -> Step:
-        STEPS[step] = fact, method
+        """Note the facts that a step may conclude."""
+        STEPS[step] = facts, method
         return step
 
     return declare
@@ -99,8 +100,8 @@ def derive(
     find: Callable[[Claim | Goal], Theorem],
 ) -> Theorem:
     """Return the theorem that a step concludes; raise Unsupported, or whatever `find` raises."""
-    (fact, method), place = STEPS[step], claim.place
-    require(fact is claim.fact)
+    (facts, method), fact, place = STEPS[step], claim.fact, claim.place
+    require(fact in facts)
     require(not place.opaque or fact not in (Fact.FUNCTION, Fact.RISES, Fact.SHARED), place.opaque)
     methods: set[str] = set()
     promises: set[Promise] = set()

@@ -77,7 +77,7 @@ def grouped(place: Place, reads: Reads) -> Premises:
         yield from standing(place, range(len(place.rules)), reads)
 
 
-@proves(Fact.KEY, "promise")
+@proves(Fact.KEY, method="promise")
 def guarded(place: Place) -> Premises:
     """Conclude that a place has no key conflict, because a protocol answers for it.
 
@@ -91,12 +91,12 @@ def guarded(place: Place) -> Premises:
     yield from guards
 
 
-@proves(Fact.REJECTS)
+@proves(Fact.REJECTS, Fact.GOES_ON)
 def unique(place: Place) -> Premises:
-    """Conclude that a place without conflicts rejects the same arrivals in all runs.
+    """Conclude that a place without conflicts rejects no arrival, and stops no node.
 
     Premises: it has its KEY.
-    Reason: it rejects none.
+    Reason: no tick fails because of it.
     """
     yield Fact.KEY(place)
 
@@ -124,13 +124,3 @@ def can_reject(places: Iterable[Place]) -> Premises:
         if one.needs or (one.promise and one.makers):
             require(one.promise and one.sequence and is_shipped(one.promise))
             yield one.promise
-
-
-@proves(Fact.GOES_ON)
-def keyed(place: Place) -> Premises:
-    """Conclude that a place without conflicts stops no node.
-
-    Premises: it has its KEY.
-    Reason: no tick fails because of it.
-    """
-    yield Fact.KEY(place)

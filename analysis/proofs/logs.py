@@ -12,9 +12,10 @@ from collections.abc import Iterator, Sequence
 from bloomish import ir
 from bloomish.analysis.proofs.forms import are_names, head_of
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.normal import REMOVING, Place, Role, in_one_tick, slice_of
-from bloomish.analysis.proofs.promises import BUSY, is_shipped, under
+from bloomish.analysis.proofs.normal import REMOVING, Place, Role, entry_of, in_one_tick, slice_of
+from bloomish.analysis.proofs.promises import BUSY
 from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
+from bloomish.checks.type_relations import INT
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of
 
@@ -31,7 +32,7 @@ def logged(place: Place) -> Premises:
     yield Fact.PACED(place, False)
 
 
-@proves(Fact.REJECTS, "log")
+@proves(Fact.REJECTS, method="log")
 def skipped(place: Place) -> Premises:
     """Conclude that all replicas of a log skip the same commands for a conflict in a place.
 
@@ -90,14 +91,26 @@ def _starts_empty(place: Place, depth: int = 6) -> bool:
 
 def busy_of(log: Place) -> Place | None:
     """Return the place that makes a shipped log wait, if the program derives it."""
-    if log.promise is None or not is_shipped(log.promise):
-        return None
-    name = under(log.promise, BUSY)
-    is_derived = any(rule.head == name for rule in log.role.written.rules)
-    return log.role.places[name] if is_derived else None
+    return entry_of(log, BUSY)
 
 
-@proves(Fact.PACED, "a log that waits")
+def keeps_awake(busy: Place) -> bool:
+    """Return whether a table changes in each tick in which `busy` has a row, so no node rests."""
+    return any(_alternates(table, busy) for table in busy.role.places.values() if table.table)
+
+
+def _alternates(table: Place, busy: Place) -> bool:
+    """Return whether a table has a fact, and only `t(0, (n + 1) % 2) <+- t(0, n) & busy(_)`."""
+    match table.rules:
+        case [ir.Rule(op="<+-", args=(ir.Const(0) as key, new), body=(ir.Atom(args=(_, n)), _))]:
+            turned = ir.Binary("%", ir.Binary("+", n, ir.Const(1)), ir.Const(2))
+            body = (ir.Atom(table.name, (key, n)), ir.Atom(busy.name, (ir.Wild(),)))
+            is_exact = are_names([n]) and (new, table.rules[0].body) == (turned, body)
+            return is_exact and table.types == [INT, INT] and any(x == 0 for x, _ in table.facts)
+    return False
+
+
+@proves(Fact.PACED, method="a log that waits")
 def waiting(place: Place, within: bool) -> Premises:
     """Conclude that empty ticks do not matter, because the log waits until nothing changes.
 
@@ -179,6 +192,7 @@ class _Calm:
         """Return whether a rule needs a row that this tick lacks."""
 
         def is_empty(name: str) -> bool:
+            """Return whether a collection has no row in this tick."""
             place = self.role.places[name]
             if name in self.empty or place in self.logs or name in above:
                 return True
@@ -194,6 +208,7 @@ class _Calm:
         """Return whether a rule only adds rows of constants that it has added a tick before."""
 
         def only_grows(place: Place) -> bool:
+            """Return whether only a snapshot takes rows from a table."""
             removing = (one for one in self.makers[place.name] if one.op in REMOVING)
             restored = all(any(p.restores for p in self.role.positives(one)) for one in removing)
             return place.kind == "table" and not place.cells and restored

@@ -9,10 +9,11 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.library import in_library
 from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.analysis.proofs import promises
 from bloomish.analysis.proofs.promises import covers, is_shipped, is_shipped_seal, is_within, under
@@ -218,8 +219,17 @@ class Role:
 
     def is_inner(self, rule: ir.Rule, guard: ir.Guard) -> bool:
         """Return whether a rule belongs to a protocol, or to another one within its path."""
-        others = (one for one in self.written.guards if is_within(under(one, ""), guard))
-        return any(covers(one, rule) for one in others)
+        return any(covers(one, rule) for one in self._guards_within[guard.scope])
+
+    @cached_property
+    def _guards_within(self) -> dict[str, list[ir.Guard]]:
+        """The protocols of the role that are within each path at which any role has one."""
+        programs = self.normal.programs.values()
+        paths = {guard.scope: guard for program in programs for guard in program.guards}
+        return {
+            path: [one for one in self.written.guards if is_within(under(one, ""), guard)]
+            for path, guard in paths.items()
+        }
 
     def _declare(self, guard: ir.Guard) -> None:
         """Make sources of a protocol's logs, and of the collections of a shipped seal."""
@@ -230,19 +240,10 @@ class Role:
         for place in (*logs, *sealed):
             place.given, place.promise = True, guard
             place.table |= place in sealed
-            for one in reach([place], lambda p: _behind(p) if self._is_own(p, guard) else ()):
-                inner = [self.is_inner(rule, guard) for rule in one.makers]
-                removes = one is place and any(rule.op in REMOVING for rule in one.makers)
-                if removes or (not all(inner) and (one is place or any(inner))):
-                    place.opaque = f"a rule changes {one.name}, for which a protocol answers"
         for log in logs:
             if guard.scope and promises.ONE_SLOT in guard.by and not log.table:
                 log.sequence = guard.scope if is_shipped(guard) else log.name
                 log.restores = is_shipped(guard) and log.name == under(guard, promises.INSTALLED)
-
-    def _is_own(self, place: Place, guard: ir.Guard) -> bool:
-        """Return whether only the rules of a protocol fill a place."""
-        return all(self.is_inner(rule, guard) for rule in place.makers)
 
     def _answer(self, guard: ir.Guard) -> None:
         """Let a protocol answer for the places that only its rules fill.
@@ -254,7 +255,7 @@ class Role:
         if named and not guard.scope and not is_shipped_seal(guard):
             places = reach(named, _behind)
         for place in places:
-            if self._is_own(place, guard):
+            if all(self.is_inner(rule, guard) for rule in place.makers):
                 place.guard = place.guard or guard
 
     def _classify(self) -> None:
@@ -307,6 +308,7 @@ class Normal(ABC):
         else:
             programs = {role.name: role.program for role in target.roles}
             self.nodes = {name: [f"{name}-{i}" for i in range(sizes[name])] for name in programs}
+        self.programs = programs
         self.roles = {name: Role(self, name, one) for name, one in programs.items()}
         places = [place for role in self.roles.values() for place in role.places.values()]
         self.sent: dict[str, list[Place]] = {}
@@ -315,9 +317,9 @@ class Normal(ABC):
             self.sent.setdefault(place.collection.wire, []).append(place)
         for place in (place for place in places if place.kind == "channel"):
             place.senders = self.sent.get(place.collection.wire or place.name, [])
-        for place in places:
-            if place.promise is not None and not place.is_log:
-                place.needs = [*_entries(place)]
+        for place in (place for place in places if place.promise is not None):
+            place.opaque = interference(place, promises.SUBMISSION) or place.opaque
+            place.needs = place.needs if place.is_log else [*_entries(place)]
         self._cuts: dict[frozenset[Place], Normal] = {frozenset(): self}
 
     @abstractmethod
@@ -357,11 +359,59 @@ def _sets(type_: ir.Type) -> int:
     return sum(_sets(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))
 
 
+def entry_of(log: Place, name: str) -> Place | None:
+    """Return the collection of a shipped log that has this name, if a rule fills it."""
+    if log.promise is None or not is_shipped(log.promise):
+        return None
+    place = log.role.places.get(under(log.promise, name))
+    return place if place is not None and (place.makers or place.cut_off) else None
+
+
+def interference(promised: Place, entry: str = "") -> str:
+    """Return how the program changes what a protocol keeps behind a log or a sealed place, or "".
+
+    A program may fill only the collections that no rule of the protocol fills, and the `entry`.  A
+    shipped protocol spans roles, so this also goes for its messages, and the rules that send them.
+    """
+    guard = promised.promise
+    assert guard is not None
+    shipped = is_shipped(guard)
+
+    def is_inside(place: Place) -> bool:
+        """Return whether the protocol answers for a place that feeds it."""
+        is_its_own = is_within(place.name, guard) and in_library(place.collection.span.file)
+        return not shipped or (is_its_own and place.name != under(guard, entry))
+
+    @cache
+    def inner(place: Place) -> list[bool]:
+        """Return for each rule of a place whether it belongs to the protocol."""
+        rules, role = place.makers + place.cut_off, place.role
+        is_far = shipped and role is not promised.role
+        return [(is_far and in_library(r.span.file)) or role.is_inner(r, guard) for r in rules]
+
+    def behind(place: Place) -> Iterable[Place]:
+        """Return what feeds a place, unless the program fills it."""
+        others = _behind(place) + (place.senders if shipped else []) if all(inner(place)) else []
+        return filter(is_inside, others)
+
+    for place in reach([promised], behind):
+        name, is_named = place.name.rstrip("~"), place is promised or (shipped and place.is_sent)
+        removes = place is promised and any(r.op in REMOVING for r in place.makers + place.cut_off)
+        if removes or (not all(inner(place)) and (is_named or any(inner(place)))):
+            return f"a rule changes {name}, for which a protocol answers"
+        if shipped and place.table and place.facts:
+            stated = (one for one in place.role.written.facts if one.collection == name)
+            if not all(in_library(one.span.file) for one in stated):
+                return f"a fact changes {name}, for which a protocol answers"
+    return ""
+
+
 def _entries(sealed: Place) -> Iterator[Place]:
     """Yield the collections through which a program hands rows to the seals behind a place."""
     allowed = (*promises.GIVEN, promises.ENDS, *promises.AWAITED, promises.TOLD)
 
     def is_entry(place: Place) -> bool:
+        """Return whether a shipped seal leaves a place for the program to fill."""
         seals = (guard for _, _, guard in place.role.seals if is_shipped_seal(guard))
         return any(place.name == under(guard, name) for guard in seals for name in allowed)
 

@@ -58,6 +58,7 @@ def merge(place: Place, pause: int) -> Premises:
     ]
 
     def end(*batches: Batch) -> Relation:
+        """Return the end of the place, if these batches arrive and the node settles."""
         state, rows = node.state, [*sent]
         for batch in (*batches, *settle):
             tick = Tick(node, state, batch)
@@ -67,6 +68,7 @@ def merge(place: Place, pause: int) -> Premises:
         return question.union(place.collection, rows) if place.passing else tick.content(place)
 
     def timed(*batches: Batch) -> Batch:
+        """Return these batches as one, with any timers."""
         return _together(node.batch(messages=False), *batches)
 
     yield from _equal(question, place, end(timed(first), timed(second)), end(timed(first, second)))
@@ -137,8 +139,8 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
         yield logs[0].promise
     for is_first in (False, True):
         node = Node(place.role)
-        question, command = node.question, node.one_row(logs)
-        before = [] if is_first else [Tick(node, node.state, node.one_row(logs))]
+        question, command = node.question, node.slot(logs)
+        before = [] if is_first else [Tick(node, node.state, node.slot(logs))]
         state = before[0].after if before else cache(node.start)
         idle, direct = Tick(node, state, nothing), Tick(node, state, command)
         late = idle.then(command)
@@ -232,6 +234,7 @@ def refresh(place: Place) -> Premises:
     key = [x for i, x in zip(place.plain, question.row(place), strict=True) if i in place.key]
 
     def derives(moment: State) -> Term:
+        """Return that some rule derives the key from these relations."""
         clauses = [node.clause(rule, moment) for rule in place.rules]
         return or_(*(clause.some(clause.terms(place.key), key) for clause in clauses))
 
@@ -341,7 +344,7 @@ def goes_on(place: Place, depth: int) -> Premises:
     """Conclude that an empty tick has no conflict in a place.
 
     Premises: the solver shows that after any `depth` ticks that had no conflict, and after fewer
-    from the start.  The node can leave out all that arrives.  A log delivers one command per tick.
+    from the start.  The node can leave out all that arrives.  A log delivers one slot per tick.
     Reason: a node that rejects enough arrivals then always finds a tick that succeeds.
     """
     yield from can_reject(in_one_tick([place, *place.reads()]))
@@ -355,7 +358,7 @@ def goes_on(place: Place, depth: int) -> Premises:
         for length in range(depth + 1):
             state, fine = node.state if length == depth else cache(node.start), list[Term]()
             for _ in range(length):
-                good = Tick(node, state, node.one_row(own) if own else node.batch())
+                good = Tick(node, state, node.slot(own) if own else node.batch())
                 fine += (not_(x) for one in keyed for x in conflicts_in(one, good, bound=True))
                 state = good.after
             for conflict in conflicts_in(place, Tick(node, state, nothing)):

@@ -116,6 +116,7 @@ class Question(Encoder):
 
         @cache
         def rows(place: Place) -> Relation:
+            """Return the rows of a constant; any rows if it is long or recursive."""
             if len(place.facts) > search.FACTS or place in reach(place.reads(), Place.reads):
                 return self.free(place, here)
             return self.view(place, rows, here)
@@ -132,23 +133,28 @@ class Question(Encoder):
         return self.derived(role, rule, self.constants(here := self.node(role)), here)
 
     def bound_count(
-        self, rule: ir.Rule, place: int, counted: Clause, size: Term, ints: Sequence[Term]
+        self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
     ) -> None:
         """State that a set within n constants, or within a range of n ints, has at most n."""
         ranges, goals, lists = search.bounds(self.normal, rule, place)
         (w, type_, *_), zero = counted.row[0], f.number(0)
-        within = [
-            (or_(*(equal(w, self.values.constant(x, own).term) for x in xs)), f.number(len(xs)))
-            for own, xs in lists
-            if carrier(own) == type_
-        ]
-        for n in [*(ints if ranges else ()), *map(f.number, goals)] if type_ == INT else ():
-            for low, high in ((">=", "<"), (">", "<=")):
-                within.append((and_(f.compare(low, w, zero), f.compare(high, w, n)), n))
-        for inside, n in within:
+
+        def bound(inside: Term, limit: Clause) -> None:
+            """State that the size is within a limit, if all counted values are `inside`."""
             outside = f.exists([w], and_(counted.condition, not_(inside)))
-            bounded = or_(outside, equal(size, zero), f.compare("<=", size, n))
-            self.theory.assume(forall(counted.variables, bounded, [size]))
+            bounded = or_(outside, equal(size, zero), f.compare("<=", size, limit.row[0].term))
+            everywhere = forall(limit.variables, implies(limit.condition, bounded))
+            self.theory.assume(forall(counted.variables, everywhere, [size]))
+
+        def exactly(n: int) -> Clause:
+            """Return a number as a limit."""
+            return Clause((), TRUE, [Value(f.number(n), INT)])
+
+        for own, xs in ((own, xs) for own, xs in lists if carrier(own) == type_):
+            bound(or_(*(equal(w, self.values.constant(x, own).term) for x in xs)), exactly(len(xs)))
+        for limit in [*(limits if ranges else ()), *map(exactly, goals)] if type_ == INT else ():
+            for low, high in ((">=", "<"), (">", "<=")):
+                bound(and_(f.compare(low, w, zero), f.compare(high, w, limit.row[0].term)), limit)
 
     # ----------------------------------------------------------------- origins
 
@@ -185,6 +191,7 @@ class Question(Encoder):
         possible = partial(self.possible, path=(*path, place), barred=barred)
 
         def clauses() -> Iterator[Clause]:
+            """Yield the rows of each fact, rule and sender."""
             yield from self.facts(place)
             yield from (possible(place.role, r, node) for r in place.makers if r.op != "<-")
             for role, rule in ((sent.role, rule) for sent in place.senders for rule in sent.rules):
@@ -209,6 +216,7 @@ class Question(Encoder):
         """Return all rows that a rule can ever derive at a node, and perhaps more."""
 
         def read(atom: ir.Atom) -> Relation:
+            """Return the rows that an atom may match; for a negated one, those that it must."""
             below = role.places[atom.collection]
             if atom.negated:  # only what is there in every tick is known to exclude a row
                 plain = below.constant and not below.rules and not below.cells
@@ -279,12 +287,15 @@ class Question(Encoder):
         xs, name = self.variables(place), next(self.ticks)
 
         def key_of(row: Sequence[Term]) -> dict[int, Term]:
+            """Return the terms of a row's key, by column."""
             return {k: row[plain.index(k)] for k in key}
 
         def at(i: int, args: Sequence[Term]) -> Term:
+            """Return a column as a function of the key."""
             return own.get(i) or theory.unknown((name, i), args, sorts[i])
 
         def cell(i: int, *row: Term) -> Value:
+            """Return a cell as a function of the key, or of what an `assume` names."""
             known = key_of(row)
             return self._fixed(place, i, known, search.DEPTH) or values.function_of(
                 (name, i), [*known.values()], place.types[i], _may_be_none(place, i)

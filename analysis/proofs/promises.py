@@ -10,7 +10,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.library import in_library
+from bloomish.analysis.library import in_library, tested_together
 from bloomish.notation.layout import INSERTED
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
@@ -22,8 +22,12 @@ ONE_SLOT = "one slot per tick"
 # --- a shipped log
 SUBMITTED = ("submit", "keep")
 """The log delivers no other commands than the rows of these collections, at any role."""
+SUBMISSION = "submission"
+"""The channel that brings these to the log.  Whoever sends on it, the replicas agree."""
 BUSY = "busy"
 """The log delivers nothing in a tick in which this collection has a row."""
+TOUCHED = "touched"
+"""Has the keys of commands.  If a rule fills it, several commands may share a tick."""
 INSTALLED = "installed"
 """Has a snapshot: the state that the commands up to some slot have left at another replica."""
 SAVED = "part"
@@ -67,14 +71,14 @@ def is_within(name: str, guard: ir.Guard) -> bool:
 def covers(guard: ir.Guard, rule: ir.Rule) -> bool:
     """Return whether a protocol answers for a rule: its class states the rule, or embeds it.
 
-    The shipped classes are tested together, and with the rules that `coordinate` inserts under
-    their paths.  So a shipped protocol answers for all of these.  A program that was not written as
-    classes has only its paths.
+    A shipped protocol also answers for the shipped rules that it is tested with, and for those that
+    `coordinate` inserts under its path.  A program that was not written as classes has only its
+    paths.
     """
     if not is_within(rule.head, guard):
         return False
     inserted = bool(guard.scope) and rule.origin.startswith(INSERTED)
-    if is_shipped(guard) and (inserted or in_library(rule.span.file)):
+    if is_shipped(guard) and (inserted or tested_together(rule.span.file, guard.span.file)):
         return True
     classes = guard.span.protocols
     return not classes or any(name in classes for name in rule.span.protocols)

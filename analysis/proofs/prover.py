@@ -139,7 +139,7 @@ class Prover:
             case Fact.BELOW:
                 return self._below(claim)
             case Fact.FOLLOWS:
-                return self._by(claim, replicas.follows)
+                return self._by(claim, facts.composed)
             case Fact.SAME:
                 return self._by(claim, replicas.same)
         return self._by(claim, facts.worded)
@@ -220,11 +220,9 @@ class Prover:
 
     def _function(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
-        yield self._by(claim, facts.source)
+        yield self._by(claim, facts.view)
         if place.opaque:
             return
-        if place.is_view:
-            yield self._by(claim, facts.view)
         if search.has_order(place.role) and is_ordered(place):
             yield self._by(claim, logs.logged)
         yield self._calm(claim)
@@ -296,9 +294,8 @@ class Prover:
     def _keeps(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
         yield self._by(claim, facts.stays)
-        yield self._by(claim, facts.sealed)
         if place.passing:
-            yield self._by(claim, facts.hands_over, self._reads)
+            yield self._by(claim, facts.grows, [place], self._reads)
             return
         inner, outer = _views(place)
         if place in inner and not any(one.passing for one in (*inner, *outer)):
@@ -342,7 +339,7 @@ class Prover:
 
     def _goes_on(self, claim: Claim) -> Proof:
         place = claim.place
-        if found := self._by(claim, keys.prompted) or self._by(claim, keys.keyed):
+        if found := self._by(claim, keys.prompted) or self._by(claim, keys.unique):
             return found
         if search.has_steps(place):
             return _missing(claim)

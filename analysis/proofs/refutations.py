@@ -74,7 +74,7 @@ def stops_a_log(place: Place) -> bool:
     tick, accepted, late = Tick(node, cache(node.start), nothing), list[Term](), list[Term]()
     try:
         for _ in range(2):
-            tick = tick.then(node.one_row(logs))
+            tick = tick.then(node.slot(logs))
             accepted += (not_(x) for one in keyed for x in conflicts_in(one, tick, bound=True))
             for _ in range(max(1, search.delay(place))):
                 tick = tick.then(nothing)

@@ -6,31 +6,14 @@ from collections.abc import Collection, Sequence
 
 from bloomish import ir
 from bloomish.analysis.proofs.core import is_ignored
-from bloomish.analysis.proofs.facts import Sources, ends_empty, functions
+from bloomish.analysis.proofs.facts import Sources, ends_empty
 from bloomish.analysis.proofs.growth import Reads, rising
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.keys import accepts
-from bloomish.analysis.proofs.normal import Place, reach, slice_of, upstream
-from bloomish.analysis.proofs.promises import BUSY, ONE_SLOT, SAVED, is_shipped, under
+from bloomish.analysis.proofs.logs import busy_of, keeps_awake
+from bloomish.analysis.proofs.normal import Place, reach, slice_of
+from bloomish.analysis.proofs.promises import BUSY, INSTALLED, ONE_SLOT, SAVED, is_shipped, under
 from bloomish.ir.walk import atoms_of, walk
-
-
-@proves(Fact.FOLLOWS)
-def follows(place: Place, shared: Sources) -> Premises:
-    """Conclude that a place is a function of the inputs and of what all replicas share.
-
-    Premises: each shared place that feeds it is SHARED.  With these as sources, it has the premises
-    of `composed`.
-    Reason: as for `composed`.
-    """
-    normal = place.role.normal
-    cut = upstream(normal.cut(shared).own(place))
-    places = [*map(normal.own, cut)]
-    used = [one for one in places if one in shared]
-    require(used and all(one.role.is_replicated for one in used))
-    yield from map(Fact.SHARED, used)
-    yield from functions(cut[0], cut)
-    yield from accepts(places)
 
 
 @proves(Fact.SAME)
@@ -38,7 +21,8 @@ def same(place: Place, shared: Sources) -> Premises:
     """Conclude that all nodes of a role end with the same rows in a place.
 
     Premises: it is a FUNCTION, or ends empty.  Each source is SHARED, or is a log that all replicas
-    agree on.  No rule lets the node's address decide anything.  No conflict loses an arrival.
+    agree on, and that each follows as far as the others.  No rule lets the node's address decide
+    anything.  No conflict loses an arrival.
     Reason: all nodes compute one function of the same rows.
     """
     if ends_empty(place):
@@ -52,7 +36,8 @@ def same(place: Place, shared: Sources) -> Premises:
     require(own.kind == "channel" or not any(one is own for one, _ in addressed or ()))
     for one in places:
         if _is_agreed(one):
-            require(not one.restores or _only_restores(one, places))
+            require(_snapshots_fit(one, places))
+            yield from _stalls_alike(normal.own(one))
             yield one.promise
         elif one.arrives and one.kind != "periodic" and (one.promise or not one.needs):
             yield Fact.SHARED(normal.own(one))
@@ -76,11 +61,36 @@ def _is_agreed(log: Place) -> bool:
     return not (is_shipped(guard) and ONE_SLOT in guard.by) or under(guard, BUSY) in log.role.places
 
 
-def _only_restores(snapshots: Place, places: Sequence[Place]) -> bool:
-    """Return whether only the tables that snapshots carry read them.  Not every node gets one."""
-    assert snapshots.promise is not None
-    saved = snapshots.role.places[under(snapshots.promise, SAVED)].reads()
-    return all(one.table and one in saved for one in places if snapshots in one.reads())
+def _stalls_alike(log: Place) -> Premises:
+    """Yield that no replica waits for good before a command that another one applies.
+
+    A node wakes for its log only if a table changes.  So `busy` must keep it awake, or be a view of
+    tables.  That view ends empty, or each command finds the same rows in it at every replica.
+    """
+    busy = busy_of(log)
+    if busy is None or keeps_awake(busy):
+        return
+    viewed = reach([busy], lambda one: one.reads() if one.is_view else ())
+    require(busy.is_view and all(one.is_view or one.table for one in viewed))
+    if not ends_empty(busy):
+        places = slice_of(busy)
+        require({one.sequence for one in places if one.arrives} == {log.sequence})
+        require(_address_columns(places) is not None and _snapshots_fit(log, places))
+        yield Fact.PACED(busy, True)
+
+
+def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
+    """Return whether snapshots carry each table that a log feeds, and only these tables read them.
+
+    A replica that is far behind gets a snapshot instead of the commands.  Not every node gets one.
+    """
+    guard, named = log.promise, log.role.places
+    if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in named:
+        return True
+    snapshots, saved = named[under(guard, INSTALLED)], named[under(guard, SAVED)].reads()
+    restored = {one for one in places if snapshots in one.reads()}
+    fed = {one for one in places if one.table and log in slice_of(one)}
+    return fed <= restored and all(one.table and one in saved for one in restored)
 
 
 def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
@@ -94,10 +104,12 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
     rules = [(one, rule) for one in places for rule in one.rules]
 
     def addresses(head: Place, rule: ir.Rule) -> list[ir.Expr]:
+        """Return the arguments that a rule reads from columns with the address."""
         read = zip(atoms_of(rule), head.role.read(rule), strict=True)
         return [x for atom, one in read for i, x in enumerate(atom.args) if (one, i) in own]
 
     def copies(head: Place, rule: ir.Rule) -> set[tuple[Place, int]]:
+        """Return the columns of a head into which a rule copies the address."""
         names = [ir.Here(), *(x for x in addresses(head, rule) if isinstance(x, ir.Var))]
         return {(head, i) for i, arg in enumerate(rule.args) if arg in names}
 

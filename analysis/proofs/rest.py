@@ -117,12 +117,14 @@ def _lucky(rule: ir.Rule) -> ir.Rule:
     """Return a rule without `random() < 0.3` and `argmin(x, by=random())`: all get a turn."""
 
     def is_chance(literal: ir.Literal) -> bool:
+        """Return whether a literal holds by chance, and so in some tick."""
         match literal:
             case ir.Condition(ir.Binary("<" | "<=", ir.Random(), ir.Const(float(limit)))):
                 return limit > 0
         return False
 
     def picked(arg: ir.HeadArg) -> ir.HeadArg:
+        """Return the value of an aggregate that picks by chance; any other argument as it is."""
         if isinstance(arg, ir.Aggregate) and arg.by == ir.Random() and arg.name != "index":
             return arg.value or arg
         return arg
@@ -151,6 +153,7 @@ def spreads(table: Place) -> Premises:
     own, row, has = one.state(table), question.row(table), question.values.has_atom
 
     def lacks(clauses: Sequence[Clause]) -> Term:
+        """Return that the first node has the row, and none of these clauses has."""
         return and_(own.has(*row), not_(or_(*(c.some(c.terms(table.plain), row) for c in clauses))))
 
     yield question.never(lacks(got))

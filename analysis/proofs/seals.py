@@ -194,6 +194,7 @@ class _End:
             return False
 
         def is_silent(rule: ir.Rule) -> bool:
+            """Return whether a rule needs a row that no longer comes."""
             names = self._named(place, rule, fixed)
             read = ((a, self.role.places[a.collection]) for a in filter(is_positive, rule.body))
             return any(

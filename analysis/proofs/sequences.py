@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.values import carrier
-from bloomish.analysis.proofs.normal import Place, slice_of
+from bloomish.analysis.proofs.normal import Place, interference, slice_of
 from bloomish.analysis.proofs.promises import SUBMITTED, is_shipped, under
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir import transform
@@ -73,7 +73,7 @@ def _are_shards(places: Sequence[Place]) -> bool:
 
 def _routes(log: Place) -> Iterator[_Route | None]:
     """Yield the route of each rule that submits to a log, and None for what has no route."""
-    if log.promise is None or not is_shipped(log.promise):
+    if log.promise is None or not is_shipped(log.promise) or _is_bypassed(log):
         yield None
         return
     for role in log.role.normal.roles.values():
@@ -82,6 +82,13 @@ def _routes(log: Place) -> Iterator[_Route | None]:
             if box.facts or box.timed:
                 yield None
             yield from (_route(box, rule) for rule in box.makers + box.cut_off)
+
+
+def _is_bypassed(log: Place) -> bool:
+    """Return whether a log may get commands that no rule has submitted."""
+    if (_is_bypassed, log) not in log.role.known:
+        log.role.known[_is_bypassed, log] = interference(log)
+    return bool(log.role.known[_is_bypassed, log])
 
 
 def _route(box: Place, rule: ir.Rule) -> _Route | None:
@@ -104,11 +111,15 @@ def _route(box: Place, rule: ir.Rule) -> _Route | None:
 
 
 def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
-    """Return a text that two expressions share only if they are one function of their keys."""
+    """Return a text that two expressions share only if they are one function of their keys.
+
+    Two roles may have different functions of one name: from two lines, or from one factory.
+    """
     names: dict[ir.Expr, ir.Expr] = {x: ir.Var(str(i)) for i, x in enumerate(key)}
     functions = box.role.checker.schema.functions
-    called = [functions[x.function].path for x in walk(choice) if isinstance(x, ir.Call)]
-    return repr((transform.expr(choice, names.get), called))
+    called = (functions[x.function] for x in walk(choice) if isinstance(x, ir.Call))
+    sources = [(f.path, f.span.line, box.role.name * ("<locals>" in f.path)) for f in called]
+    return repr((transform.expr(choice, names.get), sources))
 
 
 def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:

@@ -10,8 +10,9 @@ from bloomish.analysis.logic.clauses import Clause, Relation
 from bloomish.analysis.logic.formulas import Term, and_, equal, not_
 from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.kernel import require
-from bloomish.analysis.proofs.normal import Place, Role, reach
+from bloomish.analysis.proofs.normal import Place, Role, entry_of, reach
 from bloomish.analysis.proofs.origins import Question, State, is_addressed
+from bloomish.analysis.proofs.promises import TOUCHED
 from bloomish.ir.walk import atoms_of, mentions
 
 Batch = Callable[[Place], Sequence[Relation]]
@@ -51,6 +52,7 @@ class Node:
 
         @cache
         def rows(place: Place) -> Relation:
+            """Return the rows of a place in this moment."""
             if place.constant:
                 return self.constants(place)
             inlined = place not in stop and _is_inlined(place)
@@ -63,6 +65,7 @@ class Node:
 
         @cache
         def arrivals(place: Place) -> Sequence[Relation]:
+            """Return any rows that the origin of a place allows, if its kind may arrive."""
             wanted = timers if place.kind == "periodic" else messages
             return [self.question.free(place, self.here, keyed=False)] if wanted else []
 
@@ -74,12 +77,19 @@ class Node:
 
         @cache
         def arrivals(place: Place) -> Sequence[Relation]:
+            """Return at most one row, with any values."""
             if place not in places:
                 return []
             row = [question.values.of_type(type_, make) for type_ in place.types]
             return [question.union(place.collection, [Clause((), there or make("Bool"), row)])]
 
         return arrivals
+
+    def slot(self, logs: Sequence[Place]) -> Batch:
+        """Return what some logs deliver in one tick: one command, or any if they share ticks."""
+        one, many = self.one_row(logs), self.batch()
+        sharing = [log for log in logs if entry_of(log, TOUCHED)]
+        return lambda place: many(place) if place in sharing else one(place)
 
 
 def bases(role: Role, rule: ir.Rule) -> tuple[Place, ...]:

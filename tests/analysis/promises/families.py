@@ -56,8 +56,27 @@ def coordinated(rng):
     return Trial(text, rng.choice(("paxos", "sequencer", "sequencer")), rng.choice((1, 1, 2)))
 
 
+AT_REPLICAS = (
+    "busy(True) <+ every(7, _)",
+    "busy(True) <+ put(_, _)",
+    "busy(True) <+ past(_, 1)",
+    "busy(True) <= past(_, 1)",
+    "busy(True) <= own(_, 1)",
+    'busy(True) <= past(_, _) & (here == "server-1")',
+    "touched(c, (field(c, 1, int),)) <= $log.entering(_, c)",
+    "touched(c, (c,)) <= $log.entering(_, c)",
+    'log <= [(2, (("nobody", 0, ("put", 0, 7)),))]',
+)
+AT_SENDERS = (
+    'filled("server-1", 1, ((here, 9, ("put", k, v + 5)),)) <~ want(k, v)',
+    'submission("server-0", "nobody", k * 3 + v, 0, ("put", k, v + 5)) <~ want(k, v)',
+    'arriving(False, ("put", k, v + 5)) <= want(k, v)',
+)
+"""What a program may say about a log beside its commands: when to wait, or what it must not say."""
+
+
 def logs(rng):
-    """Embed one log or two, which may wait."""
+    """Embed one log or two, which may wait, share ticks, or get rows that are no commands."""
     paths = rng.choice((["order"], ["order"], *[["order_1", "order_2"]] * 2, ["left", "right"]))
     name, by = rng.choice(("shard_of", "shard_of", "home_of")), rng.choice("kkv")
     function = f"\n@function\ndef {name}(key: int) -> int:\n    return key % 2\n"
@@ -78,9 +97,12 @@ def logs(rng):
         ]
     server += (*OWN, *chain(rng, "put(k, v)", "drop(k)", "own"))
     server += ["homes = output(home=int)", f"homes({name}(k)) <= every(k, _)"]
-    waits = ("", "", "", "busy(True) <= every(7, _)", "busy(True) <= t0(k, 7)")
-    if (wait := rng.choice(waits)) and not any("t0 = scratch(at" in line for line in server):
-        server.append(f"{paths[0]}.{wait.replace('<=', '<+')}")
+    server += [f"past = table({PLAIN})", "past(k, v) <+ put(k, v)"]
+    if rng.random() < 0.5:
+        side, rule = rng.choice(
+            [*((server, x) for x in AT_REPLICAS), *((client, x) for x in AT_SENDERS)]
+        )
+        side.append(f"{paths[-1]}.{rule.replace('$log', paths[-1])}")
     classes = function, _class("Client(Program)", *client), _class("Server(Program)", *server)
     return Trial(_cluster(*classes, roles="server=Server * 3, client=Client"))
 
@@ -139,6 +161,7 @@ def seals(rng):
             "join, joined = input(client=Address), table(client=Address)",
             "joined(to) <= join(to)",
             f"seal.producers(to) <= {members}",
+            rng.choice(("",) * 5 + ('seal.expected <= [("client-1", 0, 1), ("client-1", 1, 1)]',)),
             *result,
             f"result(k, {total}) <= seal.arrived(k, v) & seal.complete(k)",
         )

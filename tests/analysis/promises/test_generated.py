@@ -28,6 +28,8 @@ def always(*args, **named):
 FAULTS = {
     "any two logs are shards": ("logs", [(sequences, "_are_shards", always)]),
     "no rule reads its address": ("logs", [(replicas, "_address_columns", lambda places: set())]),
+    "no replica waits for good": ("logs", [(replicas, "keeps_awake", always)]),
+    "no rule interferes": ("logs", [(normal, "interference", lambda *args: "")]),
     "a protocol covers all": (
         "protocols",
         [(normal, "covers", always), (protocols, "covers", always)],

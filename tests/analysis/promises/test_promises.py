@@ -5,9 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from bloomish import check, coordinate
+from bloomish import check, compile, coordinate
 from bloomish.analysis.report import json as json_report
 from bloomish.analysis.report import plan, text
+from bloomish.analysis.services.plan import proved_plan
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.printer import program_text
 from tests.analysis.promises.families import START
@@ -60,6 +61,15 @@ def test_a_protocol_answers_for_the_rules_of_its_own_class(server):
     assert "protocols" not in to_json(program, spans=False)
 
 
+@pytest.mark.parametrize(
+    ("server", "name"),
+    [("(Registry, Keeper): pass", "owners"), ("(Program): s = use(Registry, Keeper)", "s.owners")],
+)
+def test_a_shipped_protocol_hides_no_race_of_a_shipped_example(server, name):
+    source = f"from bloomish.programs.user_names import Registry\nclass Server{server}"
+    assert word(built(source), name) == FLAGGED
+
+
 LOG = """
 @function
 def shard_of(key: int) -> int:
@@ -87,6 +97,8 @@ LATE = (
     "todo(k, v) <- todo(k, v); latest(k, max_(v)) <+- todo(k, v) & notin(latest(v, _));"
     "latest(k, v) <- latest(k, v) & put(_, v, _); order_1.busy(True) <= $busy"
 )
+BANNING, WANT = "banned(k) <= ban(k)", "want = input(k=int, v=int)"
+SHARING = f"{BANNING} => order_1.touched(c, (c,)) <= order_1.entering(_, c)"
 LOGS = {
     (): "ordered",
     ("shard_of => home_of", "order_1 => left"): "ordered",
@@ -106,6 +118,16 @@ LOGS = {
     ("banned(k) <= ban(k) => order_1.due(k, ('put', k, k)) <= ban(k)",): FLAGGED,
     (ONE_LOG, LATE, "$busy => todo(_, _)"): "ordered",
     (ONE_LOG, LATE, "$busy => todo(7, _)"): FLAGGED,
+    (ONE_LOG, LATE, "$busy => todo(_, _)", "max_(v) => v"): "ordered",
+    (ONE_LOG, LATE, "$busy => todo(_, _)", "max_(v) => v", SHARING): FLAGGED,
+    (ONE_LOG, f"{BANNING} => order_1.busy(True) <= latest(_, 1)"): "ordered",
+    (f"{BANNING} => order_1.busy(True) <= latest(_, 1)",): "ordered, per node",
+    (ONE_LOG, f"{BANNING} => order_1.busy(True) <+ latest(_, 1)"): "ordered, per node",
+    (ONE_LOG, f"{BANNING} => order_1.busy(True) <+ put(_, _, _)"): "ordered, per node",
+    (ONE_LOG, f"{BANNING} => {BANNING}; order_1.busy(True) <= banned(_)"): "ordered, per node",
+    (f"{BANNING} => order_1.applied <= [(2,)]",): FLAGGED,
+    (f"{WANT} => {WANT}; order_1.arriving(False, ('put', k, v)) <= want(k, v)",): FLAGGED,
+    (f"{WANT} => {WANT}; order_1.filled('server-1', k, ()) <~ want(k, _)",): FLAGGED,
 }
 
 
@@ -113,6 +135,39 @@ LOGS = {
 @pytest.mark.parametrize("edits", LOGS, ids=range(len(LOGS)))
 def test_ordered_is_proved_from_the_rules_and_not_from_their_names(edits):
     assert word(built(LOG, *edits), "shown") == LOGS[edits]
+
+
+def test_two_functions_of_one_name_choose_no_shards():
+    function, _, rest = LOG.partition("class Client")
+    client, _, server = rest.partition("class Server")
+    other = f"{function.replace('key % 2', '(key + 1) % 2')}class Other{client}"
+    source = f"{function}class Client{client}{other}class Server{server}"
+    assert word(built(source, "client=Client => client=Client, other=Other"), "shown") == FLAGGED
+
+
+SNAPSHOTS = """
+from bloomish.programs.log.ordering import Replicated
+class Server(Program):
+    order, latest = use(Replicated, replica="server"), table(k=Key(int), v=int)
+    latest(field(c, 0, int), field(c, 1, int)) <+- order.deliver(_, c)
+    order.part(("latest", k, v)) <= order.copying(_) & latest(k, v)
+    latest(k, v) <- order.installed(_, _) & latest(k, v)
+    shown = output(k=int, v=int); shown(k, v) <= latest(k, v)
+cluster = Cluster(server=Server * 3)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("edit", "expected"),
+    [
+        ("", "ordered"),
+        ("order.part( => # ", "ordered, per node"),
+        ("latest(k, v) <- => # ", "ordered, per node"),
+    ],
+)
+def test_replicas_are_equal_only_if_snapshots_carry_their_tables(edit, expected):
+    assert word(built(SNAPSHOTS, edit), "shown") == expected
 
 
 SEAL = """
@@ -144,6 +199,7 @@ SEALS = {
     "send(to, k, v) <= => send(to, k, v) <+": "overtake",
     "cast, finish = input( => cast, finish = channel(to=Address, ": "overtake",
     "joined(to) <= join(to) => seal.kept(to, 0, 0) <= join(to)": "a rule changes",
+    "joined(to) <= join(to) => seal.expected <= [('client-1', 0, 1)]": "a fact changes",
 }
 
 
@@ -195,6 +251,21 @@ def test_an_assumption_that_the_rules_refute_proves_nothing(more):
     assert word(built(ASSUMED), "left") == "monotone"
     verdict = check(built(f"{ASSUMED}    {more}"), explore=False).verdict("left")
     assert verdict.word == FLAGGED and "refutes" in verdict.proof
+
+
+NEVER = """
+class Server(Service):
+    rows, take = table(k=Key(int), v=int), operation(k=int, v=int)
+    take.refuse("low") <= take(_, v) & (v <= 0)
+    take.refuse("high") <= take(_, v) & (v > $most)
+    rows(k, 0) <+- take(k, _)
+"""
+
+
+@pytest.mark.parametrize(("most", "expected"), [(1, "free"), (0, "ordered")])
+def test_an_operation_that_cannot_succeed_is_not_free(most, expected):
+    decision = proved_plan(compile(built(NEVER, f"$most => {most}"))).decisions["take"]
+    assert decision.word == expected and ("can succeed" in decision[1]) == (not most)
 
 
 MARKED = """

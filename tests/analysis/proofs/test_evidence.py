@@ -70,6 +70,10 @@ UNSOUND = {
     "a count has more than the listed values": """
         some, total = const(k=int), scratch(n=int); some <= [(0,)]; total(count(k)) <= stops(k)
         left = table(k=int); left(0) <= total(1)""",
+    "a count has one more value than its limit says": """
+        size, total = const(n=int), scratch(n=int); size <= [(1,)]; left = table(k=int)
+        total(count(k)) <= stops(k) & size(n) & (k >= 0) & (k <= n)
+        left(0) <= total(n) & size(n)""",
     "a message deletes what a recursion derives": """
         reach, left = table(k=int), table(k=int); reach(k) <= put(k, _)
         reach(v) <= reach(k) & puts(k, v); left(k) <= put(k, _); left(k) <- stop(k) & reach(k)""",

@@ -52,6 +52,7 @@ def test_an_everyday_idiom_is_proved(name):
     "all shards have reported, by a missing view",
     "a queue is drained into a table by a timer",
     "a score is the best of each level",
+    "a file is complete when it has as many chunks as its head says",
 )
 @pytest.mark.parametrize("name", MORE)
 def test_another_idiom_is_proved(name, consistent_axioms):

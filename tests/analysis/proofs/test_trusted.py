@@ -42,6 +42,9 @@ def test_only_the_kernel_makes_theorems():
 
 def test_each_step_has_its_statement_its_premises_and_its_reason():
     searched = Path(prover.__file__).read_text()
+    assert {*re.findall(r"`(\w+)`", PAGE.partition("## The steps")[2].partition("## ")[0])} <= {
+        step.__name__ for step in STEPS
+    }
     for step in STEPS:
         assert re.match(r"Conclude .*\.\n\s+Premises: [\s\S]+Reason: ", step.__doc__), step
         assert f".{step.__name__}" in searched and f"`{step.__name__}`" in PAGE, step
@@ -49,8 +52,6 @@ def test_each_step_has_its_statement_its_premises_and_its_reason():
 
 def test_each_trusted_function_says_what_it_does():
     for file in TRUSTED:
-        module = ast.parse(file.read_text())
-        scopes = [module, *(one for one in module.body if isinstance(one, ast.ClassDef))]
-        for one in (one for scope in scopes for one in scope.body):
+        for one in ast.walk(ast.parse(file.read_text())):
             if isinstance(one, ast.FunctionDef) and not one.name.startswith("__"):
                 assert ast.get_docstring(one), f"{file.name}: {one.name}"
