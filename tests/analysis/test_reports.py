@@ -60,10 +60,10 @@ def test_a_guarded_protocol_is_one_line() -> None:
     said = text.render(check("bloomish.programs.multipaxos"))
     replica, client, summary = said.splitlines()
     assert replica.startswith(
-        "replica  protocol            25 collections, guarded by the log, one snapshot at a time, "
+        "replica  protocol            26 collections, guarded by the log, one snapshot at a time, "
     )
     assert client.startswith("client   protocol            2 collections, guarded by")
-    assert summary == "27 verdicts, none needs coordination"
+    assert summary == "28 verdicts, none needs coordination"
 
 
 @pytest.mark.slow
