@@ -44,6 +44,8 @@ class Stopwatch:
         """The thread of the function that runs, and when the function began."""
         self._has_interrupted = False
         self._watcher: threading.Thread | None = None
+        self.why_to_end: Callable[[int, float], str] = lambda rule, seconds: ""
+        """The engine asks this during a long join that belongs to no call.  "" lets it go on."""
 
     def enforce(self, limits: Callable[[str], float]) -> None:
         """Take the seconds of each call from a function of its id.  The id "" means any call."""

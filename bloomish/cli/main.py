@@ -43,6 +43,8 @@ TASKS = {
         "backup": "Write the state of a running cluster to a file.",
         "restore": "Make the data folders of a new cluster from a backup.",
         "reset-time": "Set the agreed time of a service back to the clocks.",
+        "repair": "Give all replicas the rows of one, if no majority agrees.",
+        "give-up": "Let a log go on without a command that never ends.",
         "data": "Write the durable tables of a stopped node as text, or read them back.",
         "why": "Show how a row was derived, down to the stored rows.",
         "why-not": "Show why no rule derives a row.",

@@ -88,6 +88,11 @@ async def ask_all(file: ClusterFile) -> dict[str, dict[str, Any] | str]:
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
 
 
+def in_log(log: dict[str, Any], collection: str) -> str:
+    """Return the full name of a collection of a log that a status lists."""
+    return f"{log['path']}.{collection}" if log["path"] else collection
+
+
 async def _diagnosis(host: str, port: int) -> str:
     """Tell a slow node from a dead one. The kernel accepts connections for a busy process."""
     try:

@@ -48,7 +48,15 @@ SUGGESTED = "suggested_identity"
 """Gets an identity for a cluster that an earlier release has founded without one."""
 STARTED = "disk_start"
 """Gets the time in microseconds, and whether the disk is empty, before each first tick."""
-INPUTS = (NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED, STARTED)
+STALL = "stall"
+"""Gets the rank of a command that this replica cannot finish, why, and the beats of its pause."""
+GIVE_UP = "give_up"
+"""Gets the position of a round whose stalled commands the operator gives up."""
+REPAIR_FROM = "repair_from"
+"""Gets the member whose state shall replace that of this replica."""
+INPUTS = (
+    NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED, STARTED, STALL, GIVE_UP, REPAIR_FROM,
+)
 
 # --- the cluster
 
@@ -76,6 +84,19 @@ UNCONFIRMED, STALE = "unconfirmed_disk", "stale_disk"
 """Have a row until a majority has confirmed the disk, and the members that know a later state."""
 VOTED_STALE = "voted_stale"
 """Has each replica that has voted with an older copy of its disk, and the member that knew."""
+
+# --- stalls and repairs: see `stalls.py` and `repairs.py`
+
+STALLED = "stalled"
+"""Has the position, the rank and the reason of each command that this replica stalls in."""
+STALLED_COMMAND = "stalled_command"
+"""Has the rank of each such command, and the command."""
+MISSING_PROMISE = "missing_promise"
+"""Has the rank of each command that this replica has renounced, and the members that have not."""
+REPAIR, REPAIRS = "repair", "repairs"
+"""Have the giver and its silent beats during a repair, and how many repairs have ended."""
+BEAT_SECONDS = 0.1
+"""The time between two beats."""
 
 # --- progress
 

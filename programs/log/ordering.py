@@ -41,8 +41,8 @@ from bloomish import (
 from bloomish.notation.collections import named
 from bloomish.programs.log.functions import node_of, oldest_kept
 from bloomish.programs.log.membership import Watching
-from bloomish.programs.log.paxos import Log
 from bloomish.programs.log.rounds import Arranged, InRounds, Round, Waiting, batched
+from bloomish.programs.log.stalls import Stalls
 
 command, count_, first, keys, limit, low, number, rank, replica, session, slot = variables(
     "command count_ first keys limit low number rank replica session slot"
@@ -50,7 +50,7 @@ command, count_, first, keys, limit, low, number, rank, replica, session, slot =
 block, entries, entry, leader, node, old, parts, row, sequencer, standing = variables(
     "block entries entry leader node old parts row sequencer standing"
 )
-least, made, one, sessions, yes = variables("least made one sessions yes")
+base, least, made, one, reason, sessions, yes = variables("base least made one reason sessions yes")
 
 BLOCK = 1000
 """How many numbers are reserved on disk at once, beyond those in use."""
@@ -388,7 +388,7 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     applying = named("turn", scratch(slot=int, session=Address, number=int, low=int, command=Any))
     protocol(by=("the log", "one slot per tick"), ordered=installed)
 
-    log = use(Log)
+    log = use(Stalls)
     log.told(replica) <= submitters(replica)
     log.busy(yes) <= busy(yes)
 
@@ -470,6 +470,30 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     Remembering.lows(session, low) <+ (
         applying(_, session, _, low, _) & notin(Remembering.expired(session))
     )
+
+    # --- a round in which this replica stalls. Its commands get the ranks that they would have had
+
+    stalled_entry = scratch(session=Address, number=int, command=Any)
+    void_entry = scratch(session=Address, number=int)   # a repetition, or of an expired session
+    ranked_command = scratch(rank=int, command=Any)
+
+    InRounds.abandoned_rank(rank, reason) <= log.left_out(rank, reason)
+    stalled_entry(entry.session, entry.number, entry.command) <= (
+        log.stalled(slot, _, _) & log.line(base, rank, entries) & (slot == base + rank)
+        & each(row, entries) & (entry == as_record(row, Entry))
+    )
+    Remembering.speaking(session) <= stalled_entry(session, _, _)
+    void_entry(session, number) <= (
+        stalled_entry(session, number, _) & Remembering.seen(session, number)
+    )
+    void_entry(session, number) <= stalled_entry(session, number, _) & Remembering.expired(session)
+    void_entry(session, number) <= (
+        stalled_entry(session, number, _) & Remembering.lows(session, low) & (number < low)
+    )
+    ranked_command(index(command), command) <= (
+        stalled_entry(session, number, command) & notin(void_entry(session, number))
+    )
+    log.stalled_command(rank, command) <= ranked_command(rank, command) & log.stalled(_, rank, _)
 
     # --- snapshots include the commands that were seen
 

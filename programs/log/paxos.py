@@ -120,6 +120,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     propose = scratch(command=Any, keys=Any)
     apply = scratch(number=int, command=Any)
     busy = scratch(yes=bool)
+    round_hold = scratch(yes=bool)      # this replica applies no round, but it gives snapshots
+    damaged_state = scratch(yes=bool)   # its rows are wrong, so it gives none
 
     promised = table(ballot=Max(Ballot), durable=True)
     vote = table(slot=Key(int), vote=Vote, durable=True)
@@ -128,7 +130,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     current = table(slot=Max(int), base=Max(int), durable=True) # its slot and base
     truncated = named("floor", table(slot=Max(int), durable=True))  # all below is deleted
     installed = scratch(number=int, parts=Any)                  # the parts of a snapshot
-    stateless = scratch(yes=bool)                               # a new replica lacks the state
+    lacks_state = scratch(yes=bool)                             # a new replica lacks the state
     protocol(
         by=("ballot order", "majorities meet", "one round per tick"),
         regained=(log, apply, applied, current, truncated, installed, Witnesses.witnessed),
@@ -204,7 +206,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
 
     campaign(above(ballot, here)) <+ (
         Epochs.detector.leader(here) & promised(ballot) & notin(campaign(ballot))
-        & notin(stateless(_))
+        & notin(lacks_state(_))
     )
     promised(ballot) <= campaign(ballot)
     leading(ballot) <= Epochs.detector.leader(here) & campaign(ballot) & promised(ballot)
@@ -357,6 +359,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     current_round(number, commands) <= (
         step(_) & applied(number) & due(_, base, _) & line(base, number - base, commands)
         & notin(Snapshots.copying(_)) & notin(installed(_, _)) & notin(busy(_))
+        & notin(round_hold(_))
     )
     apply(number, command) <= current_round(number, commands) & each(command, commands)
     applied(number + 1) <+ current_round(number, _)
@@ -435,7 +438,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     )
     Snapshots.takers(replica) <= (
         MultiPaxos.fetch(_, replica, first) & truncated(lowest) & (first < lowest) & notin(busy(_))
-        & notin(helped(_)) & notin(Versions.halted(_))
+        & notin(helped(_)) & notin(Versions.halted(_)) & notin(damaged_state(_))
     )
     Snapshots.reaches(Reached(number, slot, base, now)) <= (
         Snapshots.copying(_) & applied(number) & current(slot, base) & Epochs.configuration(now)
@@ -463,15 +466,15 @@ class Log(MultiPaxos, Snapshots, Witnesses):
 
     # A new member with a later version cannot take the state until the others have switched, and
     # they may need its vote for that. So it takes the configuration alone, and votes.
-    stateless(True) <= notin(Epochs.configuration(_))
-    stateless(True) <= Epochs.configuration(now) & current(slot, _) & (slot < now.epoch)
-    Versions.halted(True) <= stateless(_)
+    lacks_state(True) <= notin(Epochs.configuration(_))
+    lacks_state(True) <= Epochs.configuration(now) & current(slot, _) & (slot < now.epoch)
+    Versions.halted(True) <= lacks_state(_)
     Epochs.configuration(reached.configuration) <+ (
-        Snapshots.offer(_, _, reached, _) & stateless(_) & Versions.running(_, version)
+        Snapshots.offer(_, _, reached, _) & lacks_state(_) & Versions.running(_, version)
         & (reached.configuration.version != version)
     )
     Epochs.failures(here, times + 1) <+ (
-        Epochs.detector.beat(_) & stateless(_) & Epochs.detector.leader(here)
+        Epochs.detector.beat(_) & lacks_state(_) & Epochs.detector.leader(here)
         & Epochs.failures(here, times)
     )
 

@@ -21,6 +21,8 @@ WITNESSES = (
     VOTED_STALE,
 )
 """The tables that know about the old disks."""
+PROMISES = ("renounced", "given_up", "waived")
+"""The tables that know about the stalls of the old log."""
 
 
 def has_state(log: str, tables: Tables) -> bool:
@@ -45,7 +47,7 @@ def new_epoch(
         APPLIED: [(number,)],
         "floor": [(slot,)],
         "log": [],
-        **{name: [] for name in WITNESSES},
+        **{name: [] for name in (*WITNESSES, *PROMISES)},
         "vote": [row for row in tables[f"{log}vote"] if row[0] == 0],
         RUNNING: [(0, version)],
         NEWEST: [(0, version)],

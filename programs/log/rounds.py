@@ -95,7 +95,8 @@ class InRounds(Program):
 
     If delivering them fails, the runtime finds out which commands are to blame, and inserts their
     ranks into `skip`. The others are delivered. This happens at every replica, because all replicas
-    have delivered the same commands before.
+    have delivered the same commands before. A command in `abandoned_rank` is left out in the same
+    way: see `stalls.py`.
     """
 
     entering = scratch(entry=Any, command=Any)      # an entry of the log, and its command
@@ -105,16 +106,21 @@ class InRounds(Program):
     deliver = scratch(slot=int, command=Any)
     due = scratch(slot=int, command=Any)
     skip = input(start=int, end=int)            # ranks from `start` up to `end` are skipped
+    abandoned_rank = scratch(rank=int, reason=str)   # all replicas have given it up
     protocol(by="one slot per tick", ordered=deliver)
 
+    partial_round = scratch(yes=bool)           # some commands of this tick are left out
     candidate = scratch(rank=int, slot=int, command=Any)
     skipped = scratch(rank=int)
 
     keyed(entry, keys) <= entering(entry, command) & touched(command, keys)
     keyed(entry, ()) <= entering(entry, command) & notin(touched(command, _))
 
-    deliver(slot, command) <= due(slot, command) & notin(skip(_, _))
-    candidate(index(command), slot, command) <= due(slot, command) & skip(_, _)
+    partial_round(True) <= skip(_, _)
+    partial_round(True) <= abandoned_rank(_, _)
+    deliver(slot, command) <= due(slot, command) & notin(partial_round(_))
+    candidate(index(command), slot, command) <= due(slot, command) & partial_round(_)
+    skipped(rank) <= abandoned_rank(rank, _)
     skipped(rank) <= candidate(rank, _, _) & skip(start, end) & (start <= rank) & (rank < end)
     deliver(slot, command) <= candidate(rank, slot, command) & notin(skipped(rank))
 

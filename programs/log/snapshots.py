@@ -88,6 +88,7 @@ class Snapshots(Versions):
     copies = table(copy=str)
     mixed = scratch(yes=bool)
     idle = table(one=Key(int), beats=int)
+    shunned_giver = scratch(giver=Address)  # this replica must not take its state
     made_by = scratch(giver=Address, version=str)
     best = scratch(offer=(Reached, Address, int))
     filled = scratch(rows=int)
@@ -100,6 +101,7 @@ class Snapshots(Versions):
     best(max_((reached, giver, rows))) <= (
         offer(_, giver, reached, rows) & notin(taking(_, _, _, _))
         & made_by(giver, version) & Versions.running(_, version)
+        & notin(shunned_giver(giver))
     )
     Versions.switch(version) <= (
         made_by(_, version) & Versions.running(_, mine) & (version != mine)

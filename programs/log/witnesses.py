@@ -145,6 +145,7 @@ class Witnesses(Epochs):
     other_witness = scratch(witness=Address)
     unchecked_witness = scratch(witness=Address)
     oldest_known = scratch(start=int)
+    forgotten_below = scratch(start=int)        # no row while the clock is back before that start
 
     other_witness(witness) <= Epochs.members(witness) & (witness != here)
     unchecked_witness(witness) <= other_witness(witness) & notin(checked_mark(witness, _))
@@ -152,15 +153,16 @@ class Witnesses(Epochs):
         other_witness(witness) & checked_mark(witness, mark) & notin(unchecked_witness(_))
     )
     forgotten_starts(start) <+ oldest_known(start)
+    forgotten_below(least) <= forgotten_starts(least) & this_start(start) & (least <= start)
     last_marks(start, ballot, slot) <- (
-        last_marks(start, ballot, slot) & forgotten_starts(least) & (start < least)
+        last_marks(start, ballot, slot) & forgotten_below(least) & (start < least)
     )
     last_marks(start, ballot, slot) <- (
         last_marks(start, ballot, slot) & Epochs.voting(_) & notin(other_witness(_))
     )
     # Only a witness whose own disk went back in time has such a mark.
     fitting_mark(witness, mark) <= (
-        recalled_mark(witness, mark) & forgotten_starts(least) & (mark.start < least)
+        recalled_mark(witness, mark) & forgotten_below(least) & (mark.start < least)
     )
 
     # --- it abstains until its disk is confirmed

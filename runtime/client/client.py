@@ -346,6 +346,10 @@ class RemoteNode(SharedState):
         answer = await self._session.request("introduce", replica, disk)
         return str(answer[0]), bool(answer[1]), str(answer[2])
 
+    async def checksums(self) -> dict[str, dict[str, str]]:
+        """Return the checksums of the node's tables, by position in its log."""
+        return dict(await self._session.request("checksums"))
+
     async def why_unreachable(self, other: str) -> str:
         """Return why the node cannot connect to another node of its cluster, or ""."""
         return str(await self._session.request("reach", other))

@@ -139,6 +139,7 @@ class ClientRequests:
             "select": self._select,
             "program": self._send_program,
             "status": self._status,
+            "checksums": self._checksums,
             "why_not_ready": self._why_not_ready,
             "rejected_rows": self._rejected_rows,
             "replay": self._replay,
@@ -469,6 +470,9 @@ class ClientRequests:
 
     def _status(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, json_keys.of_status(self._node.status()))
+
+    def _checksums(self, client: ClientConnection, request: int) -> None:
+        self._reply(client, request, self._node.core.checksums.sums)
 
     def _why_not_ready(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, self._node.why_not_ready())

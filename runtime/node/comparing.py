@@ -9,8 +9,8 @@ from typing import Any
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.node.checksums import PERIOD, differences_text
-from bloomish.runtime.node.founding import REACH
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.peers import REACH, Unreachable, dialled
 
 POLL = PERIOD / 4
 """Seconds between two looks whether there are rows to sum."""
@@ -28,16 +28,16 @@ async def compare_for_ever(node: Node) -> None:
 
 
 async def _sum_and_compare(node: Node) -> None:
-    core, checksums, asked = node.core, node.core.checksums, 0.0
+    core, asked = node.core, 0.0
     while True:
         await asyncio.sleep(POLL)
-        if checksums.look(time.monotonic()):
+        if core.checksums.look(time.monotonic()):
             node.wake()
         began = time.monotonic()
-        while checksums.step():
+        while core.checksums.step():
             await asyncio.sleep(YIELDS * (time.monotonic() - began))
             began = time.monotonic()
-        if began - asked >= PERIOD and (wanted := checksums.wanted(core.members)):
+        if began - asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
             asked = began
             await _compare(node, wanted)
 
@@ -48,19 +48,15 @@ async def _compare(node: Node, wanted: list[str]) -> None:
     others = [one for one in wanted if one not in silent and context.directory.knows(one)]
     answers = await asyncio.gather(*(_checksums_of(context, other) for other in others))
     before = dict(core.checksums.differences)
-    core.checksums.compare(dict(zip(others, answers, strict=True)), core.members)
+    if core.compare(dict(zip(others, answers, strict=True))):
+        node.wake()
     if core.checksums.differences and core.checksums.differences != before:
         node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))
 
 
 async def _checksums_of(context: Context, other: str) -> Any:
-    from bloomish.runtime.client.client import RequestFailed, connect  # takes long to import
-
     try:
-        async with (
-            asyncio.timeout(REACH),
-            connect(other, cluster=context.directory, tls=context.credentials, wait=False) as node,
-        ):
-            return (await node.status()).get("checksums", {})
-    except (RequestFailed, TimeoutError):
+        async with asyncio.timeout(REACH), dialled(context, other) as node:
+            return await node.checksums()
+    except (Unreachable, TimeoutError):
         return {}

@@ -23,17 +23,21 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from operator import itemgetter
+from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral import command_steps, works_in_steps
 from bloomish.checks.regained import regained_tables
 from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
+from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
-from bloomish.runtime.node.checksums import Checksums
+from bloomish.runtime.node.checksums import Checksums, Sums
 from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
+from bloomish.runtime.node.repairs import Repaired, Repairs, agreeing
 from bloomish.runtime.node.snapshots import Snapshots
+from bloomish.runtime.node.stalls import Stalls
 from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
 from bloomish.runtime.store.changes import pack_changes
@@ -72,6 +76,8 @@ class Ready:
     """Rows that have left early, and that `done` does not count."""
     departed: Sequence[str] = ()
     """Nodes that have left the log, and whose messages were dropped."""
+    repaired: Repaired | None = None
+    """What a repair has changed, if one has ended."""
 
 
 class Core:
@@ -79,7 +85,7 @@ class Core:
 
     `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
     measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
-    takes one tick at a time.
+    takes one tick at a time.  `note` is memory that outlives the process: see `machine_faults.py`.
     """
 
     def __init__(
@@ -94,11 +100,13 @@ class Core:
         timer: Callable[[], float] | None = None,
         stepwise: bool = False,
         suspended: SuspendedViews | None = None,
+        note: Any = None,
     ) -> None:
         self.evaluator = evaluator
         self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
         self.logs = Logs(program, evaluator)
         self.checksums = Checksums(program, evaluator, has_disk)
+        self.stalls = Stalls(program, evaluator, note)
         self.rejected_rows = RejectedRows()
         self.suspended = suspended or SuspendedViews()
         self.tick_number = 0
@@ -110,7 +118,8 @@ class Core:
         """Whether a crash could take something that others must not hear of before it is safe."""
         self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
         """Whether all effects of a row are committed together, although they take several ticks."""
-        self._nodes = nodes
+        self._program, self._nodes = program, nodes
+        self._repairs = Repairs(program, evaluator)
         self._snapshots = Snapshots(evaluator, stream)
         self._has_disk = has_disk
         self._send_early = send_early
@@ -150,6 +159,13 @@ class Core:
         self.delivery.receive(sender, unpack(frame))
         return self.delivery.due()
 
+    def compare(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
+        """Take the checksums of other members.  Return whether a repair waits for a tick."""
+        self.checksums.compare(others, self.members)
+        return self.checksums.is_outvoted and self._repairs.begin(
+            agreeing(self.checksums.sums, others, len(self.members))
+        )
+
     def tick(self, now: float, is_seen: Callable[[Series], bool]) -> Ready:
         """Take a tick, and those that follow it directly.
 
@@ -161,21 +177,25 @@ class Core:
         if delivery.waiting:
             refused = [(sender, receive(frame).refused) for sender, frame in delivery.take()]
         self._rows_early, recovery = 0, None
+        watching = WATCH.set(self.stalls.watch if self.stalls else None)
         try:
             done = self._whole_series(now) if self.commits_series else self._series(now)
         except TickFailed as failure:
-            number, rows = self.tick_number + 1, self.rejected_rows
-            recovery = recover(
-                self.evaluator, rows, failure, now, number, self._skips, self.suspended.suspend
-            )
-            if recovery.skipped is not None:
-                self.evaluator.left_out.note(recovery.skipped)
+            recovery = self._recover(failure, now)
             done = alone(recovery.tick)
             self._keep(done)
+        finally:
+            WATCH.reset(watching)
+        if recovery or (self.stalls.watch.faults and not done.again):
+            self.stalls.end_search()
         self.tick_number = done.number
         served = self._snapshots.serve() | self.checksums.serve()
         again = served or done.again or bool(delivery.waiting)
         ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
+        if repaired := self._repairs.serve(self.checksums):
+            ready.repaired = repaired
+            self.checksums = Checksums(self._program, self.evaluator, self._has_disk)
+            self.checksums.look(now)  # before the log reaches a pause that is planned already
         if abs(now - self._looked) >= LOOK_EVERY:
             ready.departed = self._look(now)
         if self._unsynced or delivery.unfinished:
@@ -238,6 +258,21 @@ class Core:
             self._leave_early(first)
         return followed(first, more)
 
+    def _recover(self, failure: TickFailed, now: float) -> Recovery:
+        recovery = recover(
+            self.evaluator,
+            self.rejected_rows,
+            failure,
+            now,
+            self.tick_number + 1,
+            self._skips,
+            self.suspended.suspend,
+            self.stalls,
+        )
+        if recovery.skipped is not None:
+            self.evaluator.left_out.note(recovery.skipped)
+        return recovery
+
     def _leave_early(self, done: Series) -> None:
         self._release_early()
         self._rows_early, done.rows_out = done.rows_out, 0
@@ -295,6 +330,9 @@ class Core:
         self._send_early(frames)
 
     def _write(self, done: Series) -> None:
+        has_called = self.stalls.watch.has_called
+        if has_called:
+            self.stalls.watch.end_ticks()
         # The first write marks a disk as used, even if it is empty.
         if self._has_disk and (done.packed or not self.tick_number):
             self._writes.append(done.packed)
@@ -305,6 +343,8 @@ class Core:
             if not self._recoverable.issuperset(done.packed):
                 self.must_sync = True
                 self._has_voted |= not self._votes.isdisjoint(done.packed)
+            # A replica that has answered a command must not forget that, and then renounce it.
+            self.must_sync |= has_called
 
     # -- following the logs
 
@@ -312,6 +352,7 @@ class Core:
         """Look at the logs.  Return the nodes that have left, and drop their messages."""
         self._looked = now
         self.logs.waited(now)
+        self.stalls.look(now)
         self.follows = self.logs.follows()
         before, self.members = self.members, self.logs.members()
         if self.members in (before, frozenset()):

@@ -30,6 +30,7 @@ from secrets import token_hex
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.node.peers import REACH, Unreachable, dialled
 from bloomish.runtime.store.store import Store
 
 DISKS = "disks"
@@ -38,8 +39,8 @@ IDENTITY = "identity"
 """The name under which it keeps the identity that the cluster has begun with."""
 RETRY = 0.2
 """Seconds until a replica that did not answer is asked again."""
-REACH = 2.0
-"""Seconds that a node may take to answer another one that does not wait for it."""
+INTRODUCTION = 10.0
+"""Seconds that a replica may take to answer an introduction.  It may be starting."""
 EXPLAIN = 5.0
 """Seconds after which the log says which replicas are missing, again and again."""
 SAME_FILES = (
@@ -153,15 +154,10 @@ class Founding:
             await asyncio.sleep(REACH if self.begun else RETRY)
 
     async def _origin_of(self, other: str) -> Origin:
-        from bloomish.runtime.client.client import RequestFailed, connect  # as below
-
-        context = self._context
         try:
-            async with connect(
-                other, cluster=context.directory, tls=context.credentials, timeout=REACH, wait=False
-            ) as node:
+            async with dialled(self._context, other) as node:
                 return node.origin
-        except RequestFailed:
+        except Unreachable:
             return Origin()
 
     def _note_identity(self, identity: str) -> None:
@@ -193,17 +189,12 @@ class Founding:
 
         Return whether this one may be a founder, and the identity of the other's cluster.
         """
-        # Only the first start of a replica needs to be a client.
-        from bloomish.runtime.client.client import RequestFailed, connect
-
         context = self._context
         while True:
             try:
-                async with connect(
-                    other, cluster=context.directory, tls=context.credentials, wait=False
-                ) as node:
+                async with dialled(context, other, INTRODUCTION) as node:
                     disk, fits, version = await node.introduce(context.address, self.disk)
-            except RequestFailed:
+            except Unreachable:
                 await asyncio.sleep(RETRY)
                 continue
             self._remember(other, disk)
@@ -216,12 +207,8 @@ class Founding:
 
 async def why_unreachable(context: Context, other: str) -> str:
     """Return why a node cannot connect to another one, or ""."""
-    from bloomish.runtime.client.client import RequestFailed, connect  # as above
-
     try:
-        async with connect(
-            other, cluster=context.directory, tls=context.credentials, timeout=REACH, wait=False
-        ):
+        async with dialled(context, other):
             return ""
-    except RequestFailed as fault:
+    except Unreachable as fault:
         return str(fault)

@@ -28,6 +28,8 @@ DISK_FREE = 1 << 30
 """A disk with fewer bytes left is a problem."""
 SURVIVES = 3
 """A log with fewer members stops when one of them fails."""
+FRESH = 15.0
+"""For so many seconds a repair is a problem, so that a script that polls sees the difference."""
 
 Status = Mapping[str, Any]
 """The status of a node, or the state of one of its logs.  Older releases lack some keys."""
@@ -77,6 +79,12 @@ def health(statuses: Statuses) -> Health:
     found.problems += _of_identities({name: up[name] for name in up if name not in spare})
     found.problems += _of_differences(up)
     found.problems += of_logs
+    for name, one in up.items():
+        for repair in one.get("repairs", ()):
+            (found.problems if repair["seconds_ago"] < FRESH else found.warnings).append(
+                f"{name}: held other rows in {repair['tables']}, and has replaced them\n"
+                f"  help: look at the rows in {repair['file']}, then move that file away"
+            )
     found.warnings += wrong_clocks(up)
     for is_problem, text in times_ahead(up):
         (found.problems if is_problem else found.warnings).append(text)
@@ -124,8 +132,7 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[str]:
     for name in sorted(outvoted):
         yield (
             f"{name}: {differences_text(up[name]['differences'])}\n"
-            f"  help: stop it, move its data folder aside, start it with an empty one, then "
-            f"`bloomish members replace {name}`"
+            "  help: wait; it takes the rows of the majority by itself"
         )
     undecided = [
         f"{name}: {differences_text(one['differences'])}"
@@ -135,7 +142,7 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[str]:
     if undecided:
         undecided[-1] += (
             "\n  help: look for a function that is not deterministic. If no majority agrees, "
-            "choose a replica: `bloomish backup FILE --node NAME`, then `bloomish restore`"
+            "choose a replica: `bloomish repair --from NAME`"
         )
     yield from undecided
 
@@ -168,6 +175,25 @@ def _of_node(status: Status | str) -> Iterator[str]:
             )
         if log["behind"] > BEHIND:
             yield f"{log['behind']:,} slots behind"
+        if log.get("repair_from") and not status.get("outvoted"):
+            yield f"replaces its rows by those of {log['repair_from']}"
+        yield from map(_of_stall, log.get("stalls", ()))
+
+
+def _of_stall(stall: Status) -> str:
+    if missing := ", ".join(stall["missing"]):
+        cure = (
+            f"it waits until {missing} can finish it or cannot. Start a member that is down, "
+            "restart one that hangs, or `bloomish members remove NAME --force`"
+        )
+    else:
+        cure = (
+            f"it will try again. If the command never ends, `bloomish give-up {stall['position']}`"
+        )
+    return (
+        f"cannot finish the command at position {stall['position']}: {stall['command']}\n"
+        f"  because {stall['reason']}\n  help: {cure}"
+    )
 
 
 def _of_service(status: Status) -> Iterator[str]:

@@ -87,6 +87,8 @@ class HttpServer:
             "undecided_seconds": status["undecided_seconds"],
             "suspended_views": len(status["suspended"]),
             "differing_replicas": len(status["differences"]),
+            "repair_files": len(status["repairs"]),
+            "stalled_commands": sum(len(log["stalls"]) for log in status["logs"]),
             "certificate_days": status["certificate_days"],
         }
         for name, value in gauges.items():

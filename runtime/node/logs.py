@@ -25,11 +25,15 @@ from bloomish.programs.log.interface import (
     LEADER,
     LOWEST,
     MEMBERS,
+    MISSING_PROMISE,
     NEWEST,
     OLDEST,
     READY,
+    REPAIR,
     RUNNING,
     STALE,
+    STALLED,
+    STALLED_COMMAND,
     SUSPECT,
     SWITCH,
     UNCONFIRMED,
@@ -48,6 +52,19 @@ AT_REST = (*HEARTBEATS, "Clocks.clock_reading")
 """How the channels end on which nodes send all the time, whether anything happens or not."""
 DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
 """The collections of `LogStatus`."""
+SHOWN = 400
+"""How many characters of a command a status shows."""
+
+
+@dataclass(frozen=True)
+class Stall:
+    """A command that a replica cannot finish."""
+
+    position: int
+    command: str
+    reason: str
+    missing: tuple[str, ...]
+    """The members that have not renounced it; nobody if this replica will try it again."""
 
 
 @dataclass(frozen=True)
@@ -87,6 +104,9 @@ class LogState:
     """The members that know a later state of this disk."""
     voted_stale: tuple[tuple[str, str], ...] = ()
     """Each replica that has voted with an older copy of its disk, and the member that knew."""
+    stalls: tuple[Stall, ...] = ()
+    repair_from: str = ""
+    """The member whose state is about to replace that of this replica."""
 
 
 class Logs:
@@ -158,7 +178,16 @@ class Logs:
                 bool(self._rows(log, UNCONFIRMED)),
                 tuple(self._column(log, STALE)),
                 tuple(self._rows(log, VOTED_STALE)),
+                tuple(self._stalls(log)),
+                min(self._column(log, REPAIR, 1), default=""),
             )
+
+    def _stalls(self, log: str) -> Iterator[Stall]:
+        for position, rank, reason in self._rows(log, STALLED):
+            command = repr(dict(self._rows(log, STALLED_COMMAND)).get(rank))
+            missing = (one for of, one in self._rows(log, MISSING_PROMISE) if of == rank)
+            shown = command if len(command) <= SHOWN else f"{command[:SHOWN]}..."
+            yield Stall(position, shown, reason, tuple(missing))
 
     def _declared_state(self, log: str) -> LogState:
         slot, furthest = max(self._rows(log, "position"), default=(0, 0))
@@ -237,6 +266,10 @@ def why_not_ready(logs: Iterable[LogState]) -> str:
             return "this replica has started, and waits until the others confirm its disk"
         if log.demanded:
             return f"the log demands version {log.demanded} of the program"
+        if log.stalls:
+            return "this replica cannot finish a command of the log; see `bloomish status`"
+        if log.repair_from:
+            return f"this replica replaces its rows by those of {log.repair_from}"
         if log.behind > LAGS:
             return f"this replica is {log.behind:,} slots behind"
     return ""

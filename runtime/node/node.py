@@ -31,7 +31,7 @@ from bloomish.ir.errors import counted
 from bloomish.ir.service import SCANNING, TIMED
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
-from bloomish.programs.log.interface import SWITCH
+from bloomish.programs.log.interface import STALL, SWITCH
 from bloomish.runtime.evaluator import (
     FRAME_MAXIMUM,
     Evaluator,
@@ -56,10 +56,12 @@ from bloomish.runtime.node.core import Core, Ready, Sync
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.logs import demanded_version
-from bloomish.runtime.node.membership import membership_inputs
+from bloomish.runtime.node.membership import membership_inputs, present_in_logs
 from bloomish.runtime.node.reading import RequestError
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRow, UnrecoverableTick
+from bloomish.runtime.node.repairs import Repaired, RepairFiles
 from bloomish.runtime.node.service_status import service_status
+from bloomish.runtime.node.stalls import note_beside
 from bloomish.runtime.node.suspended import RETRY, SuspendedViews
 from bloomish.runtime.node.timers import Periodic, Resend
 from bloomish.runtime.store.errors import StoreError
@@ -125,7 +127,9 @@ class Node:
             timer=time.monotonic,
             stepwise=trace is not None,  # the trace has a record for every tick
             suspended=suspended,
+            note=note_beside(store.path) if store and present_in_logs(program, STALL) else None,
         )
+        self._repair_files = RepairFiles(self.address, store.path if store else None)
         self.rejected_rows = self.core.rejected_rows
         self.running_tasks = Counter[str]()
         """How many functions of each task of a service run."""
@@ -407,7 +411,17 @@ class Node:
             departed.difference_update(self.core.members)
         if self.core.suspended.views or self._suspended:
             self._report_suspended()
+        if ready.repaired and ready.repaired.changes:
+            self._report_repair(ready.repaired)
         return self._report_recovery(ready.recovery) if ready.recovery else ()
+
+    def _report_repair(self, repaired: Repaired) -> None:
+        try:
+            kept = f"the differing rows are in {self._repair_files.save(repaired)}"
+        except OSError as fault:
+            kept = f"the differing rows cannot be saved: {fault}"
+        tables = ", ".join(repaired.changes)
+        self.log.error("took the rows of %s in %s; %s", repaired.giver, tables, kept)
 
     def _report_suspended(self) -> None:
         """Log which views are suspended or work again, and try the former again soon."""
@@ -436,6 +450,10 @@ class Node:
             what = "a call has failed outside the log" if is_local else "skipped a command of a log"
             self.warn(f"skipped {skipped.rule}", f"{what}: {self._explained(skipped)}")
             self._trace_event("skipped", str(skipped))
+        if (stalled := recovery.stalled) is not None:
+            self.counters.ticks_failed += 1
+            self.warn("stalled", f"cannot finish a command of a log: {self._explained(stalled)}")
+            self._trace_event("stalled", str(stalled))
         self.counters.rows_rejected += len(rejected)
         for entry, why in zip(rejected, failures, strict=False):
             self.warn(
@@ -773,6 +791,7 @@ class Node:
             "checksums": self.core.checksums.sums,
             "differences": self.core.checksums.differences,
             "outvoted": self.core.checksums.is_outvoted,
+            "repairs": self._repair_files.status(),
             "certificate_days": credentials.days_left() if credentials else None,
             "service": service_status(self.evaluator, self.running_tasks) if service else None,
             "identity": context.origin.name,

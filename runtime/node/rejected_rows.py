@@ -17,9 +17,9 @@ which only this file fills: see `programs/log/rounds.py`.  All replicas of a log
 commands, because a replica's ticks depend only on the log.  If this does not help, the
 node suspends the view that fails (`suspended.py`).  If it cannot, it stops.
 
-A tick that exceeds the limit of its size is not searched: each try would take seconds.  All its
-arrived rows are rejected.  A log never skips commands for this reason, because the work that a tick
-takes can differ between replicas.
+A log does not skip a command for a fault of this machine, because other replicas may finish it.
+It stalls instead: see `stalls.py`.  One such fault is a tick that exceeds the limit of its size.
+Arrived rows are not searched for that, because each try would take seconds: all are rejected.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import SKIP
 from bloomish.runtime.evaluator import Arrival, Evaluator, Row, Tick, TickFailed
+from bloomish.runtime.node.stalls import Stalls
 
 LIMIT = 64
 """Rows that are rejected one by one, in each collection, before the search gets coarser."""
@@ -110,6 +111,8 @@ class Recovery:
     """Why: one failure for each rejected row, but only one for a batch that is too large."""
     skipped: TickFailed | None = None
     """Why a log skipped a command, if it did."""
+    stalled: TickFailed | None = None
+    """Why a log has stalled in a command, if it has."""
 
 
 def skip_inputs(program: ir.Program) -> tuple[str, ...]:
@@ -127,6 +130,7 @@ def recover(
     number: int,
     skips: Sequence[str] = (),
     suspend: Suspend = lambda failure, last_resort: [],
+    stalls: Stalls | None = None,
 ) -> Recovery:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
@@ -135,11 +139,16 @@ def recover(
     fails without any row, and neither helps.
     """
     arrivals = evaluator.arrivals()
-    skipping, skipped = _remedies(evaluator, now, skips, suspend)
-    if skipping:
+    has_met_fault = bool(stalls and stalls.watch.faults)
+    remedies = _Remedies(evaluator, now, skips, suspend, stalls)
+    skipping = remedies.find()
+    skipped, stalled = remedies.skipped, remedies.stalled
+    if stalls:
+        stalls.watch.let_run()  # a function that no command has called may take any time
+    if skipping or has_met_fault:
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
-            return Recovery(evaluator.tick(now), [], [], skipped)
+            return Recovery(evaluator.tick(now), [], [], skipped, stalled)
         except TickFailed as other:
             failure = other
     rejected: list[RejectedRow] = []
@@ -162,7 +171,7 @@ def recover(
             arrivals = [row for place, row in enumerate(arrivals) if place not in blamed]
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
-            return Recovery(evaluator.tick(now), rejected, failures, skipped)
+            return Recovery(evaluator.tick(now), rejected, failures, skipped, stalled)
         except TickFailed as again:
             if not arrivals:
                 raise UnrecoverableTick(again) from again
@@ -204,60 +213,139 @@ def _explained(failure: TickFailed) -> TickFailed:
     return TickFailed(rule, (), message, failure.span) if needs else failure
 
 
-def _remedies(
-    evaluator: Evaluator,
-    now: float,
-    skips: Sequence[str],
-    suspend: Suspend,
-) -> tuple[list[Arrival], TickFailed | None]:
-    """Return the rows with which a tick without arrivals succeeds, and why commands are skipped."""
-    suspending: list[Arrival] = []
-    while (failure := evaluator.probe(now, suspending)) is not None:
-        more = [row for row in suspend(failure, False) if row not in suspending]
-        if not more:
+Ranges = dict[str, list[tuple[int, int]]]
+"""For each input `SKIP`: the ranges of the ranks to skip."""
+
+
+class _Remedies:
+    """Finds the rows with which a tick without arrivals succeeds."""
+
+    def __init__(
+        self,
+        evaluator: Evaluator,
+        now: float,
+        skips: Sequence[str],
+        suspend: Suspend,
+        stalls: Stalls | None,
+    ) -> None:
+        self._evaluator, self._now, self._skips = evaluator, now, skips
+        self._suspend, self._stalls = suspend, stalls
+        self._suspending: list[Arrival] = []
+        self._faulty_view: TickFailed | None = None
+        """The fault of this machine for which a view is suspended that commands may need."""
+        self._has_met_fault = False
+        self.skipped: TickFailed | None = None
+        self.stalled: TickFailed | None = None
+
+    def find(self) -> list[Arrival]:
+        """Return the rows that suspend views, skip commands and stall logs."""
+        while True:
             try:
-                skipping = _skipping_rows(evaluator, now, failure, skips, suspending)
-                return suspending + skipping, _explained(failure)
-            except UnrecoverableTick as stuck:  # a view may fail as well
-                more = [row for row in suspend(stuck.failure, True) if row not in suspending]
-                if not more:
-                    raise
-        suspending += more
-    return suspending, None
+                return self._next_try()
+            except _NoCommand:
+                assert self._stalls is not None
+                self._stalls.watch.let_run()
 
+    def _next_try(self) -> list[Arrival]:
+        while (failure := self._probe([])) is not None:
+            more = [] if self._is_interruption(failure) else self._to_suspend(failure, False)
+            if not more:
+                try:
+                    return self._suspending + self._skipping_rows(failure)
+                except UnrecoverableTick as stuck:  # a view may fail as well
+                    if self._is_interruption(failure) or self._is_interruption(stuck.failure):
+                        raise _NoCommand from None
+                    if not (more := self._to_suspend(stuck.failure, True)):
+                        raise
+                    self._faulty_view = self._faulty_view or self._fault(stuck.failure)
+            self._suspending += more
+        return self._suspending
 
-def _skipping_rows(
-    evaluator: Evaluator,
-    now: float,
-    failure: TickFailed,
-    skips: Sequence[str],
-    suspending: Sequence[Arrival],
-) -> list[Arrival]:
-    """Return the rows that let the tick succeed, because the logs skip the commands to blame."""
-    ranges = {name: [(0, ALL)] for name in skips}
+    def _probe(self, rows: Sequence[Arrival]) -> TickFailed | None:
+        failure = self._evaluator.probe(self._now, [*self._suspending, *rows])
+        self._has_met_fault |= self._fault(failure) is not None
+        return failure
 
-    def succeeds(name: str, skipped: list[tuple[int, int]]) -> bool:
-        rows = _rows_of({**ranges, name: skipped})
-        found = evaluator.probe(now, [*suspending, *rows])
-        if found is not None and is_too_large(found) and name != LOCAL_SKIP:
+    def _to_suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
+        return [row for row in self._suspend(failure, last_resort) if row not in self._suspending]
+
+    def _fault(self, failure: TickFailed | None) -> TickFailed | None:
+        """Return the fault of this machine behind a failure, if there is one."""
+        if failure is None or not self._stalls:
+            return None
+        if NEEDS in failure.rule:
+            return self._faulty_view
+        return failure if self._stalls.is_fault(failure) else None
+
+    def _is_interruption(self, failure: TickFailed) -> bool:
+        return self._stalls is not None and self._stalls.is_interruption(failure)
+
+    def _can_stall(self, name: str) -> bool:
+        return self._stalls is not None and self._stalls.can_stall(name)
+
+    def _skipping_rows(self, failure: TickFailed) -> list[Arrival]:
+        """Return the rows with which the logs skip the commands to blame, or stall in them."""
+        skips = self._skips
+        if not skips or (is_too_large(failure) and LOCAL_SKIP not in skips and not self._stalls):
+            raise UnrecoverableTick(failure)
+        ranges: Ranges = {name: [(0, ALL)] for name in skips}
+        if (without_commands := self._probe(_rows_of(ranges))) is not None:
+            raise UnrecoverableTick(without_commands)
+        stalling: list[Arrival] = []
+        for name in skips:
+            blamed = _to_blame(partial(self._succeeds, ranges, name))
+            if self._has_met_fault and name != LOCAL_SKIP:
+                if rows := self._stalling_rows(ranges, name, blamed):
+                    stalling += rows
+                    continue
+            ranges[name] = blamed
+        if self.stalled is None:
+            self.skipped = _explained(failure)
+        return stalling + _rows_of(ranges) + self._blames(ranges)
+
+    def _succeeds(self, ranges: Ranges, name: str, skipped: list[tuple[int, int]]) -> bool:
+        found = self._probe(_rows_of({**ranges, name: skipped}))
+        if found and is_too_large(found) and name != LOCAL_SKIP and not self._can_stall(name):
             raise UnrecoverableTick(found)
         return found is None
 
-    if not skips or (is_too_large(failure) and LOCAL_SKIP not in skips):
-        raise UnrecoverableTick(failure)
-    if (without_commands := evaluator.probe(now, [*suspending, *_rows_of(ranges)])) is not None:
-        raise UnrecoverableTick(without_commands)
-    for name in skips:
-        ranges[name] = _to_blame(partial(succeeds, name))
-    blames: list[Arrival] = []
-    for name in skips if LOCAL_SKIP in skips else ():
-        for blamed in ranges[name]:
-            others = _rows_of({**ranges, name: [one for one in ranges[name] if one != blamed]})
-            if (why := evaluator.probe(now, [*suspending, *others])) is not None:
-                why = _explained(why)
-                place = f"{where(why.span)}: " if why.span.file else ""
-                blames.append((name.removesuffix(SKIP) + BLAME, (blamed[0], place + why.message)))
-    return _rows_of(ranges) + blames
+    def _stalling_rows(
+        self, ranges: Ranges, name: str, blamed: list[tuple[int, int]]
+    ) -> list[Arrival]:
+        """Return the rows that stall a log in the blamed commands that fail only here, perhaps."""
+        assert self._stalls is not None
+        faults = {}
+        for place, (rank, end) in enumerate(blamed[:LIMIT]):
+            why = self._probe(_rows_of({**ranges, name: [*blamed[:place], (end, ALL)]}))
+            if fault := self._fault(why):
+                faults[rank] = fault
+        if faults and self._can_stall(name):
+            rows = self._stalls.rows(name, faults)
+            if self._probe([*rows, *_rows_of({**ranges, name: []})]) is None:
+                self.stalled = faults[min(faults)]
+                return rows
+        # The log cannot stall, or the commands belong to no round.
+        for fault in faults.values():
+            if is_too_large(fault) or self._is_interruption(fault):
+                raise UnrecoverableTick(fault)
+        return []
+
+    def _blames(self, ranges: Ranges) -> list[Arrival]:
+        """Return the rows that tell a service why each of its calls is skipped."""
+        blames: list[Arrival] = []
+        for name in self._skips if LOCAL_SKIP in self._skips else ():
+            for blamed in ranges[name] if ranges[name] != [(0, ALL)] else ():
+                others = _rows_of({**ranges, name: [one for one in ranges[name] if one != blamed]})
+                if (why := self._probe(others)) is not None:
+                    why = _explained(why)
+                    place = f"{where(why.span)}: " if why.span.file else ""
+                    row = blamed[0], place + why.message
+                    blames.append((name.removesuffix(SKIP) + BLAME, row))
+        return blames
+
+
+class _NoCommand(Exception):
+    """A function was interrupted, and no log can stall for it."""
 
 
 def _rows_of(ranges: Mapping[str, Sequence[tuple[int, int]]]) -> list[Arrival]:

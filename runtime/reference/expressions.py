@@ -23,6 +23,7 @@ from bloomish.ir import limits, scalars
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
+from bloomish.ir.service import SCANNING, TIMED
 from bloomish.ir.sets import set_of, union
 from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices.methods import method_of
@@ -30,6 +31,7 @@ from bloomish.lattices.plain_methods import PlainMethod, plain_methods
 from bloomish.lattices.records import with_records
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit, Values, shortened
+from bloomish.runtime.machine_faults import ERRORS, WATCH, Cause, Unfinished
 
 Match = tuple[Any, ...]
 Compiled = Callable[[Match], Any]
@@ -113,7 +115,7 @@ class Expressions:
                     yes, no = _apply(widen, yes), _apply(widen, no)
                 return lambda match: yes(match) if truth(holds(match)) else no(match)
             case ir.Call(function, args):
-                return _apply(self._function(function), *map(sub, args))
+                return _apply(self._function(function, rule), *map(sub, args))
             case ir.Method() if (spelled := self.spelled_out(expr, types)) is not None:
                 return sub(spelled)
             case ir.Method(_, receiver, args):
@@ -267,13 +269,16 @@ class Expressions:
 
     # ------------------------------------------------------ functions, chance
 
-    def _function(self, name: str) -> Callable[..., Any]:
+    def _function(self, name: str, rule: str) -> Callable[..., Any]:
         params = self._functions[name].params
         function = with_records(self.externals.functions[name], params, self.values.declared)
         result = self.values.conform(self._functions[name].result)
+        module = getattr(self.externals.functions[name], "__module__", None) or ""
+        is_watched = not (module.startswith("bloomish.") or rule.startswith((TIMED, SCANNING)))
 
         def call(*args: Any) -> Any:
-            value = _call(name, function, *args)
+            watch = WATCH.get() if is_watched else None
+            value = _call(name, partial(watch.run, name, function) if watch else function, *args)
             try:
                 return result(value)
             except Misfit as misfit:
@@ -340,9 +345,14 @@ def _call(name: str, function: Callable[..., Any], *args: Any) -> Any:
         return function(*args)
     except Failure:
         raise
+    except Unfinished as fault:
+        raise Failure(str(fault)) from None
     except Exception as error:
+        how = f"raised {type(error).__name__}: {error}"
+        if isinstance(error, ERRORS) and (watch := WATCH.get()):
+            watch.note(name, args, Cause.ERROR, how)
         shown = ", ".join(map(repr, args))
-        raise Failure(f"{name}({shown}) raised {type(error).__name__}: {error}") from error
+        raise Failure(f"{name}({shown}) {how}") from error
 
 
 def _revealed(name: str, conform: Callable[[object], Any], value: Any) -> Any:

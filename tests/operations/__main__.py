@@ -34,7 +34,7 @@ def main(words: list[str]) -> int:
     parser.add_argument("--seeds", type=int, default=10_000, help="how many runs")
     parser.add_argument("--first", type=int, default=1_000, help="the first seed")
     parser.add_argument("--workload", choices=WORKLOADS, help="only this one")
-    parser.add_argument("--mistakes", action="store_true", help="also start with wrong disks")
+    parser.add_argument("--mistakes", action="store_true", help="also make mistakes")
     parser.add_argument("--processes", type=int, default=os.cpu_count())
     options = parser.parse_args(words)
     names = [options.workload] if options.workload else list(WORKLOADS)

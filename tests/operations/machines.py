@@ -13,7 +13,8 @@ import random
 import re
 from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
+from functools import partial
 from heapq import heappop, heappush
 from itertools import count
 from typing import Any
@@ -21,12 +22,16 @@ from typing import Any
 from bloomish.programs.log import interface
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.machine_faults import NOTE_BYTES
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node import logs, membership, start
+from bloomish.runtime.node.checksums import PERIOD
+from bloomish.runtime.node.clocks import clock_status
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.node import COMMIT_DELAY
+from bloomish.runtime.node.repairs import Repaired
 from bloomish.runtime.node.sessions import insert_start
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.plan.shared import SharedPlans
@@ -35,6 +40,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
+from tests.operations import troubles
 
 RATES = FaultRates(loss=0.03, duplicate=0.02, delay=0.01, reorder=0.1)
 RESEND = 0.2
@@ -42,6 +48,8 @@ VOTES = ("prepare", "promise", "accept", "voted")
 """Channels on which only a member may send.  A leader counts its own vote."""
 HAS_VOTE = re.compile(f"MultiPaxos[.]({'|'.join(VOTES)})".encode())
 GRID = 0.004
+COMPARE = 0.35
+"""Seconds between two checksums.  Real nodes wait longer."""
 
 
 class Software:
@@ -92,6 +100,9 @@ class Machines:
         """The members of each epoch that some machine has known."""
         self.happened: Counter[str] = Counter()
         self.on_output: Callable[[Machine, str, Row], None] = lambda machine, output, row: None
+        self.on_function: Callable[[Machine, str], None] = lambda machine, word: None
+        self.compares = False
+        """Whether machines that start from now on compare their checksums."""
         self.names = count(1)
         self._queue: list[Any] = []
         self._order = count()
@@ -163,7 +174,17 @@ class Machine:
         """A number that changes with each start and each crash."""
         self.snapshot_at = -1.0
         """When it was last taking a snapshot."""
+        self.clock_error = 0.0
+        self.note = bytearray(NOTE_BYTES)
+        self.last_note: bytes | None = None
+        """The note at the moment at which a function has ended the process."""
+        self.repairs: list[Repaired] = []
+        """What the files in its data folder would have."""
         world.all[name] = self
+
+    @property
+    def clock(self) -> float:
+        return EPOCH + self.world.now + self.clock_error
 
     def start(self) -> None:
         software = self.world.software
@@ -177,8 +198,9 @@ class Machine:
             has_disk=True,
             send_early=lambda frames: self.world.send(self, frames),
             suspended=replace(software.suspended, views={}),
+            note=self.note,
         )
-        now = EPOCH + self.world.now + self.life * 1e-6  # here, a start takes no time
+        now = self.clock + self.life * 1e-6  # here, a start takes no time
         insert_start(software.program, self.evaluator, now, str(self.life) * self.disk.is_new)
         if self.disk.is_new:
             if self.disk_name:
@@ -191,6 +213,8 @@ class Machine:
         for periodic in software.periodics:
             self._every(periodic.period, self._fire, periodic, 1)
         self._every(RESEND, self._repeat)
+        if self.world.compares:
+            self.world.after(0, self._compare, on=self)
         self._tick()
         if self.up:
             self.world.send(self, self.core.delivery.due())
@@ -227,6 +251,26 @@ class Machine:
         self.world.send(self, standing + delivery.due())
         self._every(RESEND, self._repeat)
 
+    def _compare(self) -> None:
+        """Do what `comparing.py` does."""
+        world, mine = self.world, self.core.checksums
+        if mine.look(world.now * PERIOD / COMPARE):
+            self._wake()
+        while mine.step():
+            pass
+        mine._cost = 0.0  # real time must not change a run
+        others = [world.all[name] for name in mine.wanted(self.core.members) if name in world.all]
+        theirs = {
+            one.name: one.core.checksums.sums
+            for one in others
+            if one.up and one.identity == self.identity
+        }
+        if self.core.compare(theirs):
+            self._wake()
+        world.happened["compared"] += any(mine.sums.keys() & one for one in theirs.values())
+        world.happened["differs"] += bool(mine.differences)
+        world.after(COMPARE / 3, self._compare, on=self)
+
     def _wake(self) -> None:
         if not self._tick_wanted:
             self._tick_wanted = True
@@ -237,10 +281,19 @@ class Machine:
     def _tick(self) -> None:
         self._tick_wanted = False
         world, core = self.world, self.core
-        ready = core.tick(EPOCH + world.now, lambda done: bool(done.shown))
+        troubles.CALLS[:] = [partial(world.on_function, self)]
+        ready = core.tick(self.clock, lambda done: bool(done.shown))
+        troubles.CALLS.clear()
+        if self.last_note is not None:
+            self.note[:], self.last_note = self.last_note, None
+            self.crash()
+            return
         if ready.recovery is not None:
-            assert not ready.recovery.rejected and core.suspended.views, ready.recovery
-            world.happened["suspended view"] += 1
+            assert not ready.recovery.rejected, ready.recovery
+            assert core.suspended.views or world.happened["failing function"], ready.recovery
+            world.happened["suspended view"] += bool(core.suspended.views)
+        if ready.repaired and ready.repaired.changes:
+            self.repairs.append(ready.repaired)
         self.disk.write(core.writes())
         if ready.sync is Sync.NOW:
             self.sync()
@@ -304,6 +357,14 @@ class Machine:
             "disk_free_bytes": None,
             "identity": self.identity,
             "unreachable": [to for sender, to in self.world.cut if sender == self.name],
-            "undecided_seconds": self.core.logs.waited(EPOCH + self.world.now),
-            "logs": [vars(log) for log in self.core.logs.states()],
+            "undecided_seconds": self.core.logs.waited(self.clock),
+            "logs": [asdict(log) for log in self.core.logs.states()],
+            "differences": self.core.checksums.differences,
+            "outvoted": self.core.checksums.is_outvoted,
+            "repairs": [
+                {"file": "its file", "tables": ", ".join(one.changes), "seconds_ago": 0}
+                for one in self.repairs
+            ],
+            "clock": clock_status(self.world.software.program, self.evaluator, self.clock)
+            | {"ahead_of_client": self.clock_error},
         }

@@ -1,42 +1,56 @@
-"""Runs in which the operator also starts a replica with the wrong disk.
+"""Runs in which the operator makes mistakes, and machines go wrong.
 
-That is an older copy of its own disk, or a disk of another cluster.  Beside all that `runs.py`
-demands, a run fails unless `status` names the mistake, and ends healthy after the cure that it
-gives.  An acknowledged write may be lost only in the two cases that docs/how-to/operate.md names:
-the old disk has voted before it was found, or has taken a write beside the log.
+A replica starts with an older copy of its disk, or with a disk of another cluster.  Its clock
+jumps, a function fails at it, or a bit of its tables flips.  Beside all that `runs.py` demands, a
+run fails unless `status` names what needs a cure, and ends healthy after the cure that it gives.
+
+An acknowledged write may be lost only in the cases that the manual names: the old disk
+has voted before it was found, or has taken a write beside the log; or a damaged row has spread.
 """
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from itertools import count
+from typing import Any
 
+from bloomish.programs.log.interface import GIVE_UP, REMOVE, REPAIR_FROM
 from bloomish.programs.log.witnesses import GRACE
+from bloomish.runtime.stopwatch import Interrupted
+from bloomish.runtime.store.changes import pack_changes
 from tests.operations.machines import Machine
-from tests.operations.runs import Run, software
+from tests.operations.runs import LOOK, Run, software
 from tests.operations.workloads import WORKLOADS
 
 STEPS = 2
 AWAY = GRACE / 10 + 1.5
 """Seconds in which a replica gives up waiting for a member, and votes."""
+JUMP = 8 * 3600.0
+ERRORS = {"memory": MemoryError, "file": OSError, "hang": Interrupted, "death": Interrupted}
+"""What a function raises in place of each fault."""
 
 
 class Careless(Run):
     identity = "production"
+    stories: Sequence[str] = ()
 
     def run(self, steps: int = STEPS) -> Counter[str]:
         staging = Run(self.workload, self.software, self.chance.randrange(1000))
         staging.identity, staging.world.names = "staging", count(10**6)
         staging.found()
         staging.world.run(2)
-        self.foreign = staging.world.all
+        self.foreign, self.world.compares = staging.world.all, True
         return super().run(steps)
 
     def actions(self) -> list[Callable[[], None]]:
-        mistakes = [self.older_copy] * 3 + [self.foreign_disk]
+        if self.stories:
+            return [getattr(self, one) for one in self.stories]
+        mistakes = [self.older_copy] * 3 + [self.foreign_disk, self.clock_jump, self.flipped_bit]
+        mistakes += [self.failing_function] * (6 if self.workload.calls_function else 0)
         return [*mistakes, self.chance.choice(super().actions())]
 
     def _says(self, text: str) -> bool:
@@ -101,6 +115,8 @@ class Careless(Run):
                 self._forgive(lambda word, write: write.is_local and word not in before)
             machine.crash()
             self._join(machine.name)
+        for one in self._machines():
+            one.repairs.clear()
         self.faulty, self.workload = True, workload
         return None
 
@@ -153,6 +169,144 @@ class Careless(Run):
         ours.start()
         return self.spared.discard(ours.name)
 
+    def clock_jump(self) -> None:
+        world, chance = self.world, self.chance
+        if len(world.all) < 3:
+            return self.add()
+        world.happened["clock jump"] += 1
+        machine = chance.choice(self._machines())
+        machine.clock_error = chance.choice([JUMP, JUMP, -JUMP])
+        named = f"{machine.name}: its clock is 8:00:00"
+        self._wait("report of the clock", lambda: named in " ".join(self._health().warnings))
+        world.run(chance.uniform(1, 4))
+        machine.clock_error = 0.0
+        world.run(3)  # until no message with the wrong time is under way
+        self._wait("health", self._is_healthy_or_ahead)
+        return None
+
+    def _is_healthy_or_ahead(self) -> bool:
+        assert not self._says("the agreed time"), "one clock has moved the agreed time"
+        return self._is_healthy()
+
+    def flipped_bit(self) -> None:
+        world, chance, write = self.world, self.chance, self.workload.writes[0]
+        if len(world.all) < 3:
+            return self.add()
+        self._calm()
+        machines, word = self._machines(), f"word {next(world.names)}"
+        chance.shuffle(machines)
+        self._write(machines[0], write, word)
+        world.run(1)
+        if not all(word in self._words(one, write) for one in machines):
+            return None
+        story = chance.choice(["at one", "among faults", "no majority"])
+        world.happened[f"flipped bit, {story}"] += 1
+        self._wait("health", self._is_healthy)
+        damaged = machines[1:] if story == "no majority" else machines[-1:]
+        for bit, machine in enumerate(damaged):
+            self._flip(machine, word, bit)
+        self.faulty = story == "among faults"
+        self._wait("report of the difference", lambda: self._says(" other rows "))
+        assert self._says(f" in {write.table}")
+        if story == "no majority":
+            self._wait("advice", lambda: self._says("bloomish repair --from"))
+
+        def is_repaired() -> bool:
+            for one in damaged if story == "no majority" else ():
+                if not one.repairs:
+                    one.insert(self.software.log + REPAIR_FROM, (machines[0].name,))
+            return all(one.up for one in machines) and (
+                len({word in self._words(one, write) for one in machines}) == 1
+            )
+
+        self._wait("repair", is_repaired)
+        if story == "among faults" and word not in self._words(machines[0], write):
+            self._forgive(lambda lost, _: lost == word)  # a snapshot has spread it to a majority
+        elif story != "among faults":
+            world.run(LOOK)
+            for machine in damaged:
+                _, added = machine.repairs[0].changes[write.table]
+                assert word in (row[write.column] for row in added), "the file lacks the row"
+        self._calm()
+        for machine in machines:
+            machine.repairs.clear()
+        self.faulty = True
+        return None
+
+    def _flip(self, machine: Machine, word: str, bit: int) -> None:
+        """Change a word in memory.  A machine can only load such a row."""
+        write = self.workload.writes[0]
+        machine.sync()
+        machine.crash()
+        rows = machine.disk.stored(self.software.program)[write.table]
+        (row,) = (one for one in rows if one[write.column] == word)
+        flipped = chr(ord(word[0]) ^ 1 << bit) + word[1:]
+        changed = (*row[: write.column], flipped, *row[write.column + 1 :])
+        machine.disk.write([pack_changes({write.table: ([row], [changed])})])
+        machine.disk.sync()
+        machine.start()
+
+    def failing_function(self) -> None:
+        world, chance, write = self.world, self.chance, self.workload.calls_function
+        assert write is not None
+        machines, fault = self._machines(), chance.choice([*ERRORS])
+        story = chance.choice(["at one", "at most", "at all", "after an answer", "one is gone"])
+        if len(machines) < 3:
+            return self.add()
+        world.happened.update(["failing function", f"{fault} {story}"])
+        chance.shuffle(machines)
+        caller, words = machines[0], {f"word {next(world.names)}" for _ in range(2)}
+        if story == "one is gone":
+            self._retire(machines[-1].name)
+            world.all.pop(machines[-1].name).crash()
+        self._wait("caller", lambda: caller.up and self._ready(caller))
+        life = caller.life
+        healthy = {"at one": machines[1:], "at most": [chance.choice(machines)]}.get(story, [])
+
+        def on_function(machine: Machine, word: str) -> None:
+            is_first_life = story == "after an answer" and machine.life == life
+            if word not in words or machine in healthy or is_first_life:
+                return
+            if not any(machine.note[:4]):  # the trial of a call, which then enters the log
+                if fault in ("hang", "death"):
+                    return
+            elif fault == "death":
+                machine.last_note = machine.last_note or bytes(machine.note)
+                world.after(0.2, self._revive, machine)
+            raise ERRORS[fault]
+
+        def on_output(machine: Machine, output: str, row: Any) -> None:
+            self._output(machine, output, row)
+            if story == "after an answer" and machine.life == life and row[0] in words:
+                world.after(0, machine.crash, on=machine)
+                world.after(0.2, self._revive, machine)
+
+        world.on_function, world.on_output = on_function, on_output
+        for word in sorted(words):
+            self._write(caller, write, word)
+        world.run(1)
+        if story == "one is gone":
+            self._change(REMOVE, (machines[-1].name,), None, self._give_up)
+            self.spared.discard(machines[-1].name)
+        self._wait("end of the stall", lambda: not self._give_up() and self._is_healthy())
+        for word in words - {*self._words(caller, write)} if caller.up else words:
+            if not self.workload.pending:
+                self.waiting.pop(word, None)  # a program says nothing about a skipped command
+        world.on_output = self._output
+        return None
+
+    def _give_up(self) -> bool:
+        """Do what `status` says about commands that may never end.  Return whether any stalls."""
+        up = [one for one in self._machines() if one.up and one.rows("stalled")]
+        for machine in up:
+            position = machine.rows("stalled")[0][0]
+            assert self._says(f"{machine.name}: cannot finish the command at position {position}")
+            for stall in machine.status()["logs"][0]["stalls"]:
+                assert re.search("'word \\d+'", stall["reason"])[0] in stall["command"]
+            if self._says(f"`bloomish give-up {position}`"):
+                machine.insert(self.software.log + GIVE_UP, (position,))
+        return bool(up)
+
     def _judge(self) -> None:
         super()._judge()
         for write in self.workload.writes:
@@ -160,6 +314,8 @@ class Careless(Run):
             assert all(int(word.split()[1]) < 10**6 for word in words), "a write of another cluster"
 
 
-def play(name: str, seed: int, steps: int = STEPS) -> Counter[str]:
-    """Play one run of a workload.  Return how often each thing has happened."""
-    return Careless(WORKLOADS[name](), software(name), seed).run(steps)
+def play(name: str, seed: int, stories: Sequence[str] = ()) -> Counter[str]:
+    """Play one run of a workload, perhaps only with some mistakes.  Return what has happened."""
+    run = Careless(WORKLOADS[name](), software(name), seed)
+    run.stories = stories
+    return run.run()

@@ -3,6 +3,7 @@
 The operator follows docs/how-to/operate.md, and trusts `bloomish status`.  A run fails unless
 
 - every acknowledged write is there in the end, once, except those after a backup that was restored,
+- no write is there whose caller was told that it has failed,
 - every request is answered, unless its replica was restarted or took a snapshot meanwhile,
 - all replicas end equal, and each answers a new request,
 - only members vote, and a cluster that is called healthy has all its votes,
@@ -20,7 +21,7 @@ from typing import Any
 
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.node import restoring
-from bloomish.runtime.node.health import health
+from bloomish.runtime.node.health import Health, health
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.changes import pack_changes
 from tests.operations.machines import Machine, Machines, Software
@@ -52,6 +53,8 @@ class Run:
         self.version = "1"
         self.waiting: dict[str, Request] = {}
         self.acknowledged: dict[str, Write] = {}
+        self.failed: dict[str, Write] = {}
+        """Writes whose callers were told that they had no effect."""
         self.backup: tuple[str, Any, dict[str, Write]] | None = None
         self.token = 0
         self.locking: dict[str, int] = {}
@@ -137,8 +140,8 @@ class Run:
     def _ready(self, machine: Machine) -> bool:
         return bool(machine.rows("voting"))
 
-    def _write(self, machine: Machine, write: Write) -> None:
-        word = f"word {next(self.world.names)}"
+    def _write(self, machine: Machine, write: Write, word: str = "") -> None:
+        word = word or f"word {next(self.world.names)}"
         self.waiting[word] = Request(write, machine, machine.life, self.world.now)
         machine.insert(write.input, write.row(word))
 
@@ -154,6 +157,8 @@ class Run:
             if request.write.succeeds(row):
                 self.world.happened["write"] += 1
                 self.acknowledged[row[0]] = request.write
+            elif request.write.fails(row):
+                self.failed[row[0]] = request.write
 
     def _has_spread(self, machine: Machine) -> bool:
         """Return whether the others have all that a machine has acknowledged alone."""
@@ -180,8 +185,11 @@ class Run:
             self.world.run(LOOK)
         self.faulty = faulty
 
+    def _health(self) -> Health:
+        return health({one.name: one.status() for one in self._machines()})
+
     def _problems(self) -> list[str]:
-        return health({one.name: one.status() for one in self._machines()}).problems
+        return self._health().problems
 
     def _is_healthy(self) -> bool:
         if self._problems():
@@ -192,11 +200,18 @@ class Run:
         assert members.items() <= disks.items(), "healthy, although a member has no vote"
         return True
 
-    def _change(self, input: str, row: tuple[str, ...], disk: str | None) -> None:
+    def _change(
+        self,
+        input: str,
+        row: tuple[str, ...],
+        disk: str | None,
+        meanwhile: Callable[[], object] = lambda: None,
+    ) -> None:
         """Ask the others for a change until all of them have it."""
         others = [one for one in self._machines() if one.name != row[0]] or self._machines()
 
         def done() -> bool:
+            meanwhile()
             lacking = [one for one in others if not one.up or one.members().get(row[0]) != disk]
             if len(lacking) == len(others) and (asked := self.chance.choice(others)).up:
                 asked.insert(self.world.software.log + input, row)
@@ -341,6 +356,7 @@ class Run:
         for write in self.workload.writes:
             words = self._words(machines[0], write)
             assert len(words) == len(set(words)), "a write has counted twice"
+            assert self.failed.keys().isdisjoint(words), "a write that has failed took effect"
 
 
 @cache

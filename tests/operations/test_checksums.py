@@ -17,57 +17,24 @@ from tests.operations.test_health import A, B, C
 from tests.operations.workloads import WORKLOADS
 from tests.runtime.nodes.support import async_test
 
-PERIOD = 0.35
-
-
-@pytest.fixture
-def comparing_machines(monkeypatch):
-    """Let simulated machines do what `comparing.py` does."""
-    start, status = Machine.start, Machine.status
-
-    def look(machine):
-        world, mine, members = machine.world, machine.core.checksums, machine.core.members
-        if mine.look(world.now):
-            machine._wake()
-        while mine.step():
-            pass
-        mine._cost = 0.0  # real time must not change a run
-        others = [world.all[name] for name in mine.wanted(members) if name in world.all]
-        theirs = {one.name: one.core.checksums.sums for one in others if one.up}
-        mine.compare(theirs, members)
-        world.happened["compared"] += any(mine.sums.keys() & one for one in theirs.values())
-        world.happened["differs"] += bool(mine.differences)
-        world.after(PERIOD / 3, look, machine, on=machine)
-
-    def starting(machine):
-        start(machine)
-        machine.world.after(0, look, machine, on=machine)
-
-    def with_differences(machine):
-        if isinstance(found := status(machine), str):
-            return found
-        mine = machine.core.checksums
-        return found | {"differences": mine.differences, "outvoted": mine.is_outvoted}
-
-    monkeypatch.setattr(checksums, "PERIOD", PERIOD)
-    monkeypatch.setattr(Machine, "start", starting)
-    monkeypatch.setattr(Machine, "status", with_differences)
-
 
 @pytest.mark.parametrize(
     "seeds",
     [pytest.param(1, marks=pytest.mark.slow), pytest.param(25, marks=pytest.mark.campaign)],
 )
 @pytest.mark.parametrize("name", ["coordinated", "shared_state", "service"])
-def test_faults_and_an_operator_raise_no_alarm(name, seeds, comparing_machines):
+def test_faults_and_an_operator_raise_no_alarm(name, seeds):
     for seed in range(seeds):
-        happened = Run(WORKLOADS[name](), software(name), seed).run()
+        run = Run(WORKLOADS[name](), software(name), seed)
+        run.world.compares = True
+        happened = run.run()
         assert happened["compared"] and not happened["differs"], f"seed {seed}"
 
 
 def writing_machines(name):
     run = Run(WORKLOADS[name](), software(name), seed=1)
     run.workload = replace(run.workload, hostile=None)
+    run.world.compares = True
     machines = [Machine(run.world, node, "", "", "1") for node in (A, B, C)]
     for machine in machines:
         machine.start()
@@ -77,7 +44,7 @@ def writing_machines(name):
 
 
 @pytest.mark.parametrize("writing", [True, False], ids=["under load", "at rest"])
-def test_a_changed_row_is_found_and_a_new_disk_cures_it(writing, comparing_machines):
+def test_a_changed_row_is_found_and_repaired(writing):
     run, machines = writing_machines("coordinated")
     run.writing = writing
     run.world.run(1)
@@ -88,13 +55,18 @@ def test_a_changed_row_is_found_and_a_new_disk_cures_it(writing, comparing_machi
     damaged.disk.write([pack_changes({"numbers": ([(word, number)], [(word, number ^ 64)])})])
     damaged.disk.sync()
     damaged.start()
-    run._wait("alarm", lambda: damaged.core.checksums.is_outvoted)
+    while not damaged.core.checksums.is_outvoted:
+        assert run.world.now < 30
+        run.world.run(0.01)
     (problem,) = run._problems()
     assert problem.startswith(f"{C}: holds other rows than {A}, {B} in numbers\n")
     assert not any(one.core.checksums.is_outvoted for one in machines[:2])
-    damaged.crash()
-    run._join(C)
-    run._wait("health", run._is_healthy)
+    run._wait("repair", lambda: damaged.repairs)
+    removed, added = damaged.repairs.pop().changes["numbers"]
+    assert removed == [(word, number ^ 64)] and (word, number) in added
+    assert writing or len(added) == 1
+    run._judge()
+    assert not any(one.repairs for one in machines)
 
 
 @pytest.mark.parametrize(
@@ -120,7 +92,7 @@ def test_a_table_that_takes_local_rows_is_not_compared():
 
 @pytest.mark.slow(quick=["coordinated"])
 @pytest.mark.parametrize("name", ["coordinated", "shared_state", "service"])
-def test_the_writes_give_the_checksum_that_a_scan_gives(name, comparing_machines, monkeypatch):
+def test_the_writes_give_the_checksum_that_a_scan_gives(name, monkeypatch):
     scans, select = [], TableDigests._scan
     monkeypatch.setattr(TableDigests, "_scan", lambda *given: scans.append(1) or select(*given))
     run, machines = writing_machines(name)
@@ -138,7 +110,7 @@ def test_the_writes_give_the_checksum_that_a_scan_gives(name, comparing_machines
         assert first != last and scanned == [last]
 
 
-def test_a_slow_scan_finds_a_row_that_changed_without_a_write(comparing_machines, monkeypatch):
+def test_a_slow_scan_finds_a_row_that_changed_without_a_write(monkeypatch):
     run, machines = writing_machines("coordinated")
     run._wait("sums", lambda: all(one.core.checksums.sums for one in machines))
     core = machines[2].core
@@ -165,7 +137,7 @@ def test_a_difference_without_a_majority_names_all():
         }  # fmt: skip
 
     first, last = health({A: status(B), B: status(A)}).problems
-    assert first == f"{A}: holds other rows than {B} in tags" and "--node NAME" in last
+    assert first == f"{A}: holds other rows than {B} in tags" and "repair --from NAME" in last
 
 
 @pytest.mark.slow
@@ -186,3 +158,14 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
         assert (await site.run("backup", backup, "--node", "nobody"))[0] == 2
         _, said = await site.run("backup", backup, "--node", B)
         assert f"from {B}" in said and "choose a replica" not in said
+
+        chosen, lost = [await site.nodes[name].contents("stamps") for name in (B, C)]
+        assert (await site.run("repair", "--from", "nobody"))[0] == 2
+        assert (await site.run("repair", "--from", B))[0] == 0
+        assert [await site.nodes[name].contents("stamps") for name in (A, B, C)] == [chosen] * 3
+        await site.says(f"{C}: held other rows in stamps, and has replaced them")
+        files = sorted(tmp_path.glob("old/*/*.diff"))
+        assert f"- stamps{lost[0]}\n+ stamps{chosen[0]}\n" in files[1].read_text()
+        for file in files:
+            file.unlink()
+        await site.says("healthy")

@@ -1,4 +1,4 @@
-"""The operator starts replicas with wrong disks: seeded runs of `mistakes.py`, and real nodes."""
+"""Wrong disks, clocks, functions and bits: seeded runs of `mistakes.py`, and real nodes."""
 
 from __future__ import annotations
 
@@ -9,9 +9,12 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
+from bloomish.runtime.machine_faults import FunctionWatch
 from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.node.checksums import Checksums
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.service_status import service_status
+from bloomish.runtime.node.stalls import Stalls
 from tests.operations.__main__ import main
 from tests.operations.machines import Software
 from tests.operations.mistakes import Careless, play
@@ -19,7 +22,7 @@ from tests.operations.test_commands import Site
 from tests.operations.test_escrow import Sale, software, tickets
 from tests.operations.test_health import A, B, C
 from tests.operations.test_runs import LOST
-from tests.operations.workloads import coordinated, service
+from tests.operations.workloads import coordinated, coordinated_with_function, service
 from tests.runtime.nodes.support import async_test
 
 SEEDS = 200
@@ -32,12 +35,28 @@ class CarelessSale(Careless, Sale):
 
 @pytest.mark.slow
 def test_status_names_each_wrong_disk_and_its_cure_works() -> None:
-    happened = sum((play("coordinated", seed) for seed in range(8)), Counter[str]())
+    stories = ("older_copy",) * 3 + ("foreign_disk",)
+    happened = sum((play("coordinated", seed, stories) for seed in range(8)), Counter[str]())
     assert {"foreign disk", "older copy, alone", "voted with an older copy"} <= happened.keys()
 
 
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize(
+    ("story", "name", "seeds", "wanted"),
+    [
+        ("failing_function", "coordinated_with_function", 6, "failing function"),
+        ("failing_function", "service_with_function", 3, "failing function"),
+        ("flipped_bit", "service", 2, "differs"),
+        ("clock_jump", "service", 1, "clock jump"),
+    ],
+)
+def test_a_machine_that_goes_wrong_loses_nothing(story, name, seeds, wanted) -> None:
+    happened = sum((play(name, seed, [story]) for seed in range(seeds)), Counter[str]())
+    assert happened[wanted] and (story == "flipped_bit" or not happened["differs"])
+
+
 @pytest.mark.campaign
-def test_wrong_disks_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> None:
+def test_mistakes_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> None:
     with capsys.disabled():
         assert main(["--mistakes", "--seeds", "60"]) == 0
     for seed in range(10):
@@ -96,17 +115,31 @@ def without(head: str, read: str = ""):
     return lambda rule: None if rule.head.endswith(head) and reads(rule, read) else rule
 
 
+def sees_equal_clocks(rule: ir.Rule) -> ir.Rule:
+    if not reads(rule, "clock_reading"):
+        return rule
+    return replace(rule, args=(*rule.args[:-1], ir.Const(0.0)))
+
+
 FAULTS = {
     "no witness": (coordinated, without("stale_disk"), "report of the older copy"),
     "no alarm": (coordinated, without("voted_stale"), LOST),
     "old numbers of commands": (service, without("reserved", "-first_number"), LOST),
     "old numbers of free calls": (service, without("numbered_up_to", "disk_start"), LOST),
+    "no comparison of clocks": (service, sees_equal_clocks, "moved the agreed time"),
+    "no repair": (coordinated, without("log.repair"), "no repair"),
+    "no waiting for promises": (
+        coordinated_with_function,
+        without("missing_promise"),
+        f"{LOST}|other rows",
+    ),
+    "no waiver": (coordinated_with_function, without("waived"), "no remove"),
 }
 
 
 @pytest.mark.campaign
 @pytest.mark.parametrize("fault", FAULTS)
-def test_an_older_copy_does_harm_without_each_repair(fault: str) -> None:
+def test_a_mistake_does_harm_without_each_repair(fault: str) -> None:
     make, change, symptom = FAULTS[fault]
     planted = Software(make().version)
     rules = tuple(filter(None, map(change, planted.rules.rules)))
@@ -117,12 +150,29 @@ def test_an_older_copy_does_harm_without_each_repair(fault: str) -> None:
             Careless(make(), planted, seed).run()
 
 
+TAKEN_OUT = {
+    "identities": (Origin, "is_foreign_to", "coordinated", "report of the foreign disk"),
+    "checksums": (Checksums, "compare", "coordinated", "report of the difference"),
+    "stalls": (Stalls, "is_fault", "coordinated_with_function", f"{LOST}|other rows"),
+    "the sync after a function": (
+        FunctionWatch,
+        "has_called",
+        "coordinated_with_function",
+        "no acknowledged write",
+    ),
+}
+
+
 @pytest.mark.campaign
-def test_a_foreign_disk_is_missed_without_identities(monkeypatch) -> None:
-    monkeypatch.setattr(Origin, "is_foreign_to", lambda self, other: False)
-    with pytest.raises(AssertionError, match="report of the foreign disk"):
+@pytest.mark.parametrize("repair", TAKEN_OUT)
+def test_a_mistake_does_harm_without_each_part_of_the_node(repair: str, monkeypatch) -> None:
+    owner, name, workload, symptom = TAKEN_OUT[repair]
+    never = property(lambda self: False, lambda self, value: None)
+    nothing = never if name == "has_called" else lambda *given: False
+    monkeypatch.setattr(owner, name, nothing, raising=False)
+    with pytest.raises(AssertionError, match=symptom):
         for seed in range(SEEDS):
-            play("coordinated", seed)
+            play(workload, seed)
 
 
 @pytest.mark.slow

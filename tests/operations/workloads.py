@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 from random import Random
@@ -34,6 +34,7 @@ class Write:
     is_local: bool = False
     """Whether one replica acknowledges it alone, so that it is lost with that disk."""
     succeeds: Callable[[Any], bool] = lambda answer: True
+    fails: Callable[[Any], bool] = lambda answer: False
 
 
 @dataclass(frozen=True)
@@ -47,6 +48,8 @@ class Workload:
     """Returns an input, and a row with this word that may make a view fail."""
     more_tables: tuple[str, ...] = ()
     """Must end equal, too."""
+    calls_function: Write | None = None
+    """The write whose word goes to `troubles.meet`."""
 
 
 def _version(target: str, coordinate: bool) -> Version:
@@ -77,9 +80,13 @@ def coordinated() -> Workload:
     return Workload(version, (write,), hostile=hostile, more_tables=("pledges", "audits"))
 
 
-@cache
-def service() -> Workload:
-    version = _version(f"{HERE}/notes.py", False)
+def _is(outcome: str) -> Callable[[Any], bool]:
+    return lambda answer: answer[1][0] == outcome
+
+
+def _service(target: str, ordered: str, table: str) -> Workload:
+    """Return the workload of a service with the free operation `note`, and an ordered one."""
+    version = _version(f"{HERE}/{target}", False)
     declared = {c.name: CollectionInfo(c.kind, c.columns) for c in version.program.collections}
 
     def write(name: str, table: str, is_local: bool) -> Write:
@@ -88,10 +95,36 @@ def service() -> Workload:
         def row(word: str) -> Any:
             return Attempts(signature, (word,), NEW, signature.id_of(word, (word,))).row(word)
 
-        return Write(name, row, table, 0, is_local, lambda answer: answer[1][0] == records.OK)
+        return Write(name, row, table, 0, is_local, _is(records.OK), _is(records.FAILED))
 
-    writes = (write("note", "notes", True), write("claim", "claimed", False))
+    writes = (write("note", "notes", True), write(ordered, table, False))
     return Workload(version, writes, pending="serving.live")
 
 
-WORKLOADS = {one.__name__: one for one in (shared_state, coordinated, service)}
+@cache
+def service() -> Workload:
+    return _service("notes.py", "claim", "claimed")
+
+
+@cache
+def service_with_function() -> Workload:
+    workload = _service("weighed.py:service", "weigh", "weights")
+    return replace(workload, calls_function=workload.writes[1])
+
+
+@cache
+def coordinated_with_function() -> Workload:
+    write = Write("take", lambda word: (word, word), "totals", 0)
+    return Workload(_version(f"{HERE}/weighed.py:program", True), (write,), calls_function=write)
+
+
+WORKLOADS = {
+    one.__name__: one
+    for one in (
+        shared_state,
+        coordinated,
+        service,
+        service_with_function,
+        coordinated_with_function,
+    )
+}

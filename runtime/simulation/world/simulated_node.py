@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from bloomish.checks.ephemeral import command_steps, has_standing_sends
 from bloomish.runtime.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.rejected_rows import RejectedRow, RejectedRows
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -89,7 +89,8 @@ class SimulatedNode:
         if not frame.startswith(START_OF_DURABLE):
             self.evaluator.receive(frame)
             return []
-        return self._core.durable_arrived(sender, frame) + self._commit()
+        due = self._core.durable_arrived(sender, frame)
+        return due + self._commit(self.delivery.unfinished)
 
     def tick(self, now: int, resend: bool = False) -> tuple[Tick, Sequence[RejectedRow], Frames]:
         """Run one tick.  Return it, the rows that it had to reject, and the frames to send.
@@ -101,7 +102,7 @@ class SimulatedNode:
         done = ready.done
         if resend:
             done.rows_out += self.evaluator.resend()
-        acknowledgements = self._commit()
+        acknowledgements = self._commit(ready.sync is Sync.NOW)
         frames = [*self._early, *self._core.frames(ready), *acknowledgements]
         self._early.clear()
         tick = done.shown[0] if done.shown else Tick(done.number)
@@ -118,14 +119,14 @@ class SimulatedNode:
         self.delivery.repeat(self.delivery.unacknowledged())
         return [*standing, *self.delivery.due()]
 
-    def _commit(self) -> Frames:
-        """Sync what the core must not lose, and return the acknowledgements.
+    def _commit(self, is_due: bool) -> Frames:
+        """Sync if the core says so, and return the acknowledgements.
 
         What is recoverable from peers waits for that.  So a crash loses as much of it as it can.
         """
         core, disk = self._core, self._disk
         is_first = self._has_disk and disk.is_new
-        if not (core.must_sync or core.delivery.unfinished or self._has_half or is_first):
+        if not (is_due or self._has_half or is_first):
             return []
         disk.write(core.writes(syncing=True))
         disk.sync()

@@ -1,0 +1,69 @@
+"""`bloomish give-up`: the cure for a command of a log that never ends."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+import click
+
+from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.status import ask_all, in_log
+from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.interface import GIVE_UP
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+
+POLL = 0.3
+"""Seconds between two looks at the replicas."""
+
+
+@click.command("give-up")
+@click.argument("position", type=click.IntRange(min=1))
+@click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
+@PATIENCE_FOR_A_CHANGE
+def give_up(position: int, cluster_file: str, patience: float) -> int:
+    """Let a log go on without a command that never ends.
+
+    \b
+    Examples:
+        bloomish give-up 1042 --cluster cluster.toml
+
+    `bloomish status` names the command and its position. Each member promises never to finish it.
+    When all have, the command fails and has no effect. If one member has finished it, it stands.
+    A replica that is inside the command promises at its next pause, or after a restart.
+
+    Exit status: 0 if the log has gone on, 1 if this was not reached in time.
+    """
+    try:
+        asyncio.run(_run(ClusterFile.read(cluster_file), position, patience))
+    except TimeoutError:
+        click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
+        return 1
+    click.echo(f"the log has gone past position {position}")
+    return 0
+
+
+async def _run(file: ClusterFile, position: int, patience: float) -> None:
+    asked: set[str] = set()
+    async with asyncio.timeout(patience):
+        while True:
+            up = {name: one for name, one in (await ask_all(file)).items() if isinstance(one, dict)}
+            stalled = [
+                (name, log)
+                for name, status in up.items()
+                for log in status["logs"]
+                if any(stall["position"] == position for stall in log.get("stalls", ()))
+            ]
+            if not stalled and asked and asked <= up.keys():
+                return
+            if not stalled and len(up) == len(file.nodes):
+                raise BloomishError(
+                    f"no replica stalls at position {position}\n  help: see `bloomish status`"
+                )
+            for name, log in stalled:  # again, because a crash forgets it
+                with suppress(RequestFailed):
+                    async with connect(name, cluster=file.path, timeout=3.0, wait=False) as node:
+                        await node.insert(in_log(log, GIVE_UP), [(position,)])
+                        asked.add(name)
+            await asyncio.sleep(POLL)

@@ -1,0 +1,80 @@
+"""`bloomish repair`: the cure for replicas that differ, if no majority agrees."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import click
+
+from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
+from bloomish.cli.status import ask_all, in_log
+from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+
+POLL = 0.1
+"""Seconds between two looks at a replica."""
+
+
+@click.command()
+@click.option("--from", "giver", required=True, metavar="NAME", help="The replica that is right.")
+@click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
+@PATIENCE_FOR_A_CHANGE
+def repair(giver: str, cluster_file: str, patience: float) -> int:
+    """Give all replicas the rows of one, if no majority agrees.
+
+    \b
+    Examples:
+        bloomish repair --from replica-0 --cluster cluster.toml
+
+    Use it when `bloomish status` says that replicas hold other rows. All members of the log must be
+    up. They take a snapshot of the chosen one, and save their own differing rows in a file in their
+    data folders. The cluster keeps running.
+
+    Exit status: 0 if all members have its rows, 1 if this was not reached in time.
+    """
+    try:
+        asyncio.run(_run(ClusterFile.read(cluster_file), giver, patience))
+    except TimeoutError:
+        click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
+        return 1
+    except RequestFailed as fault:
+        raise BloomishError(str(fault)) from fault
+    return 0
+
+
+async def _run(file: ClusterFile, giver: str, patience: float) -> None:
+    up = {name: one for name, one in (await ask_all(file)).items() if isinstance(one, dict)}
+    logs = [log for log in up.get(giver, {}).get("logs", ()) if giver in log["members"]]
+    if not logs:
+        raise BloomishError(
+            f"{giver} is no member of a log, or does not answer\n  help: see `bloomish status`"
+        )
+    if up[giver].get("outvoted"):
+        raise BloomishError(
+            f"a majority agrees on other rows than {giver}, and it takes these by itself\n"
+            "  help: see `bloomish status`"
+        )
+    takers = [(name, log) for log in logs for name in log["members"] if name != giver]
+    if down := sorted({name for name, _ in takers}.difference(up)):
+        raise BloomishError(
+            f"no answer from {', '.join(down)}\n  help: start it, or `bloomish members remove` it"
+        )
+    async with asyncio.timeout(patience):
+        await asyncio.gather(*(_repair(file, name, log, giver) for name, log in takers))
+
+
+async def _repair(file: ClusterFile, name: str, log: dict[str, Any], giver: str) -> None:
+    async with connect(name, cluster=file.path) as node:
+        if in_log(log, REPAIR_FROM) not in node.collections:
+            raise BloomishError(
+                f"the log of {name} cannot repair a replica\n"
+                f"  help: `bloomish backup FILE --node {giver}`, then `bloomish restore`"
+            )
+        before = await node.contents(in_log(log, REPAIRS))
+        while await node.contents(in_log(log, REPAIRS)) == before:
+            await node.insert(in_log(log, REPAIR_FROM), [(giver,)])  # again, if the giver is slow
+            await asyncio.sleep(POLL)
+    click.echo(f"{name}: has the rows of {giver}")
