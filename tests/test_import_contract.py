@@ -67,6 +67,7 @@ EXCEPTIONS = {
     ),
     # It takes sets apart in the order of a message, and keeps 1 and True apart in them.
     *(("programs/log/packing.py", f"bloomish.ir.{name}") for name in ("order", "sets")),
+    ("programs/serving/names.py", "bloomish.notation.collections"),
     # It recognises the messages of limits.
     ("programs/serving/functions.py", "bloomish.ir.limits"),
     # It writes the rules of a program from those of a service.
@@ -79,6 +80,7 @@ EXCEPTIONS = {
     ),
     # Old names of modules.
     ("programs/__init__.py", "bloomish.deprecated.log"),
+    ("programs/serving/__init__.py", "bloomish.deprecated.serving"),
     # Where the package is installed, for processes that are started.
     ("runtime/cluster/launcher.py", "bloomish"),
 }

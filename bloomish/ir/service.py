@@ -29,6 +29,19 @@ MAY_TAKE_LONG = f"{SERVING}.may_take_long"
 """The const with the operations and queries that have a function, or an unbounded join."""
 REPLY = f"{SERVING}.reply"
 """The output of a compiled service that answers every request."""
+FEATURE_TABLES = frozenset(
+    f"{SERVING}.{name}"
+    for name in (
+        *("legal", "numbers", "bundle", "pending", "lost", "floors"),
+        *("rights", "recalled", "yielded", "failure_count"),
+    )
+)
+"""The durable tables that a service has only with free calls, escrow, or a number of attempts.
+
+A version without the feature has no use for their rows.  An upgrade waits until no call is pending.
+"""
+PENDING_CALLS = f"{SERVING}.pending"
+"""The table with the free calls that a replica has answered, and that its log may lack."""
 GROUPS = f"{SERVING}.groups"
 """The const with the role of each group.  Only the nodes of a partitioned service have it."""
 

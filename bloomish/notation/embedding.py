@@ -92,8 +92,13 @@ class Embedding:
         """Return what is declared under a name: a collection or an embedded program."""
         if name in self._added:
             return self._added[name]
-        classes = (cls for program in self._programs for cls in program.__mro__)
-        return next((vars(cls)[name] for cls in classes if name in vars(cls)), None)
+        bodies = [vars(cls) for program in self._programs for cls in program.__mro__]
+        for body in bodies:
+            if name in body:
+                return body[name]
+        # A printed program knows a collection by the name that `named` has given it.
+        values = (value for body in bodies for value in body.values())
+        return next((v for v in values if isinstance(v, Collection) and v.name == name), None)
 
     def _replaced(self, column: ir.Column) -> tuple[ir.Column, ...]:
         new = self._columns.get(column.name)

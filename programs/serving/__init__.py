@@ -1,24 +1,30 @@
-"""The protocol that replicates a service.
+"""The protocol that replicates a service. `docs/explanation/serving.md` follows calls through it.
 
 All calls end in one log. An ordered call is answered after the log has run it. A free call is
-answered at once, and its writes join the log later. The compiler embeds `Serving`, and adds the
-rules that run the operations.
+answered at once, and its writes join the log later. The compiler takes the modules that a service
+needs, and adds the rules that run its operations.
 
-| file | what it does |
+| folder or file | what it has |
 |---|---|
-| `records.py` | the calls, commands and tokens |
-| `functions.py` | the Python functions that the rules call |
-| `evaluation.py` | turns what the rules of an operation derive into one result |
-| `base.py` | the state that is a function of the log, and how commands change it |
-| `clocks.py` | keeps a wrong clock out of the log, and bounds the harm of one that got in |
-| `pending.py` | free calls that are not in the log yet, and their bundles |
-| `draining.py` | when a replica may answer early |
-| `requests.py` | the way of a request to its answer |
-| `reads.py` | queries that must see all earlier calls |
-| `scheduling.py` | timers and tasks |
-| `attempts.py` | counts the failed attempts of tasks in the log |
-| `escrow.py` | rights to lower a counter without the log |
-| `replica.py` | `Serving`, which has all of these |
+| `core/` | the modules of every service: requests, ordered calls, queries |
+| `free/` | free calls, and escrow |
+| `scheduled/` | timers and tasks |
+| `partitions/` | groups of replicas, and commits across them |
+| `assembly.py` | which modules make up which feature |
+| `records.py`, `functions.py` | the calls, commands and tokens; the Python functions of the rules |
+| `names.py` | how a collection keeps the name that disks and other nodes know |
+
+A module is a file with two classes. The first one is its *interface*, and has no rules. Others may
+read what it *provides*, and may also derive what it *accepts*. The second class has the rules and
+the private collections. It inherits the interfaces that it uses, and never the rules of another
+module. `programs/log/port.py` is the interface of the log.
+
+The *base* is the state that is a function of the log. A module lists its part of it as `BASE`, and
+snapshots carry these tables. A rule for the base reads only the base and the commands of a round.
 
 Source: Burckhardt, Leijen, Protzenko, Faehndrich, "Global Sequence Protocol" (ECOOP 2015).
 """
+
+from bloomish.deprecated import serving as _moved
+
+__path__ += _moved.__path__

@@ -27,6 +27,8 @@ SPEND = "serving.spend"
 """Begins the write of a pending call that says which escrow rights it spends."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
 """The operations of the protocol itself."""
+PATIENCE = 60.0
+"""After this many seconds, no client waits for an answer any more."""
 
 
 class Call(NamedTuple):
@@ -62,6 +64,9 @@ class Token(NamedTuple):
     needs: Any
 
 
+NO_TOKEN = Token("", 0, ())
+
+
 class Result(NamedTuple):
     """An answer. The rows of a success are pairs (rank, row), so that they keep their order."""
 
@@ -71,7 +76,7 @@ class Result(NamedTuple):
 
 
 class Command(NamedTuple):
-    """An entry of the log. Its `body` is an `Ordered` or a `Bundle`, of this version."""
+    """An entry of the log. Its `kind` says what its `body` is, such as an `Ordered`."""
 
     kind: str
     version: str
@@ -87,6 +92,12 @@ class Ordered(NamedTuple):
     looked: int
 
 
+class Setback(NamedTuple):
+    """The sum of all seconds by which operators have set the agreed time back."""
+
+    seconds: float
+
+
 class Failure(NamedTuple):
     """A failed attempt at a row of a task."""
 
@@ -94,6 +105,30 @@ class Failure(NamedTuple):
     task: str
     row: Any
     error: str
+
+
+class Write(NamedTuple):
+    """How a write begins. The other values of its row follow the first one."""
+
+    table: str
+    kind: str
+    first: Any
+
+
+class Spending(NamedTuple):
+    """The write with which an early call spends escrow rights. Its `table` is `SPEND`."""
+
+    table: str
+    key: Any
+    amount: int
+
+
+class Grant(NamedTuple):
+    """The escrow rights of a member to a key, which began at this position."""
+
+    key: Any
+    member: Member
+    position: int
 
 
 class Pending(NamedTuple):

@@ -28,7 +28,7 @@ from zipfile import BadZipFile, ZipFile
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.restoring import Tables
-from bloomish.programs.serving.groups import cuts
+from bloomish.programs.serving.partitions import cuts
 from bloomish.readers.text import file_lines
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile

@@ -9,10 +9,12 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from heapq import nlargest
 from operator import itemgetter
 from typing import Any
 
+from bloomish.deprecated.serving import FORMER_NAMES
 from bloomish.ir.errors import where
 from bloomish.ir.service import FAILED, SERVING, part
 from bloomish.ir.text import row_text, value_text
@@ -34,12 +36,11 @@ def service_status(
     `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
     """
     still_due: dict[str, tuple[int, int]] = {}
-    tries: list[Any] = evaluator.contents(f"{SERVING}.tries")
-    for operation, _, calls, *_ in tries:
+    for operation, _, calls, *_ in _rows(evaluator, "row_pause"):
         rows, most = still_due.get(operation, (0, 0))
         still_due[operation] = (rows + 1, max(most, calls))
     errors = dict(_rows(evaluator, "last_error"))
-    pending = len(evaluator.contents(f"{SERVING}.live"))
+    pending = len(_rows(evaluator, "pending_call"))
     rights, commits = _rights(evaluator), _commits(evaluator)
     return {
         "pending": pending,
@@ -54,11 +55,12 @@ def service_status(
 
 
 def _rows(evaluator: Evaluator, name: str) -> list[Any]:
-    """Return the rows of a collection of the protocol."""
-    try:
-        return evaluator.contents(f"{SERVING}.{name}")
-    except KeyError:  # during an update, the rules of an older release still run
-        return []
+    """Return the rows of a collection of the protocol, or none if the service lacks its module."""
+    # During an update, the rules of an older release still run.
+    for known_name in (name, FORMER_NAMES.get(name, name)):
+        with suppress(KeyError):
+            return evaluator.contents(f"{SERVING}.{known_name}")
+    return []
 
 
 def _scheduled(
@@ -69,9 +71,9 @@ def _scheduled(
 ) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each timer and task with its state.  Only the leader knows which rows are due."""
     kinds = {name: kind for name, kind, _ in _rows(evaluator, "operations")}
-    started = Counter(name for name, *_ in _rows(evaluator, "started"))
-    backlog = {name: rest for name, *rest in _rows(evaluator, "backlog")}
-    for _, name in sorted(_rows(evaluator, "scheduled")):
+    started = Counter(name for name, *_ in _rows(evaluator, "open_attempt"))
+    backlog = {name: rest for name, *rest in _rows(evaluator, "due_backlog")}
+    for _, name in sorted(_rows(evaluator, "schedule")):
         due, (since, row) = backlog.get(name, (0, (0.0, ())))
         state = {
             "kind": kinds[name],
@@ -94,23 +96,20 @@ def _failure(failure: TickFailed) -> str:
 
 def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
     """Count the locked keys, the calls that wait, and what other groups have yet to log."""
-    try:
-        groups: list[Any] = evaluator.contents(f"{SERVING}.groups")
-    except KeyError:  # the service is not partitioned
+    roles = dict(_rows(evaluator, "groups"))
+    if not roles:
         return None
-    debts: list[Any] = evaluator.contents(f"{SERVING}.debts")
-    roles = dict(groups)
     return {
-        "locked": len(evaluator.contents(f"{SERVING}.locks")),
-        "queued": len(evaluator.contents(f"{SERVING}.parked")),
-        "owed": dict(Counter(roles[group] for group, *_ in debts)),
+        "locked": len(_rows(evaluator, "locks")),
+        "queued": len(_rows(evaluator, "parked")),
+        "owed": dict(Counter(roles[group] for group, *_ in _rows(evaluator, "debts"))),
     }
 
 
 def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:
     """Return the escrow rights of each replica to each counter, as the log has them."""
     held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
-    for (counter, *key), (replica, _), _, amount in _rows(evaluator, "holding"):
+    for (counter, *key), (replica, _), _, amount in _rows(evaluator, "valid_right"):
         if amount:
             held.setdefault((counter, replica), []).append((amount, key))
     return [

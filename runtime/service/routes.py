@@ -10,7 +10,7 @@ from typing import Any
 
 from bloomish.checks.origins import values_at
 from bloomish.ir.service import SERVING
-from bloomish.programs.serving.groups.keys import group_of_key
+from bloomish.programs.serving.partitions.keys import group_of_key
 
 ROUTES = f"{SERVING}.routes"
 """The const of a node that says where the keys of each call are."""

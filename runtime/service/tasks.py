@@ -32,8 +32,8 @@ AT_ONCE = 16
 """How many attempts of one task run at the same time, unless it states its concurrency."""
 MOST_FUNCTIONS = 256
 """How many functions of such a task may run, with those that have outlived their time limit."""
-WORK, WORKED, RAISED, ATTEMPT_FAILED = (
-    f"{SERVING}.{name}" for name in ("work", "worked", "raised", "attempt_failed")
+WORK, WORKED, TASK_ERROR, FAILED_ATTEMPT = (
+    f"{SERVING}.{name}" for name in ("work", "worked", "task_error", "failed_attempt")
 )
 SHOWN = 200
 """How many characters of an error `status` and the service get."""
@@ -147,10 +147,10 @@ class _Runner:
         with suppress(RequestFailed):  # the node has stopped
             if error:
                 self._log.warning("the task %s has failed: %s", name, error)
-                if RAISED in self._node.collections:  # the rules of release 0.5.0 lack it
-                    await self._node.insert(RAISED, [(name, error[:SHOWN])])
+                if TASK_ERROR in self._node.collections:  # the rules of release 0.5.0 lack it
+                    await self._node.insert(TASK_ERROR, [(name, error[:SHOWN])])
             if error and counts:
-                await self._node.insert(ATTEMPT_FAILED, [(key, error[:SHOWN])])
+                await self._node.insert(FAILED_ATTEMPT, [(key, error[:SHOWN])])
             else:
                 await self._node.insert(WORKED, [(key,)])
 

@@ -18,6 +18,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
+from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.records import json_records
@@ -127,6 +128,8 @@ def _parse(
     keys = {name: row_key(table) for name, table in tables.items()}
     found: dict[str, dict[object, Row]] = {name: {} for name in tables}
     for number, name, cells in _entries(lines):
+        if name not in tables and name in FEATURE_TABLES and name != PENDING_CALLS:
+            continue  # earlier releases had these tables in every service
         if name not in tables:
             raise BadRows(
                 f"line {number}: the program has no durable table {name!r}; it has: "

@@ -22,7 +22,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json, stored_text
 from bloomish.ir.meaning import forgotten_keys, misread, misread_calls
-from bloomish.ir.service import SERVING, moved_rows
+from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_rows
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
@@ -211,11 +211,18 @@ def upgraded(
     before, after = _durable(old), _durable(new)
     sources = {name: _old_name(table, before) for name, table in after.items()}
     problems = _all_misfits(old, new)
-    for name in before.keys() - sources.values():
+    for name in before.keys() - sources.values() - FEATURE_TABLES:
         if tables.get(name):
             has = f"has {counted(len(tables[name]), 'row')}"
             problems.append(_gone(name, has, "let the old program delete the rows first"))
     _refuse(problems, path)
+    if PENDING_CALLS not in after and (lost := tables.get(PENDING_CALLS)):
+        log.warning(  # only an older copy of a disk, or a replica that was removed by force
+            "%s: the log has changed its version, and may lack these free calls: %s\n"
+            "  help: repeat them with their keys",
+            path,
+            ", ".join(str(id_) for _, _, id_, *_ in lost),
+        )
     result = {name: rows for name, rows in tables.items() if name not in before}
     for name, source in sources.items():
         result[name] = (
@@ -252,7 +259,7 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
     problems = _all_misfits(old, new)
     problems += [
         _gone(name, "the old rules write to it", "keep it in this version, without these rules")
-        for name in sorted(before.keys() - sources.values())
+        for name in sorted(before.keys() - sources.values() - FEATURE_TABLES)
         if name in written
     ]
     problems += [

@@ -18,6 +18,7 @@ from bloomish.runtime.why.matching import Matcher, Rules
 from bloomish.runtime.why.patterns import OPEN, Pattern
 from bloomish.runtime.why.state import Loss, State, Writer
 
+_ADMITTED = part(SERVING, "admitted_call")
 _MARKS = (part(SERVING, "agreed"), part(SERVING, "answers"))
 """A turn of the log changes one of these tables, or a table of the service."""
 
@@ -87,11 +88,12 @@ class ServiceTick(State):
             return []
         replica, calls = self.replica, []
         times: list[Any] = self.protocol(part(SERVING, "logged.now"))
-        rows: list[Any] = self.protocol(part(SERVING, "running"))
+        rows: list[Any] = self.protocol(part(SERVING, "running_call"))
         for id_, name, args, *_ in (row for (row,) in rows):
             if name in self.rules.operations:
                 calls.append(replica.call(self, name, args, id_, times[0][0]))
-        admitted: list[Any] = self.protocol(part(SERVING, "admitted"))
+        has_free_calls = _ADMITTED in self.recorded.rules.schemas
+        admitted: list[Any] = self.protocol(_ADMITTED) if has_free_calls else []
         for pending in (records.Pending(*row) for (row,) in admitted):
             asked = [one.asked[pending.id] for one in replica.replicas if pending.id in one.asked]
             for call in asked[:1]:
@@ -133,7 +135,7 @@ class ServiceTick(State):
     def _ran_another_version(self) -> bool:
         """Return whether this tick applied commands of rules that differ from the loaded ones."""
         ((loaded,),) = self.protocol(part(SERVING, "version"))
-        commands: list[Any] = self.protocol(part(SERVING, "commands"))
+        commands: list[Any] = self.protocol(part(SERVING, "round_command"))
         return any(records.Command(*row).version != loaded for row, _ in commands)
 
     def chances(

@@ -22,7 +22,7 @@ FIRST = 24
 def tickets() -> Workload:
     (version,) = versions_in("tickets.py").values()
     writes = (call_of(version, "issue", "printed"), call_of(version, "buy", "sold"))
-    return Workload(version, writes, pending="serving.live")
+    return Workload(version, writes, pending="serving.pending_call")
 
 
 class Sale(Run):
@@ -30,7 +30,7 @@ class Sale(Run):
 
     def _output(self, machine: Machine, output: str, row) -> None:
         assert self._left(machine) >= 0, "more is sold than there was"
-        if machine.evaluator.contents("serving.owed"):
+        if machine.evaluator.contents("serving.owed_amount"):
             self.world.happened["sold early"] += 1
         super()._output(machine, output, row)
 
@@ -75,8 +75,8 @@ def test_every_ticket_is_sold_once_in_a_campaign(many_seeds: range) -> None:
 @pytest.mark.slow
 def test_rights_that_outlive_their_member_are_found() -> None:
     def planted(rule: ir.Rule) -> ir.Rule:
-        kept = (one for one in rule.body if getattr(one, "collection", "") != "serving.members")
-        return replace(rule, body=tuple(kept)) if rule.head == "serving.holding" else rule
+        kept = (one for one in rule.body if getattr(one, "collection", "") != "serving.member")
+        return replace(rule, body=tuple(kept)) if rule.head == "serving.valid_right" else rule
 
     version = tickets().version
     program = replace(version.program, rules=tuple(map(planted, version.program.rules)))

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bloomish.programs.serving.groups import cuts
+from bloomish.programs.serving.partitions import cuts
 from bloomish.programs.sharding import shard_of
 from bloomish.runtime.node.durable_delivery import Frames
 from tests.operations.calls import call_of, campaign, versions_in

@@ -81,7 +81,7 @@ def test_a_replica_spends_no_rights_until_its_disk_is_confirmed() -> None:
     assert is_answered()
     machine.crash()
     machine.start()
-    assert machine.evaluator.contents("serving.mine") and not is_answered()
+    assert machine.evaluator.contents("serving.own_right") and not is_answered()
     run._wait("answer", lambda: not run.waiting)
 
 
@@ -125,7 +125,7 @@ FAULTS = {
     "no witness": (coordinated, without("stale_disk"), "report of the older copy"),
     "no alarm": (coordinated, without("voted_stale"), LOST),
     "old numbers of commands": (service, without("reserved", "-first_number"), LOST),
-    "old numbers of free calls": (service, without("numbered_up_to", "disk_start"), LOST),
+    "old numbers of free calls": (service, without("used_number", "disk_start"), LOST),
     "no comparison of clocks": (service, sees_equal_clocks, "moved the agreed time"),
     "no repair": (coordinated, without("log.repair"), "no repair"),
     "no waiting for promises": (

@@ -98,7 +98,7 @@ def _service(target: str, ordered: str, table: str) -> Workload:
         return Write(name, row, table, 0, is_local, _is(records.OK), _is(records.FAILED))
 
     writes = (write("note", "notes", True), write(ordered, table, False))
-    return Workload(version, writes, pending="serving.live")
+    return Workload(version, writes, pending="serving.pending_call")
 
 
 @cache

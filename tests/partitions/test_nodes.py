@@ -47,7 +47,7 @@ async def test_clients_go_straight_to_a_group_and_timers_and_tasks_run_there(tmp
         client = await stack.enter_async_context(connect(file))
 
         async def forwarded():
-            return sum([len(await node.contents("serving.greeted")) for node in nodes])
+            return sum([len(await node.contents("serving.recent_guest")) for node in nodes])
 
         async def goes_straight():
             before = await forwarded()

@@ -22,6 +22,9 @@ PRINTED = {
     "one_desk": "seats.py:one_desk",
     "transfers": "bloomish.programs.bank",
     "sealed_cart": "bloomish.programs.cart:disorderly",
+    "kiosk": "kiosk.py",
+    "wallets": "wallets.py",
+    "post": "post.py",
 }
 """The targets of `bloomish coordinate -o`, by the name of the file."""
 

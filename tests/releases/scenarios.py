@@ -236,10 +236,10 @@ class Kiosk(Scenario):
 
     async def write(self, n):
         kiosk = self.at["kiosk-0"]
-        await kiosk.ask("sign_up", n)
-        await kiosk.ask("restock", "tea", 10)
-        await kiosk.ask("buy", "tea", n)
-        await kiosk.ask("restock", f"item {n}", n)
+        await kiosk.ask("sign_up", n, timeout=60)
+        await kiosk.ask("restock", "tea", 10, timeout=60)
+        await kiosk.ask("buy", "tea", n, timeout=60)
+        await kiosk.ask("restock", f"item {n}", n, timeout=60)
 
     async def found(self):
         stock = dict(await self.agreed("kiosk", "stock"))
@@ -268,6 +268,22 @@ class Wallets(Scenario):
         assert sum(balance.values()) == 0, "half of a transfer is missing"
         assert -balance["ada"] == sum(n for _, n in received)
         return {n for _, n in received}
+
+
+class Post(Scenario):
+    """A service with a task and a timer.  Its release stored tables of features that it lacks."""
+
+    target = str(PROGRAMS / "post.py")
+    since = "0.5.0"
+    nodes = ("post-2", "post-1", "post-0")
+
+    async def write(self, n):
+        await self.at["post-0"].ask("send", n, timeout=60)
+
+    async def found(self):
+        delivered = dict(await self.agreed("post", "delivered"))
+        assert delivered == {n: n + 1 for n in delivered}
+        return set(delivered)
 
 
 class TimedState(Scenario):
@@ -336,6 +352,7 @@ SCENARIOS = {
     "shared_state": SharedState,
     "kiosk": Kiosk,
     "wallets": Wallets,
+    "post": Post,
     "timed_state": TimedState,
     "long_values": LongValues,
 }

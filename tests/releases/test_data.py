@@ -117,6 +117,25 @@ def test_a_printed_program_runs_on_its_data(release, name, tmp_path, monkeypatch
     asyncio.run(open_and_write(SCENARIOS[name], folder, **writes, target=printed))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["kiosk", "wallets"])
+@pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
+def test_a_printed_service_takes_calls(release, name, tmp_path, monkeypatch):
+    """Such a file names collections of the protocol.  Records of them begin with release 0.5.0."""
+    monkeypatch.syspath_prepend(PROGRAMS)
+    printed = unpacked(release, f"printed_{name}.py", tmp_path)
+    asyncio.run(open_and_write(SCENARIOS[name], tmp_path, [], [], target=printed))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", RELEASES[5:], ids=lambda release: release.name)
+def test_a_printed_service_with_a_task_and_a_timer_loads(release, tmp_path, monkeypatch):
+    """A printed file is a plain program, so no runtime runs its tasks."""
+    monkeypatch.syspath_prepend(PROGRAMS)
+    (printed,) = load(str(unpacked(release, "printed_post.py", tmp_path))).programs
+    assert {"serving.due", "serving.work"} <= {rule.head for rule in printed.program.rules}
+
+
 def test_a_store_keeps_coordination_that_is_no_longer_inserted(tmp_path, monkeypatch, caplog):
     """This release plays one that has proved that the log is not needed."""
     monkeypatch.setattr("bloomish.runtime.node.start.load_target", lambda spec: load(spec.text))

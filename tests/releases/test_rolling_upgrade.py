@@ -15,8 +15,8 @@ from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.transport import Transport
 from tests.releases.record import RELEASES, check_out
-from tests.releases.scenarios import Seats
-from tests.releases.test_data import cluster_file, eventually, run_newest
+from tests.releases.scenarios import SCENARIOS
+from tests.releases.test_data import LATER, cluster_file, eventually, run_newest
 
 
 @pytest.mark.parametrize("turns", range(1, 7))
@@ -46,26 +46,30 @@ def test_who_connects_while_a_node_switches_is_not_left_waiting(local, turns):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("seats")
 @pytest.mark.timeout(300)
-def test_no_write_is_lost_and_no_client_is_left_waiting(tmp_path):
+@pytest.mark.parametrize("name", ["seats", "kiosk", "wallets", "post"])
+def test_no_write_is_lost_and_no_client_is_left_waiting(name, tmp_path):
+    scenario = SCENARIOS[name]
+    replicas = [one for one in scenario.nodes if one != "client-0"]
     commit = json.loads((RELEASES[-1] / "release.json").read_text())["commit"]
     try:
         old = check_out(commit, tmp_path / "old")
     except (OSError, subprocess.CalledProcessError):
         pytest.skip("this copy has no git history, from which the last release is taken")
-    file, processes = cluster_file(Seats, tmp_path), {}
+    file, processes = cluster_file(scenario, tmp_path), {}
 
     def start(name, environment=None):
         command = [sys.executable, "-m", "bloomish", "node", name, f"--cluster={file}", "--data=."]
         processes[name] = subprocess.Popen(command, cwd=tmp_path, env=environment)
 
     async def main():
-        nodes = {name: await connect(name, cluster=file, timeout=120) for name in Seats.nodes}
-        seats, written = Seats(nodes), []
+        nodes = {name: await connect(name, cluster=file, timeout=120) for name in scenario.nodes}
+        running, written = scenario(nodes), []
 
         async def write():
-            for n in itertools.count():
-                await seats.write(n)
+            for n in itertools.count(1):
+                await running.write(n)
                 written.append(n)
                 await asyncio.sleep(0.05)
 
@@ -82,28 +86,28 @@ def test_no_write_is_lost_and_no_client_is_left_waiting(tmp_path):
             await nodes[name].status()
 
         async def whole():
-            assert set(written) <= await seats.found()
+            assert set(written) <= await running.found()
 
         writing = asyncio.create_task(write())
         await more_writes()
-        (first,) = {(await nodes[name].status())["logs"][0]["version"] for name in Seats.nodes[:3]}
-        for name in Seats.nodes[:3]:
-            assert (await nodes[name].status())["logs"][0]["version"] == first
+        first = {name: (await nodes[name].status())["logs"][0]["version"] for name in replicas}
+        for name in replicas:
+            assert (await nodes[name].status())["logs"][0]["version"] == first[name]
             await update(name)
             await more_writes()
-        await eventually(lambda: run_newest({name: nodes[name] for name in Seats.nodes[:3]}))
+        await eventually(lambda: run_newest({name: nodes[name] for name in replicas}))
         await more_writes()  # an old client's node, and new replicas
         writing.cancel()
-        await update("client-0")
-        await seats.write(-1)
-        written.append(-1)
+        await update(scenario.nodes[-1])
+        await running.write(LATER)
+        written.append(LATER)
         await eventually(whole)
-        await seats.close()
+        await running.close()
         for node in nodes.values():
             await node.close()
 
     try:
-        for name in Seats.nodes:
+        for name in scenario.nodes:
             start(name, old)
         asyncio.run(asyncio.wait_for(main(), 280))
     finally:

@@ -185,8 +185,8 @@ def test_the_plan_warns_if_no_index_fits():
 
     slow, quick = Written(Slow.ir), Written(program.Desk.ir)
     assert [len([*scans(slow, one)]) for one in slow.operations.values()] == [1, 1]
-    warnings = [warning for one in quick.operations.values() for warning in scans(quick, one)]
-    assert not [warning for warning in warnings if "no index" in warning]
+    ((name, warning),) = [(n, w) for n, one in quick.operations.items() for w in scans(quick, one)]
+    assert name == "newest" and warning.startswith("pages by `at < before` in line 121 skip")
 
 
 def test_a_timer_acts_when_its_row_is_due(desk):
@@ -199,7 +199,9 @@ def test_a_task_is_tried_again_with_the_same_key_and_not_after_its_result(desk):
     desk.ask("send", "book")
     until(lambda: desk.contents("signed") and desk.contents("rung"))
     assert desk.contents("signed") == [("book", "book is signed")]
-    until(lambda: any(row[0] == "bell" and row[2] > 1 for row in desk.contents("serving.tries")))
+    until(
+        lambda: any(row[0] == "bell" and row[2] > 1 for row in desk.contents("serving.row_pause"))
+    )
     first, second = (run for run in program.RUNS if run[1] == "book")
     (ring,) = (run for run in program.RUNS if run[1] == "ring book")
     assert first[0] == second[0] != ring[0]

@@ -121,7 +121,7 @@ def stocked(faults=""):
 
 
 def rights(run, node="a"):
-    return {member[0]: amount for _, member, _, amount in run.rows(node, "serving.holding")}
+    return {member[0]: amount for _, member, _, amount in run.rows(node, "serving.valid_right")}
 
 
 def is_early(run, node, qty):

@@ -96,7 +96,7 @@ def the_holder_buys_twice_at_once(run):
 @stocked
 def the_holder_buys_while_it_gives_back(run):
     buy(run, "a", 60, pause=0)
-    until(run, lambda: run.rows("c", "serving.returning"))
+    until(run, lambda: run.rows("c", "serving.sent_return"))
     cut(run, "oneway a,b>c", 2.0)
     run.go(0.5)
     buy(run, "c", 10)
@@ -107,14 +107,14 @@ def the_holder_is_cut_off_after_it_gave_back(run):
     cut(run, "oneway c>a,b", 0.3)
     for node, n in (("c", 5), ("c", 5), ("a", 55)):
         buy(run, node, n)
-    until(run, lambda: not run.rows("a", "serving.holding"))
+    until(run, lambda: not run.rows("a", "serving.valid_right"))
     cut(run, "partition c|a,b", 2.0)
 
 
 @stocked
 def the_holder_gives_back_and_restarts(run):
     run.go(9.0)
-    until(run, lambda: run.rows("c", "serving.returning"))
+    until(run, lambda: run.rows("c", "serving.sent_return"))
     cut(run, "oneway a,b>c", 5.0)
     run.go(14.5 - run.world.now / SECOND)
     buy(run, "a", 60)
@@ -127,23 +127,33 @@ def another_replica_buys_all(run):
 
 
 TRAPS = {
-    "rights time out": (changed("holding", rights_time_out), CUT, both_sides_buy, OVERSOLD),
-    "the log spends what a replica holds": (without_rule("short"), CUT, both_sides_buy, OVERSOLD),
-    "pending calls spend nothing": (without_rule("owed"), CUT, the_holder_buys_twice, OVERSOLD),
+    "rights time out": (changed("valid_right", rights_time_out), CUT, both_sides_buy, OVERSOLD),
+    "the log spends what a replica holds": (
+        without_rule("shortage"),
+        CUT,
+        both_sides_buy,
+        OVERSOLD,
+    ),
+    "pending calls spend nothing": (
+        without_rule("owed_amount"),
+        CUT,
+        the_holder_buys_twice,
+        OVERSOLD,
+    ),
     "the calls of a tick spend the same rights": (
-        changed("covered", without_the_sum, "together"),
+        changed("covered_demand", without_the_sum, "total_demand"),
         CUT,
         the_holder_buys_twice_at_once,
         OVERSOLD,
     ),
     "rights are spent while they are given back": (
-        without("usable", negation_of("yielded")),
+        without("usable_amount", negation_of("yielded")),
         "",
         the_holder_buys_while_it_gives_back,
         OVERSOLD,
     ),
     "rights are given back while they are spent": (
-        without("returnable", negation_of("owed")),
+        without("returnable_grant", negation_of("owed_amount")),
         "",
         the_holder_is_cut_off_after_it_gave_back,
         OVERSOLD,
@@ -155,7 +165,7 @@ TRAPS = {
         OVERSOLD,
     ),
     "sold out while a replica holds the rest": (
-        changed("logged.result", as_a_refusal, "postponed"),
+        changed("logged.result", as_a_refusal, "postponement"),
         "",
         another_replica_buys_all,
         "a wrong answer",
@@ -181,12 +191,14 @@ def test_a_trap_is_caught(name, monkeypatch):
 
 @pytest.mark.slow
 def test_invented_calls_use_rights_up_and_keep_the_promises():
-    fire_without_violations(sound(), "granted_1 covered_1 covered_2 short_1 returnable_1", 6)
+    fire_without_violations(
+        sound(), "new_right_1 covered_demand_1 covered_demand_2 shortage_1 returnable_grant_1", 6
+    )
 
 
 @pytest.mark.slow
 def test_invented_calls_find_a_trap():
-    settings = under_all_faults(without_rule("short")(sound()))
+    settings = under_all_faults(without_rule("shortage")(sound()))
     assert any(run_seed(settings, seed).violations for seed in range(60))
 
 

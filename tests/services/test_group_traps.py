@@ -98,18 +98,18 @@ def read_where_it_is_unknown(run):
 
 TRAPS = {
     "reads ignore locks": (
-        without_rule("behind", "locks"),
+        without_rule("blocked_request", "locks"),
         NO_FINISH,
         read_the_target_then_the_source,
         UNORDERED,
     ),
     "reads pass no barrier": (
-        changed("queried", without_a_barrier),
+        changed("new_query", without_a_barrier),
         "partition bank0-2|bank0-0,bank0-1 1.0-4.0",
         read_where_it_is_unknown,
         UNORDERED,
     ),
-    "calls ignore locks": (without_rule("blocked"), NO_FINISH, spend_twice, UNORDERED),
+    "calls ignore locks": (without_rule("blocked_call"), NO_FINISH, spend_twice, UNORDERED),
     "locks time out": (locks_time_out, NO_FINISH, spend_twice, UNORDERED),
     "a restart forgets locks": (
         in_memory("locks"),
@@ -118,18 +118,18 @@ TRAPS = {
         UNORDERED,
     ),
     "a debt is logged twice": (
-        changed("debt", with_a_new_number, "resending"),
+        changed("debt_message", with_a_new_number, "overdue_debt"),
         NO_FINISH,
         transfer_a_little,
         "a call took effect twice",
     ),
     "a debt overtakes another one": (
-        changed("incurred", settling_earlier_debts),
+        changed("numbered_debt", settling_earlier_debts),
         f"{NO_VISIT} 1.0-1.06",
         transfer_twice,
         STUCK,
     ),
-    "a debt is not repeated": (without_rule("resending"), NO_FINISH, transfer, STUCK),
+    "a debt is not repeated": (without_rule("overdue_debt"), NO_FINISH, transfer, STUCK),
     "a restart forgets debts": (
         in_memory("debts"),
         f"{NO_VISIT} 1.0-2.0; {POWER_CUT}",
@@ -137,7 +137,7 @@ TRAPS = {
         STUCK,
     ),
     "a commit is not remembered": (
-        without_rule("recorded", "finishing"),
+        without_rule("new_answer", "own_ending"),
         "",
         repeat_a_key,
         "a call took effect twice",
@@ -157,4 +157,6 @@ def test_a_trap_is_caught(name, monkeypatch):
 
 @pytest.mark.slow
 def test_invented_calls_meet_locks_and_keep_the_promises():
-    fire_without_violations(sound(), "blocked_1 resumed_1 resending_1 forwarding_1", 3)
+    fire_without_violations(
+        sound(), "blocked_call_1 resumed_call_1 overdue_debt_1 destination_1", 3
+    )

@@ -15,7 +15,7 @@ import yaml
 
 from bloomish import NodeUnavailable, Refused, RemoteNode, connect
 from bloomish.cli.main import run
-from bloomish.programs.serving.groups import cuts
+from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.network.cluster_file import ClusterFile
 from tests.operations.test_commands import Site
 from tests.runtime.nodes.replicas import free_port
@@ -150,7 +150,7 @@ async def test_a_restore_keeps_early_sales_and_clears_all_rights(
         await node.ask("restock", "tea", 100, timeout=50)
         for _ in range(3):
             await node.ask("buy", "ada", {"tea": 1}, timeout=50)
-        assert await node.contents("serving.holding")
+        assert await node.contents("serving.valid_right")
         with monkeypatch.context() as patch:
             patch.setattr(RemoteNode, "flush", AsyncMock(side_effect=NodeUnavailable("cut off")))
             status, said = await site.run("backup", tmp_path / "backup")
@@ -162,7 +162,7 @@ async def test_a_restore_keeps_early_sales_and_clears_all_rights(
         ] == 0
         await site.start("shop-0", data="new")
         node = site.nodes["shop-0"]
-        assert await node.contents("serving.holding") == []
+        assert await node.contents("serving.valid_right") == []
         await node.ask("buy", "bo", {"tea": 97}, timeout=50)
         with pytest.raises(Refused, match="sold_out"):
             await node.ask("buy", "bo", {"tea": 1}, timeout=50)

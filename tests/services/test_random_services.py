@@ -65,7 +65,7 @@ def test_runs_with_groups():
 
 @pytest.mark.slow
 def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
-    rules = "order.installed_1 order.log.wishes_1 accepted_1 forgotten_2"
+    rules = "order.installed_1 order.log.wishes_1 accepted_call_1 forgotten_batch_1 passed_batch_1"
     fire_without_violations(cluster_of(Traps), rules, 4)
 
 

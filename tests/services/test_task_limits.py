@@ -71,7 +71,7 @@ def test_the_service_learns_of_each_row_whose_attempts_are_used_up(node):
     assert sorted(payments.BEGUN) == sorted(
         hung + ["raise", "once", "misfit", "unprintable", "a", "b"] * 2
     )
-    until(lambda: not node.contents("serving.failures"))
+    until(lambda: not node.contents("serving.failure_count"))
 
 
 @pytest.mark.slow
@@ -142,7 +142,7 @@ def attempts(monkeypatch):
         if name != "job":
             return worked(self, node, key, name, row)
         made.append(node)
-        self._world.insert(node, "serving.attempt_failed", [(key, f"attempt {len(made)}")])
+        self._world.insert(node, "serving.failed_attempt", [(key, f"attempt {len(made)}")])
 
     monkeypatch.setattr(Clients, "_worked", failing)
     return made
@@ -160,7 +160,7 @@ def test_a_new_leader_goes_on_with_the_count_of_attempts(attempts):
     run.go(5)
     assert len(attempts) == 5 and len(set(attempts)) == 2
     assert run.rows("c", "given_up") == [(7, "attempt 5")]
-    assert not run.rows("c", "serving.failures")
+    assert not run.rows("c", "serving.failure_count")
     run.check()
 
 
@@ -168,10 +168,10 @@ def test_the_count_ends_when_the_row_is_due_no_more(attempts):
     run = run_of(cluster_of(Jobs, frozenset()))
     run.ask("b", "add", 1, 7)
     run.go(1)
-    assert run.rows("c", "serving.failures")
+    assert run.rows("c", "serving.failure_count")
     run.ask("b", "cancel", 1, 7)
     run.go(0.5)
-    assert not run.rows("c", "serving.failures") and not run.rows("c", "given_up")
+    assert not run.rows("c", "serving.failure_count") and not run.rows("c", "given_up")
 
 
 @pytest.mark.slow
@@ -183,7 +183,7 @@ def test_a_failure_that_is_a_commit_comes_once_and_uses_up_no_key_of_a_client(at
     assert len(attempts) == 6 * 5
     leaders = ("g0-0", "g1-0")
     assert sorted(k for one in leaders for k, _ in run.rows(one, "given_up")) == [*range(1, 7)]
-    assert not any(run.rows(one, "serving.given_keys") for one in leaders)
+    assert not any(run.rows(one, "serving.given_count") for one in leaders)
     run.check()
 
 

@@ -128,37 +128,37 @@ TRAPS = {
         "an early answer was wrong",
     ),
     "a bundle applies a second copy": (
-        without("admitted", negation_of("answers")),
+        without("admitted_call", negation_of("answers")),
         CUT,
         one_key_at_two_replicas,
         "never came to rest",  # the id conflicts with itself, so the log skips the bundle
     ),
     "the view keeps a second copy": (
-        without("live", negation_of("answers")),
+        without("pending_call", negation_of("answers")),
         "oneway c>a 1.0-4.0; oneway c>b 1.0-4.0",
         read_while_both_copies_are_known,
         "a wrong answer",
     ),
     "age alone forgets an id": (
-        without("forgotten", negation_of("unseen")),
+        without("forgotten_batch", negation_of("held_batch")),
         CUT,
         one_key_at_two_replicas,
         "a call took effect twice",
     ),
     "a recorded refusal voids an answer": (
-        without("recorded", comparison_of("result")),
+        without("new_answer", comparison_of("result")),
         CUT,
         refused_elsewhere,
         "a success was not final",
     ),
     "a command overtakes a bundle": (
-        without("submitting", comparison_of("number", "last")),
+        without("outgoing_call", comparison_of("number", "last")),
         "partition c|a,b 1.0-1.2",
         add_twice_then_take,
         "a session went back",
     ),
     "a snapshot swallows a command": (
-        without_rule("submitted", "installed"),
+        without_rule("submitted_call", "installed"),
         "oneway a>c 1.0-1.1; oneway b>c 1.0-1.1; partition c|a,b 1.1-4.0",
         refused_before_a_cut,
         "never came to rest",
@@ -176,7 +176,7 @@ TRAPS = {
         "node stopped",
     ),
     "a query fails the tick": (
-        without("local.call", negation_of("skipped")),
+        without("local.call", negation_of("skipped_run")),
         "",
         lambda run: run.ask("c", "divide", 0),
         "node stopped",
@@ -188,13 +188,13 @@ TRAPS = {
         "a wrong answer",
     ),
     "a token is ignored": (
-        without_rule("behind", "lacking"),
+        without_rule("blocked_request", "unmet_need"),
         CUT,
         add_then_read_elsewhere,
         "a session went back",
     ),
     "a latest query asks nobody": (
-        without_rule("unpolled", "passed"),
+        without_rule("open_poll", "passed_query"),
         CUT,
         add_then_read_the_latest,
         "a latest query was stale",

@@ -113,7 +113,9 @@ def test_a_time_that_is_ahead_goes_on_at_half_speed_until_it_is_set_back(kind):
     assert abs(error_of(run, node, "hold", 2, 3)) < 1
     assert abs(error_of(run, cluster.nodes[-1], "present", 2)) < 1
     run.go(1.5)
-    assert not any(run.rows(one, "holds") + run.rows(one, "serving.paced") for one in cluster.nodes)
+    assert not any(
+        run.rows(one, "holds") + run.rows(one, "serving.last_pace") for one in cluster.nodes
+    )
 
 
 @pytest.mark.slow

@@ -204,7 +204,7 @@ class Calls:
                 for write, body in one.packed():
                     out.rule(self._its("write", CALL, write), *body)
             else:
-                apply(out, service, one.table, one.changes, CALL, self._its("succeeded", CALL))
+                apply(out, service, one.table, one.changes, CALL, self._its("success", CALL))
         return writes
 
     def _violate(self, kind: str, found: list[tuple[str, tuple[ir.Var, ...], Body]]) -> Body:

@@ -36,5 +36,5 @@ def add_spending(
         if one.table in counters:
             amount, left, body = one.lowered()
             key = ir.TupleExpr((ir.Const(one.table), *one.key))
-            name, value = ("lowering", amount) if early else ("spending", left)
+            name, value = ("wanted_amount", amount) if early else ("lowered_value", left)
             out.rule(atom(serving(name), CALL, key, value), *body)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from hashlib import blake2b
@@ -19,26 +19,40 @@ from bloomish.analysis.services.compiler.builder import (
     test,
     unpacked,
 )
+from bloomish.analysis.services.compiler.trials import may_take_long
+from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.json import to_json
 from bloomish.ir.service import ANSWER, BUDGET, FAILED, SERVING, Written, part, result_input
 from bloomish.notation.columns import column_type
-from bloomish.notation.elaborate import source_of
-from bloomish.programs.serving import attempts, base, escrow
+from bloomish.notation.elaborate import compiled, source_of
+from bloomish.programs.serving.assembly import base_tables, replica_with
 from bloomish.programs.serving.records import BARRIER, DECIDED, Attempt, Token
-from bloomish.programs.serving.replica import Serving
 
 _REQUEST, _ATTEMPT, _TOKEN, _LATEST = map(ir.Var, ("request", "attempt", "token", "latest"))
 _BOOL = ir.Plain("bool")
 
 
-def start(
-    service: Written, protocol: ir.Program, free: AbstractSet[str], role: str, cls: type = Serving
-) -> ir.Program:
-    """Return the protocol, with the tables and consts of a service."""
-    source = service.program
+def protocol_of(service: Written, **more: object) -> type:
+    """Return the protocol with the features that a service uses, and those that are true here."""
+    operations, views = service.operations.values(), Views(service)
+    features = {
+        "Trials": any(
+            one.kind != "query" and may_take_long(service, views, one.name) for one in operations
+        ),
+        "Timers": any(one.kind == "timer" for one in operations),
+        "Tasks": any(one.kind == "task" for one in operations),
+        "Attempts": any(one.attempts for one in operations),
+        **more,
+    }
+    return replica_with(name for name, is_used in features.items() if is_used)
+
+
+def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.Program:
+    """Return a protocol, with the tables and consts of a service."""
+    source, protocol = service.program, compiled(cls).program
     for one in source.functions:
         if any(one.name == other.name for other in protocol.functions):
             what = f"the protocol of services has a function `{one.name}`, too"
@@ -82,13 +96,13 @@ def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
         if operation.kind == "query":
             columns, second = (request, session, ir.Column("latest", _BOOL)), _LATEST
             call = ir.TupleExpr((_REQUEST, ir.Const(name), ir.TupleExpr(row), no, no))
-            head = atom(serving("queried"), _REQUEST, call, _TOKEN, _LATEST)
+            head = atom(serving("new_query"), _REQUEST, call, _TOKEN, _LATEST)
         else:
             columns, second = (request, session, attempt), _ATTEMPT
             flags = (ir.Field(_ATTEMPT, place, _BOOL) for place in (1, 2))
             id_ = ir.Field(_ATTEMPT, 0, STR)
             call = ir.TupleExpr((id_, ir.Const(name), ir.TupleExpr(row), *flags))
-            head = atom(serving("asked"), _REQUEST, call, _TOKEN)
+            head = atom(serving("new_request"), _REQUEST, call, _TOKEN)
         if routed:
             head = atom(routed, _REQUEST, call)
         if operation.kind != "timer":
@@ -126,19 +140,18 @@ def add_facts(
     )
     for name, one in service.operations.items():
         if one.attempts:
-            out.state("attempt_limits", (name, one.attempts, part(name, FAILED)))
-    out.state("lifetimes", (True, service.service.hours * 3600))
+            out.state("attempt_limit", (name, one.attempts, part(name, FAILED)))
+    out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
     # The rest of a tick's limit is for the copies of the writes: see `runtime/budget.py`.
     out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
     out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
 
 
-def add_snapshots(out: Builder, service: Written, more: Sequence[str] = ()) -> None:
+def add_snapshots(out: Builder, service: Written, protocol: type) -> None:
     """Let the snapshots of the log carry the base."""
     parts, saved = ir.Var("parts"), ir.Var("saved")
-    own = (*base.TABLES, *attempts.TABLES, *escrow.TABLES, *more)
-    for table in (*service.tables, *map(serving, own)):
+    for table in (*service.tables, *map(serving, base_tables(protocol))):
         columns = out.collections[table].columns
         stored, name = atom(table, *fresh("v", len(columns))), ir.Const(table)
         out.rule(

@@ -40,9 +40,8 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled, compiled
-from bloomish.programs.serving.groups.keys import group_of_key
-from bloomish.programs.serving.groups.records import COMMIT, READING
-from bloomish.programs.serving.groups.replica import TABLES, Partitioned
+from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.records import COMMIT, READING
 from bloomish.programs.serving.records import BARRIER
 
 _TAG, _ROW, _NODE = map(ir.Var, ("tag", "row", "node"))
@@ -51,24 +50,24 @@ _GROUP, _GROUPS = ir.Var("group"), ir.Var("groups")
 
 def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     """Return the Program of each group, by its role: `bank0`, `bank1`, ... for the role `bank`."""
-    service, protocol = Written(source.program), compiled(Partitioned)
+    service = Written(source.program)
+    protocol = frame.protocol_of(service, Partitions=True)
     partition = service.service.partition
     assert partition is not None
     stem = role or source.program.name.lower()
     roles = tuple(f"{stem}{number}" for number in range(partition.groups))
-    externals = Externals(
-        {**protocol.externals.functions, **source.externals.functions}, source.externals.lattices
-    )
-    start = frame.start(service, protocol.program, frozenset(), "replica", Partitioned)
+    functions = {**compiled(protocol).externals.functions, **source.externals.functions}
+    externals = Externals(functions, source.externals.lattices)
+    start = frame.start(service, protocol, frozenset(), "replica")
     out = Builder(start, Values(start.lattices, externals.lattices))
     keys = Partitioning(service)
     _Compiler(out, service, keys).run()
     _add_groups(out, roles)
-    frame.add_inputs(out, service, serving("requested"))
+    frame.add_inputs(out, service, serving("client_request"))
     several = (name for name, one in keys.reach.items() if one.several)
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     frame.add_facts(out, service, frozenset(), kinds)
-    frame.add_snapshots(out, service, TABLES)
+    frame.add_snapshots(out, service, protocol)
     whole, partition = out.program(), replace(partition, roles=roles)
     return {
         name: Compiled(_of_group(whole, replace(partition, group=number), keys), externals)
@@ -83,7 +82,7 @@ def _add_groups(out: Builder, roles: tuple[str, ...]) -> None:
     for number, role in enumerate(roles):
         name, columns = serving(f"nodes{number}"), (ir.Column("node", ir.Plain("Address")),)
         out.declare(ir.Collection(name, "roster", columns, role=role))
-        out.rule(atom(serving("declared"), ir.Const(number), _NODE), atom(name, _NODE))
+        out.rule(atom(serving("declared_node"), ir.Const(number), _NODE), atom(name, _NODE))
 
 
 def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) -> ir.Program:
@@ -101,7 +100,7 @@ def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) 
         )
         return replace(facts, rows=tuple(rows))
 
-    number = ir.Facts(serving("group"), ((partition.group,),))
+    number = ir.Facts(serving("own_group"), ((partition.group,),))
     return replace(
         program,
         collections=tuple(
@@ -134,7 +133,7 @@ class _Compiler:
 
     def run(self) -> None:
         out, service = self.out, self.service
-        out.state("split", *((table,) for table in self.keys.split))
+        out.state("split_table", *((table,) for table in self.keys.split))
         touch(out, BARRIER, ())
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
@@ -156,7 +155,7 @@ class _Compiler:
                 self.scan(name)
         for table, kinds in self.shipped.items():
             path = serving(f"admitting.{table}")
-            changes = folded(out, service, table, kinds, serving("bundled"), path)
+            changes = folded(out, service, table, kinds, serving("commit_write"), path)
             apply(out, service, table, changes, ALL)
 
     def find_keys(self, name: str, reach: Reach, where: str) -> None:
@@ -172,7 +171,7 @@ class _Compiler:
     def commit(self, name: str, reach: Reach) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""
         out, service = self.out, self.service
-        out.state("spread", (name,))
+        out.state("spread_operation", (name,))
         anchor, copies = reach.anchor if reach.several else None, {}
         for table in dict.fromkeys(one.table for one in reach.rows if one.key != anchor):
             columns = unkeyed(service.collections[table].columns)
@@ -193,7 +192,7 @@ class _Compiler:
 
     def gather(self, name: str, rows: Rows) -> None:
         """Put these rows into the cargo.  A group has only the rows of its own keys."""
-        call = atom(serving("gathering"), CALL, ir.Const(name), ARGUMENTS)
+        call = atom(serving("gathering_call"), CALL, ir.Const(name), ARGUMENTS)
         row = fresh("v", len(rows.columns))
         head = atom(serving("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *row)))
         known = {place: some for place, some in enumerate(rows.columns) if some is not None}
@@ -214,10 +213,10 @@ class _Compiler:
             atom(serving("due"), ir.Const(name), row),
             *body,
             atom(serving("group_count"), _GROUPS),
-            atom(serving("group"), _GROUP),
+            atom(serving("own_group"), _GROUP),
             test("==", ir.Call("group_of_key", (key, _GROUPS)), _GROUP),
         )
-        self.out.state("scheduled", (due, name))
+        self.out.state("schedule", (due, name))
 
 
 def _is(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:

@@ -28,7 +28,6 @@ from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled, compiled
 from bloomish.programs.serving.records import AUDIT
-from bloomish.programs.serving.replica import Serving
 
 LOGGED, LOCAL = serving("logged"), serving("local")
 
@@ -43,17 +42,17 @@ def compile_service(
     of the service in lower case.
     """
     free = free | escrow
-    service, protocol = Written(source.program), compiled(Serving)
-    externals = Externals(
-        {**protocol.externals.functions, **source.externals.functions}, source.externals.lattices
-    )
-    start = frame.start(service, protocol.program, free, role or source.program.name.lower())
+    service = Written(source.program)
+    protocol = frame.protocol_of(service, FreeCalls=free, Escrow=escrow)
+    functions = {**compiled(protocol).externals.functions, **source.externals.functions}
+    externals = Externals(functions, source.externals.lattices)
+    start = frame.start(service, protocol, free, role or source.program.name.lower())
     start = with_escrow(start, escrow)
     out = Builder(start, Values(start.lattices, externals.lattices))
     _Compiler(out, service, free, escrowed(service, escrow)).run()
     frame.add_inputs(out, service)
     frame.add_facts(out, service, free)
-    frame.add_snapshots(out, service)
+    frame.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)
 
 
@@ -89,13 +88,13 @@ class _Compiler:
             elif is_tried:  # the base is enough, and an overlay would cost memory
                 Calls(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
             if operation.kind == "query" and self.reads_pending(name):
-                out.state("reads_free_writes", (name,))
+                out.state("polling_query", (name,))
             if is_scheduled(operation):
                 self.scan(name)
         add_keys(out, service)
         for table, kinds in self.pending.items():
             path = serving(f"admitting.{table}")
-            changes = folded(out, service, table, kinds, serving("bundled"), path)
+            changes = folded(out, service, table, kinds, serving("admitted_write"), path)
             apply(out, service, table, changes, ALL)
         for name in service.invariants if self.free else ():
             self.audit(name)
@@ -112,7 +111,7 @@ class _Compiler:
         due = part(name, DUE)
         row, body = all_rows(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
         self.out.rule(atom(serving("due"), ir.Const(name), row), *body)
-        self.out.state("scheduled", (due, name))
+        self.out.state("schedule", (due, name))
 
     def audit(self, invariant: str) -> None:
         """Let the audit of a replica fail if an invariant has rows."""

@@ -266,7 +266,7 @@ class Clients:
 
         def fail(times: int) -> None:
             errors = [(key, f"invented error {number}") for number in range(times)]
-            self._world.insert(node, f"{SERVING}.attempt_failed", errors)
+            self._world.insert(node, f"{SERVING}.failed_attempt", errors)
 
         if 0 < declared.attempts <= MOST_ATTEMPTS and self._is_doomed(key):
             return fail(max(1, declared.attempts - 1))  # no run lasts for the pauses of all

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from bloomish.programs.serving.groups.commits import TOO_LARGE
-from bloomish.programs.serving.groups.records import COMMIT
+from bloomish.programs.serving.partitions.commits import TOO_LARGE
+from bloomish.programs.serving.partitions.records import COMMIT
 from bloomish.runtime.simulation.services.history import Entry, Finding, Tables
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 from bloomish.runtime.simulation.services.replicas import LOG, Replicas
@@ -70,10 +70,10 @@ class Groups(Replicas):
         for row in self.rows(node, "local.call") if self._reads_clock else ():
             if call := call_of(self.machine, row, self._value(node, "local.now", 0.0)):
                 history.note_time(call)
-        for (position,) in self.rows(node, "after"):
+        for (position,) in self.rows(node, "round_end"):
             agreed = self._value(node, "logged.now", 0.0)
             self.agreed = max(self.agreed, agreed)
-            oversized = self.rows(node, "oversized")
+            oversized = self.rows(node, "oversized_commit")
             for row in self.rows(node, "logged.call"):
                 call = call_of(self.machine, row, agreed)
                 if call is not None and (call.id,) not in oversized:
@@ -103,7 +103,7 @@ class Groups(Replicas):
             for node in running:
                 if not self.rows(node, f"{LOG}.voting") or self.rows(node, "order.installed"):
                     return f"{node} is no member"
-                if self._position(node) < furthest or self.rows(node, "after"):
+                if self._position(node) < furthest or self.rows(node, "round_end"):
                     return f"{node} has not reached position {furthest}"
                 for name in UNFINISHED:
                     if rows := self.rows(node, name):

@@ -72,22 +72,29 @@ def _with_journal(program: ir.Program, machine: Machine) -> ir.Program:
     def read(name: str, *args: ir.Expr) -> ir.Atom:
         return ir.Atom(f"{SERVING}.{name}", args)
 
-    turn = (read("after", _POSITION), read("logged.now", _TIME))
+    turn = (read("round_end", _POSITION), read("logged.now", _TIME))
+    declared = {one.name.removeprefix(f"{SERVING}.") for one in program.collections}
+    no_scan = replace(read("schedule", _ID, _ANY), negated=True)
     view = (
         read("local.call", _ID, _ANY, _ANY),
         read("order.log.applied", _POSITION),
         read("local.now", _TIME),
-        ir.Atom(f"{SERVING}.scheduled", (_ID, _ANY), negated=True),
+        *[no_scan] * ("schedule" in declared),
     )
     noted: dict[str, tuple[ir.Expr, tuple[ir.Atom, ...]]] = {
         TURN: (ir.Const(()), turn),
-        RAN: (_ROW, (*turn, read("running", _ROW))),
-        SKIPPED: (_ROW, (*turn, read("delivered", _ANY, _ANY, _ROW, _ANY, _ANY, ir.Const(False)))),
-        BUNDLED: (_ROW, (*turn, read("admitted", _ROW))),
+        RAN: (_ROW, (*turn, read("running_call", _ROW))),
+        SKIPPED: (
+            _ROW,
+            (*turn, read("delivered_call", _ANY, _ANY, _ROW, _ANY, _ANY, ir.Const(False))),
+        ),
+        BUNDLED: (_ROW, (*turn, read("admitted_call", _ROW))),
         RESULT: (ir.TupleExpr((_ID, _ROW)), (*turn, read("logged.result", _ID, _ROW))),
         VIEWED: (_ID, view),
-        PENDING: (ir.TupleExpr((_ID, _ROW)), (*view, read("live", *[_ANY] * 4, _ROW))),
+        PENDING: (ir.TupleExpr((_ID, _ROW)), (*view, read("pending_call", *[_ANY] * 4, _ROW))),
     }
+    if "pending_call" not in declared:  # the service has no free calls
+        del noted[BUNDLED], noted[PENDING]
     if machine.partition:
         call = ir.TupleExpr((_ID, _KIND, _ROW))
         noted = {
@@ -103,7 +110,7 @@ def _with_journal(program: ir.Program, machine: Machine) -> ir.Program:
     idle = (ir.Binary("+", _POSITION, ir.Const(1)), _TIME, ir.Const(TURN), ir.Const(()))
     repeated = (
         read("order.turn", _POSITION, *[_ANY] * 4),
-        replace(read("after", _ANY), negated=True),
+        replace(read("round_end", _ANY), negated=True),
         read("agreed", _TIME),
     )
     rules.append(ir.Rule(f"{_KEPT}_idle", _KEPT, idle, "<+", repeated))

@@ -32,7 +32,7 @@ FIRST = 2
 """The position after the first turn."""
 PAUSE = 0.1
 """The average time between two calls of a client.  The judge is too slow for a full load."""
-APPLIED = f"{SERVING}.order.log.applied"
+APPLIED, PENDING = f"{SERVING}.order.log.applied", f"{SERVING}.pending_call"
 
 
 class RealAttempts(Attempts):
@@ -170,7 +170,7 @@ class RealService:
             with suppress(NodeUnavailable):
                 before: Any = await node.contents(APPLIED)
                 tables = {table: await node.contents(table) for table in self._belief.tables}
-                pending = await node.contents(f"{SERVING}.live")
+                pending = PENDING in node.collections and await node.contents(PENDING)
                 if not pending and before == await node.contents(APPLIED):
                     return name, before[0][0], tables
             await asyncio.sleep(PAUSE)

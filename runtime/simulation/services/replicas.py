@@ -72,6 +72,10 @@ class Replicas:
         """Return the rows of a collection of the protocol."""
         return self.world.rows(node, f"{SERVING}.{name}")
 
+    def _free_rows(self, node: str, name: str) -> list[Any]:
+        """Return the rows of a collection that only a service with free calls has."""
+        return self.rows(node, name) if self.history.free else []
+
     def _value(self, node: str, name: str, otherwise: Any) -> Any:
         return next((row[0] for row in self.rows(node, name)), otherwise)
 
@@ -88,7 +92,8 @@ class Replicas:
         return [node for node in self._running(nodes) if self.rows(node, f"{LOG}.voting")]
 
     def _pending(self, node: str) -> tuple[Call, ...]:
-        return tuple(pending_call(self.asked, row[-1]) for row in self.rows(node, "live"))
+        rows = self._free_rows(node, "pending_call")
+        return tuple(pending_call(self.asked, row[-1]) for row in rows)
 
     def sight(self, node: str) -> Sight | None:
         """Return what the last tick of a node has read outside the log."""
@@ -105,7 +110,7 @@ class Replicas:
 
     def answered_early(self, node: str) -> set[str]:
         """Note the calls that the last tick of a node has made pending, and return their ids."""
-        ids = {row[0] for row in self.rows(node, "accepted")}
+        ids = {row[0] for row in self._free_rows(node, "accepted_call")}
         for id in sorted(ids):
             disk = self._early.setdefault((node, self._value(node, f"{LOG}.disk", "")), {})
             disk[id] = replace(self.asked[id], time=self._value(node, "local.now", 0.0))
@@ -113,16 +118,16 @@ class Replicas:
 
     def ticked(self, node: str) -> None:
         """Note the turn of the log that the last tick of a node has run, if any."""
-        for (position,) in self.rows(node, "after"):
+        for (position,) in self.rows(node, "round_end"):
             agreed = self._value(node, "logged.now", 0.0)
             self.agreed = max(self.agreed, agreed)
             entries = entries_of(
                 self.machine,
                 self.asked,
                 agreed,
-                [row[0] for row in self.rows(node, "admitted")],
-                [row[0] for row in self.rows(node, "running")],
-                [row[2] for row in self.rows(node, "delivered") if not row[-1]],
+                [row[0] for row in self._free_rows(node, "admitted_call")],
+                [row[0] for row in self.rows(node, "running_call")],
+                [row[2] for row in self.rows(node, "delivered_call") if not row[-1]],
                 self.rows(node, "logged.result") if self.machine.escrow else (),
             )
             if self.history.log.setdefault(position, entries) != entries:
@@ -138,7 +143,7 @@ class Replicas:
     def _check_rights(self, node: str, tables: Mapping[str, list[Any]]) -> None:
         """Find too many rights, even if no client happens to use them all."""
         spare = {(name, *row[:-1]): row[-1] for name in self.machine.escrow for row in tables[name]}
-        for key, (holder, _), _, amount in self.rows(node, "holding"):
+        for key, (holder, _), _, amount in self.rows(node, "valid_right"):
             spare[key] = spare.get(key, 0) - amount
             if min(amount, spare[key]) < 0 and not self.findings:
                 text = f"at {node}, {holder} holds {amount} of {key}, and {spare[key]} are spare"

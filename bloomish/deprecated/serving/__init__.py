@@ -1,0 +1,14 @@
+"""The old modules of `bloomish.programs.serving`, which looks for its modules here, too.
+
+Their classes were one chain of subclasses.  Each now stands for the whole protocol.  Stores name
+the functions of the protocol by these modules.
+"""
+
+FORMER_NAMES = {
+    "open_attempt": "started",
+    "pending_call": "live",
+    "row_pause": "tries",
+    "schedule": "scheduled",
+    "valid_right": "holding",
+}
+"""What the stored rules of earlier releases call the collections that `status` reads."""

@@ -1,0 +1,1 @@
+"""The old modules of `bloomish.programs.serving.partitions`."""

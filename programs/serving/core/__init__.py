@@ -1,0 +1,20 @@
+"""The modules that every service has, in the order in which a request meets them.
+
+| module | what it does |
+|---|---|
+| `catalog.py` | what the compiler says about the service |
+| `requests.py` | takes a request, and answers it if its id is known |
+| `sessions.py` | lets a request wait until this replica has what its token names |
+| `progress.py` | how many free calls of each sender the log has |
+| `local_runs.py` | runs a call outside the log |
+| `queries.py` | answers queries from such runs |
+| `trials.py` | tries a call that may take long; only services with such calls have it |
+| `submissions.py` | makes a call a command, and waits for that command |
+| `clocks.py` | keeps a wrong clock out of the log |
+| `rounds.py` | the commands of a round, and the agreed time |
+| `logged_calls.py` | runs the calls of a round |
+| `evaluation.py` | makes one result of the rows that the rules of an operation derive |
+| `answers.py` | remembers results by id, and forgets them |
+| `replies.py` | adds a token to a result, and gives both to the client |
+| `draining.py` | ends early answers before an upgrade or a removal |
+"""

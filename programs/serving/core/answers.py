@@ -1,0 +1,130 @@
+"""Remembers the result of a call by its id, so that a repeated call takes effect once.
+
+An id is *given* if the caller chose it. It is *pinned* if a replica may still have a pending copy
+of its call. These two flags make four kinds of ids. The ids of one kind and round are a *batch*,
+and the batches of each kind are forgotten in their order.
+"""
+
+from bloomish import Key, Max, Program, _, const, here, notin, now, scratch, table, variables
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import TIME, Command, Result
+
+clock, first, given, id_, me, name, number, offset, pinned, position, result = variables(
+    "clock first given id_ me name number offset pinned position result"
+)
+seconds, step, time, until = variables("seconds step time until")
+
+MADE_UP_SECONDS = 120.0
+"""How long a key that the client has made up is remembered. A client retries for a minute."""
+FORGOTTEN_AT_ONCE = 16
+"""A round adds one batch of each kind, and forgets at most this many."""
+
+
+class Answers(Program):
+    # --- provides
+
+    # The result of a call that the log has, with the kind of its id and the number of its batch.
+    stored_answer = known_as("answers", table(
+        id=Key(str), result=Result, given=bool, pinned=bool, batch=int, durable=True
+    ))
+    horizon = table(position=Max(int), durable=True)    # no id after this position is forgotten
+    # This round forgets the batch, unless it is held. It was made just before `position`.
+    expired_batch = scratch(given=bool, pinned=bool, number=int, position=int)
+    # At a beat: by this replica's clock, the first batch of a kind waits for such a round.
+    overdue_batch = scratch(pinned=bool, position=int)
+
+    # --- accepts
+
+    lifetime = const(given=Key(bool), seconds=float)    # for how long such ids are remembered
+    new_answer = scratch(id=str, result=Result, given=bool, pinned=bool)    # this round stores it
+    task_result = table(id=str, durable=True)           # this stored answer is that of a task
+    held_batch = scratch(pinned=bool, position=int)     # it has expired, and must stay
+    futile_batch = scratch(pinned=bool, position=int)   # it is overdue, and a round would hold it
+
+
+class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
+    # The log's time at which a batch was made, and the position after that round.
+    batch = known_as("batches", table(
+        given=Key(bool), pinned=Key(bool), number=Key(int), time=float, position=int, durable=True
+    ))
+    # The numbers of the first batch of a kind, and of its next one.
+    batch_span = known_as("spans", table(
+        given=Key(bool), pinned=Key(bool), first=Max(int), next=Max(int), durable=True
+    ))
+    new_batch = scratch(given=bool, pinned=bool, number=int)        # this round makes it
+
+    BASE = (Answers.stored_answer, Answers.horizon, Answers.task_result, batch, batch_span)
+
+    Answers.lifetime <= [(False, MADE_UP_SECONDS)]
+    Answers.horizon <= [(0,)]
+    batch_span <= [(one, two, 0, 0) for one in (False, True) for two in (False, True)]
+
+    new_batch(given, pinned, number) <= (
+        Answers.new_answer(_, _, given, pinned) & batch_span(given, pinned, _, number)
+    )
+    Answers.stored_answer(id_, result, given, pinned, number) <+ (
+        Answers.new_answer(id_, result, given, pinned) & new_batch(given, pinned, number)
+    )
+    batch(given, pinned, number, time, position) <+ (
+        new_batch(given, pinned, number) & Rounds.round_time(time) & Rounds.round_end(position)
+    )
+    batch_span(given, pinned, 0, number + 1) <+ new_batch(given, pinned, number)
+
+    # --- forget
+
+    batch_offset = const(step=int)      # a round looks at the batch so far behind the first one
+    expired_kind = scratch(given=bool, pinned=bool, first=int)      # its first batch has expired
+    forgotten_batch = scratch(given=bool, pinned=bool, number=int, position=int)    # in this round
+
+    batch_offset <= list(range(FORGOTTEN_AT_ONCE))
+    expired_kind(given, pinned, first) <= (
+        Rounds.round_time(clock) & batch_span(given, pinned, first, _)
+        & batch(given, pinned, first, time, _) & Answers.lifetime(given, seconds)
+        & (time + seconds <= clock)
+    )
+    Answers.expired_batch(given, pinned, number, position) <= (
+        expired_kind(given, pinned, first) & batch_offset(step) & (number == first + step)
+        & Rounds.round_time(clock) & batch(given, pinned, first + step, time, position)
+        & Answers.lifetime(given, seconds) & (time + seconds <= clock)
+    )
+    forgotten_batch(given, pinned, number, position) <= (
+        Answers.expired_batch(given, pinned, number, position)
+        & notin(Answers.held_batch(pinned, position))
+    )
+    Answers.stored_answer(id_, result, given, pinned, number) <- (
+        forgotten_batch(given, pinned, number, _)
+        & Answers.stored_answer(id_, result, given, pinned, number)
+    )
+    Answers.task_result(id_) <- (
+        forgotten_batch(True, pinned, number, _)
+        & Answers.stored_answer(id_, _, True, pinned, number) & Answers.task_result(id_)
+    )
+    batch(given, pinned, number, time, position) <- (
+        forgotten_batch(given, pinned, number, _) & batch(given, pinned, number, time, position)
+    )
+    batch_span(given, pinned, number + 1, 0) <+ forgotten_batch(given, pinned, number, _)
+    Answers.horizon(position) <+ forgotten_batch(_, _, _, position)
+
+    # --- only a round forgets. So the leader of an idle service sends commands that do nothing
+
+    sweep = scratch(position=int, clock=float)      # the leader sends such a command now
+    last_sweep = table(one=Key(int), position=int)  # it sends only one for each position
+
+    Answers.overdue_batch(pinned, position) <= (
+        LogPort.beat(_) & batch_span(given, pinned, number, _)
+        & batch(given, pinned, number, time, position) & Answers.lifetime(given, seconds)
+        & Clocks.clock_correction(offset) & (time + seconds <= now() + offset)
+    )
+    sweep(number, now() + offset) <= (
+        Answers.overdue_batch(pinned, position) & notin(Answers.futile_batch(pinned, position))
+        & LogPort.leader(here) & LogPort.serving_epoch(_) & Clocks.trusted_clock(offset, until)
+        & (now() <= until) & LogPort.position(number) & notin(last_sweep(_, number))
+    )
+    LogPort.new_command(Command(TIME, name, me, clock, ())) <= (
+        sweep(_, clock) & Catalog.version(name) & LogPort.sender(me)
+    )
+    last_sweep(0, number) <+- sweep(number, _)

@@ -1,0 +1,58 @@
+"""Runs calls at this replica alone: queries, early calls, trials, scans and audits.
+
+Queries and early calls read the *view*: the base with the pending writes of this replica. No local
+run changes the base, so it cannot make the log skip a command.
+
+Rules of the service may fail a tick. The runtime then repeats the tick, and finds the runs to blame
+by skipping some. It would reject an input of that tick first. So a run never shares a tick with the
+input that has asked for it.
+"""
+
+from bloomish import Any, Key, Program, _, index, input, notin, now, scratch, use, variables
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.evaluation import Evaluation
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import Call
+
+arguments, end, id_, message, name, offset, rank, seconds, start, time = variables(
+    "arguments end id_ message name offset rank seconds start time"
+)
+
+
+class LocalRuns(Program):
+    # --- provides
+
+    local = use(Evaluation)
+    failed_run = scratch(id=str, message=str)       # the runtime says why it has skipped this run
+    unexplained_run = scratch(id=str)               # the runtime has skipped it without a reason
+
+    # --- accepts
+
+    local_run = scratch(id=str, operation=str, arguments=Any)       # it runs in this tick
+    early_call = scratch(id=Key(str), call=Call)    # a free call that runs, and so needs no trial
+    # The runtime skips the runs with the ranks from `start` up to `end`.
+    skipped_range = known_as("skip", input(start=int, end=int))
+    run_error = known_as("blame", input(rank=int, message=str))     # why the run of a rank fails
+
+
+class LocalRunRules(Clocks, LocalRuns, Rounds):
+    ranked_run = scratch(rank=int, id=str)      # a run of a tick in which some are skipped
+    skipped_run = scratch(id=str)               # its rules do not see it
+
+    LocalRuns.local.call(id_, name, arguments) <= (
+        LocalRuns.local_run(id_, name, arguments) & notin(skipped_run(id_))
+    )
+    LocalRuns.local.clock(now() + offset - seconds) <= (
+        LocalRuns.local_run(_, _, _) & Clocks.clock_correction(offset) & Rounds.setback(seconds)
+    )
+    LocalRuns.local.clock(time - seconds) <= (
+        LocalRuns.local_run(_, _, _) & Rounds.log_time(time) & Rounds.setback(seconds)
+    )
+
+    ranked_run(index(id_), id_) <= LocalRuns.skipped_range(_, _) & LocalRuns.local_run(id_, _, _)
+    skipped_run(id_) <= (
+        ranked_run(rank, id_) & LocalRuns.skipped_range(start, end) & (start <= rank) & (rank < end)
+    )
+    LocalRuns.failed_run(id_, message) <= LocalRuns.run_error(rank, message) & ranked_run(rank, id_)
+    LocalRuns.unexplained_run(id_) <= skipped_run(id_) & notin(LocalRuns.failed_run(id_, _))

@@ -1,0 +1,40 @@
+"""How many free calls of each sender the log has. A *sender* is a replica with one disk.
+
+A sender numbers the calls that it answers early. Such a call is *final* when the base has its
+number. A service without free calls needs this, too: a token may come from an earlier version.
+"""
+
+from bloomish import Address, Key, Max, Program, _, notin, scratch, table, variables
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.names import known_as
+
+last, me, number, sequence = variables("last me number sequence")
+
+
+class Progress(Program):
+    # --- provides
+
+    own_progress = scratch(sequence=int, number=int)    # `sender_progress` of this sender, or zeros
+    # This sender has answered free calls that are not final yet.
+    own_backlog = known_as("ahead", scratch(yes=bool))
+
+    # --- accepts
+
+    # The base has the bundles of a sender up to `sequence`, and its calls up to `admitted`.
+    sender_progress = known_as("senders", table(
+        sender=Key(Address), sequence=Max(int), admitted=Max(int), durable=True
+    ))
+    last_free_call = scratch(number=Max(int))       # the last that this sender has answered, or 0
+
+
+class ProgressRules(Progress, LogPort):
+    BASE = (Progress.sender_progress,)
+
+    Progress.own_progress(sequence, number) <= (
+        LogPort.sender(me) & Progress.sender_progress(me, sequence, number)
+    )
+    Progress.own_progress(0, 0) <= LogPort.sender(me) & notin(Progress.sender_progress(me, _, _))
+    Progress.last_free_call(number) <= Progress.own_progress(_, number)
+    Progress.own_backlog(True) <= (
+        Progress.last_free_call(last) & Progress.own_progress(_, number) & (last > number)
+    )

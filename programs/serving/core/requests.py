@@ -1,0 +1,127 @@
+"""Takes the requests of clients. A *request* is one attempt at a call, and gets exactly one reply.
+
+It first waits for its token: see `sessions.py`. If its id is then known, it gets the known result.
+Otherwise it is a query, or it is *fresh*, and other modules run it.
+"""
+
+from bloomish import (
+    Key, Program, _, as_record, const, count, each, either, input, notin, now, scratch, table,
+    variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.answers import Answers
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.core.sessions import Sessions
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import (
+    DECIDED, FULL, PATIENCE, RETRY, Call, Need, Result, Token,
+)
+
+call, entry, free, id_, kind, limit, me, name, number, request, result, sender = variables(
+    "call entry free id_ kind limit me name number request result sender"
+)
+time, token = variables("time token")
+
+DROWSY = 2.0
+"""For how many seconds a replica turns requests away after a stall."""
+
+
+class Requests(Program):
+    # --- provides
+
+    recent_stall = table(one=Key(int), time=float)  # this process has stood still until this time
+    timely_request = scratch(request=str, call=Call, token=Token)   # a new one, after no stall
+    ready_query = scratch(request=str, call=Call)   # the base has what its token names
+    ready_call = scratch(request=str, call=Call)    # the same, for a request that is no query
+    fresh_request = scratch(request=str, call=Call)     # its call is ready, and its id is unknown
+
+    # --- accepts
+
+    capacity = const(ids=int)                       # how many given ids the service may remember
+    new_request = scratch(request=str, call=Call, token=Token)      # it arrives in this tick
+    # A client waits until the free calls of its session are final.
+    decision_request = known_as("decide", input(request=str, session=Token, latest=bool))
+    known_result = scratch(request=str, result=Result)      # an earlier call had the same id
+
+
+class RequestRules(Answers, Catalog, Clocks, Replies, Requests, Sessions, LogPort):
+    Requests.new_request(request, Call(request, DECIDED, (), False, False), token) <= (
+        Requests.decision_request(request, token, _)
+    )
+
+    # --- a request may have lain unread while this process stood still. Meanwhile its client may
+    # --- have retried it elsewhere, and the log may have forgotten the id
+
+    stall = scratch(yes=bool)       # the requests of this tick may be that old
+
+    Requests.recent_stall(0, now()) <+- (
+        LogPort.beat(_) & Clocks.last_beat(_, time) & (now() - time > PATIENCE)
+    )
+    Requests.recent_stall(0, time) <- (
+        LogPort.beat(_) & Requests.recent_stall(0, time)
+        & either(now() > time + DROWSY, now() < time)
+    )
+    stall(True) <= (
+        Requests.new_request(_, _, _) & Clocks.last_beat(_, time) & (now() - time > PATIENCE)
+    )
+    stall(True) <= Requests.new_request(_, _, _) & Requests.recent_stall(_, _)
+    Replies.local_result(request, Result(RETRY, "this replica has stood still", ())) <= (
+        stall(_) & Requests.new_request(request, _, _)
+    )
+    Requests.timely_request(request, call, token) <= (
+        Requests.new_request(request, call, token) & notin(stall(_))
+    )
+
+    # --- wait for the token. A local run must not share a tick with its input: see `local_runs.py`
+
+    local_operation = scratch(name=str)     # its calls may run outside the log
+
+    local_operation(name) <= (
+        Catalog.operation(name, kind, free) & either(free == True, kind == "query")
+    )
+    local_operation(name) <= Catalog.slow_operation(name)
+    Sessions.entering_request(request, call, token.cluster, token.position, now()) <= (
+        Requests.timely_request(request, call, token) & notin(local_operation(call.operation))
+    )
+    Sessions.entering_request(request, call, token.cluster, token.position, now()) <+ (
+        Requests.timely_request(request, call, token) & local_operation(call.operation)
+    )
+    # The view has the calls of this sender, even if the base lacks them.
+    Sessions.request_need(request, sender, as_record(entry, Need).number) <= (
+        Requests.timely_request(request, call, token) & each(entry, token.needs)
+        & LogPort.sender(me) & (sender == as_record(entry, Need).sender)
+        & either(sender != me, call.operation == DECIDED)
+    )
+
+    # --- the id may be known
+
+    given_count = scratch(ids=int)          # how many ids of callers are remembered
+    excess_request = scratch(request=str)   # its given id would exceed the capacity
+
+    Requests.ready_query(request, call) <= (
+        Sessions.ready_request(request, call) & Catalog.operation(call.operation, "query", _)
+    )
+    Requests.ready_call(request, call) <= (
+        Sessions.ready_request(request, call) & notin(Requests.ready_query(request, _))
+    )
+    Requests.known_result(request, result) <= (
+        Requests.ready_call(request, call) & Answers.stored_answer(call.id, result, _, _, _)
+    )
+    Replies.local_result <= Requests.known_result
+
+    given_count(count()) <= (
+        Answers.stored_answer(id_, _, True, _, _) & notin(Answers.task_result(id_))
+    )
+    excess_request(request) <= (
+        Requests.ready_call(request, call) & (call.given == True)
+        & notin(Requests.known_result(request, _))
+        & Catalog.operation(call.operation, "operation", _) & given_count(number)
+        & Requests.capacity(limit) & (number >= limit)
+    )
+    Replies.local_result(request, Result(FULL, "", ())) <= excess_request(request)
+    Requests.fresh_request(request, call) <= (
+        Requests.ready_call(request, call) & notin(Requests.known_result(request, _))
+        & notin(excess_request(request))
+    )

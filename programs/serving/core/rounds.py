@@ -1,0 +1,55 @@
+"""The round that the log applies in this tick: its commands, and its time.
+
+A *position* is the number of a round. The *log's time* is the greatest clock in the log, and never
+goes back. The protocol uses only that. The rules of the service see the *agreed time*: the log's
+time, less what operators have set back.
+"""
+
+from bloomish import Max, Program, _, as_record, notin, protocol, scratch, table, variables
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import SET_BACK, Command, Setback
+
+command, position, seconds, time = variables("command position seconds time")
+
+
+class Rounds(Program):
+    # --- provides
+
+    # A command of this round. If a rule has failed on it, it does not run, but it moves the time.
+    round_command = scratch(command=Command, runs=bool)
+    round_end = scratch(position=int)       # this tick has a round, and this position follows it
+    round_time = scratch(time=float)        # the log's time with the commands of this round
+    # The log's time before this round.
+    log_time = known_as("agreed", table(time=Max(float), durable=True))
+    setback = scratch(seconds=float)        # by so much the agreed time is behind the log's time
+
+
+class RoundRules(Rounds, LogPort):
+    protocol(
+        by=("the log", "proofs that the place of a free call cannot matter"), ordered=LogPort.member
+    )
+
+    latest_clock = scratch(time=Max(float))     # the greatest clock up to the end of this round
+    # The sum of all setbacks, if there was any.
+    setback_sum = known_as("setbacks", table(seconds=Max(float), durable=True))
+
+    BASE = (Rounds.log_time, setback_sum)
+
+    Rounds.round_command(as_record(command, Command), True) <= LogPort.delivered_command(_, command)
+    Rounds.round_command(as_record(command, Command), False) <= (
+        LogPort.due_command(position, command) & notin(LogPort.delivered_command(position, command))
+    )
+    Rounds.round_end(position + 1) <= LogPort.due_command(position, _)
+
+    Rounds.log_time <= [(0.0,)]
+    latest_clock(command.clock) <= Rounds.round_command(command, _)
+    latest_clock(time) <= Rounds.round_end(_) & Rounds.log_time(time)
+    Rounds.round_time(time) <= latest_clock(time)
+    Rounds.log_time(time) <+ Rounds.round_time(time)
+
+    setback_sum(as_record(command.body, Setback).seconds) <+ (
+        Rounds.round_command(command, _) & (command.kind == SET_BACK)
+    )
+    Rounds.setback(seconds) <= setback_sum(seconds)
+    Rounds.setback(0.0) <= notin(setback_sum(_))

@@ -1,0 +1,119 @@
+"""Lets a request wait until this replica has all that its session has seen.
+
+A token names a position of the log, and free calls of some senders. The request is *ready* when the
+base has both. If that takes too long, the client is told why.
+"""
+
+from bloomish import (
+    Address, Any, Key, Program, _, collect, notin, now, scratch, table, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.progress import Progress
+from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.records import LOST, PATIENCE, RETRY, Call, Need, Result
+
+call, cluster, last, needs, number, position, request, sender, since = variables(
+    "call cluster last needs number position request sender since"
+)
+
+SESSION_PATIENCE = 5.0
+"""For how many seconds a request waits for the free calls of another replica."""
+CALLS_LOST = "no reachable replica has the session's calls"
+OTHER_CLUSTER = "the session belongs to another cluster"
+TOO_FAR_BEHIND = "this replica has not caught up with the session"
+
+
+class Sessions(Program):
+    # --- provides
+
+    ready_request = scratch(request=str, call=Call)     # its wait ends in this tick
+    # It was not ready in an earlier tick.
+    waiting_request = table(request=str, call=Call, cluster=str, position=int, since=float)
+
+    # --- accepts
+
+    # From this tick on, a request waits for this position of the log of this cluster.
+    entering_request = scratch(request=str, call=Call, cluster=str, position=int, since=float)
+    # From this tick on, it also waits until this free call is final.
+    request_need = scratch(request=str, sender=Address, number=int)
+    blocked_request = scratch(request=str)      # it is not ready in this tick
+    patient_request = scratch(request=str)      # it waits for others as long as a client does
+
+
+class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
+    # A request that is entering or waiting.
+    open_request = scratch(request=str, call=Call, cluster=str, position=int, since=float)
+    foreign_request = scratch(request=str)                  # its token comes from another cluster
+    dropped_request = scratch(request=str, result=Result)   # it waits no longer, and never runs
+
+    open_request <= Sessions.entering_request
+    open_request <= Sessions.waiting_request
+    foreign_request(request) <= (
+        open_request(request, _, cluster, position, _) & (position > 0) & LogPort.serving_epoch(_)
+        & notin(LogPort.first_identity(cluster)) & notin(LogPort.identity(cluster))
+    )
+    Sessions.blocked_request(request) <= (
+        open_request(request, _, _, position, _) & LogPort.position(last) & (last < position)
+    )
+    Sessions.ready_request(request, call) <= (
+        open_request(request, call, _, _, _) & LogPort.serving_epoch(_)
+        & notin(Sessions.blocked_request(request)) & notin(foreign_request(request))
+    )
+    Sessions.waiting_request(request, call, cluster, position, since) <+ (
+        open_request(request, call, cluster, position, since)
+        & notin(Sessions.ready_request(request, _)) & notin(dropped_request(request, _))
+    )
+    Sessions.waiting_request(request, call, cluster, position, since) <- (
+        Sessions.waiting_request(request, call, cluster, position, since)
+        & Sessions.ready_request(request, _)
+    )
+    Sessions.waiting_request(request, call, cluster, position, since) <- (
+        Sessions.waiting_request(request, call, cluster, position, since)
+        & dropped_request(request, _)
+    )
+
+    # --- free calls
+
+    final_call = scratch(sender=Address, number=int)    # a request needs it, and the base has it
+    unmet_need = scratch(request=str, sender=Address, number=int)   # the base lacks this call
+    waiting_need = table(request=str, sender=Address, number=int)   # it was unmet in the last tick
+
+    Sessions.request_need <= waiting_need
+    final_call(sender, number) <= (
+        Sessions.request_need(_, sender, number) & Progress.sender_progress(sender, _, last)
+        & (last >= number)
+    )
+    unmet_need(request, sender, number) <= (
+        Sessions.request_need(request, sender, number) & notin(final_call(sender, number))
+    )
+    Sessions.blocked_request(request) <= unmet_need(request, _, _)
+    waiting_need(request, sender, number) <+ (
+        unmet_need(request, sender, number) & notin(dropped_request(request, _))
+    )
+    waiting_need(request, sender, number) <- (
+        waiting_need(request, sender, number) & final_call(sender, number)
+    )
+    waiting_need(request, sender, number) <- (
+        waiting_need(request, sender, number) & dropped_request(request, _)
+    )
+
+    # --- give up
+
+    # A majority is up, and has not got these calls of other senders in time.
+    hopeless_request = scratch(request=Key(str), needs=Any)
+
+    hopeless_request(request, collect(Need(sender, number))) <= (
+        LogPort.beat(_) & Sessions.waiting_request(request, _, _, _, since)
+        & Clocks.majority_contact(_) & (now() - since > SESSION_PATIENCE)
+        & unmet_need(request, sender, number) & notin(LogPort.sender(sender))
+        & notin(Sessions.patient_request(request)) & notin(foreign_request(request))
+    )
+    dropped_request(request, Result(LOST, CALLS_LOST, needs)) <= hopeless_request(request, needs)
+    dropped_request(request, Result(LOST, OTHER_CLUSTER, ())) <= foreign_request(request)
+    dropped_request(request, Result(RETRY, TOO_FAR_BEHIND, ())) <= (
+        LogPort.beat(_) & Sessions.waiting_request(request, _, _, _, since)
+        & (now() - since > PATIENCE) & notin(Sessions.ready_request(request, _))
+        & notin(hopeless_request(request, _)) & notin(foreign_request(request))
+    )
+    Replies.local_result <= dropped_request

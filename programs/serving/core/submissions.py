@@ -1,0 +1,139 @@
+"""Makes a fresh call a command of the log, and answers when this replica applies that command.
+
+The call first waits until the log has all free calls that this replica had answered before it.
+An id has at most one command under way. Further requests with that id wait for the same command.
+"""
+
+from bloomish import Key, Program, _, max_, min_, notin, now, scratch, table, variables
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.answers import Answers
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.logged_calls import LoggedCalls
+from bloomish.programs.serving.core.progress import Progress
+from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.records import (
+    CALL, PATIENCE, UNKNOWN, Call, Command, Ordered, Result,
+)
+
+call, clock, id_, last, looked, me, name, number, offset, request, result = variables(
+    "call clock id_ last looked me name number offset request result"
+)
+since, until = variables("since until")
+
+
+class Submissions(Program):
+    # --- provides
+
+    # It waits for the free call `behind`, or for a majority. At `looked`, its id was unknown.
+    queued_call = table(id=Key(str), call=Call, looked=int, behind=int, since=float)
+    submitted_call = table(id=Key(str), clock=float)    # its command, with this clock, is under way
+
+    # --- accepts
+
+    local_outcome = scratch(id=str, result=Result)  # a fresh call ends here, without a command
+    returned_call = scratch(id=str)         # a submitted call has its result in this round
+    unfinished_call = scratch(id=str)       # this round has its command, and not yet its result
+
+
+class SubmissionRules(
+    Answers, Catalog, Clocks, LoggedCalls, Progress, Replies, Requests, Submissions, LogPort
+):
+    Replies.local_result(request, result) <= (
+        Requests.fresh_request(request, call) & Submissions.local_outcome(call.id, result)
+    )
+
+    # --- into the log
+
+    arriving_call = scratch(id=Key(str), call=Call)     # it needs a command, and has none under way
+    # A call that is arriving or queued.
+    unsent_call = scratch(id=str, call=Call, looked=int, behind=int, since=float)
+    outgoing_call = scratch(id=str, call=Call, looked=int, clock=float)     # it becomes a command
+    leaving_call = scratch(id=str)                      # it is not queued after this tick
+
+    arriving_call(call.id, max_(call)) <= (
+        Requests.fresh_request(_, call) & notin(Submissions.local_outcome(call.id, _))
+        & notin(Submissions.queued_call(id=call.id)) & notin(Submissions.submitted_call(call.id, _))
+    )
+    unsent_call(id_, call, looked, last, now()) <= (
+        arriving_call(id_, call) & LogPort.position(looked) & Progress.last_free_call(last)
+    )
+    unsent_call <= Submissions.queued_call
+    outgoing_call(id_, call, looked, now() + offset) <= (
+        unsent_call(id_, call, looked, last, since) & Progress.own_progress(_, number)
+        & (number >= last) & notin(Answers.stored_answer(id=id_)) & (now() - since <= PATIENCE)
+        & Clocks.trusted_clock(offset, until) & (now() <= until)
+    )
+    LogPort.new_command(Command(CALL, name, me, clock, Ordered(call, looked))) <= (
+        outgoing_call(_, call, looked, clock) & Catalog.version(name) & LogPort.sender(me)
+    )
+    Submissions.submitted_call(id_, clock) <+ outgoing_call(id_, _, _, clock)
+
+    leaving_call(id_) <= outgoing_call(id_, _, _, _)
+    leaving_call(id_) <= Submissions.queued_call(id=id_) & Answers.stored_answer(id=id_)
+    leaving_call(id_) <= (
+        LogPort.beat(_) & Submissions.queued_call(id_, _, _, _, since) & (now() - since > PATIENCE)
+    )
+    Submissions.queued_call(id_, call, looked, last, since) <+ (
+        arriving_call(id_, _) & unsent_call(id_, call, looked, last, since)
+        & notin(leaving_call(id_))
+    )
+    Submissions.queued_call(id_, call, looked, last, since) <- (
+        leaving_call(id_) & Submissions.queued_call(id_, call, looked, last, since)
+    )
+
+    # --- out of the log. A snapshot may swallow the command, and its result is then unknown
+
+    Submissions.returned_call(call.id) <= (
+        LoggedCalls.delivered_call(me, clock, call, _, _, _) & LogPort.sender(me)
+        & Submissions.submitted_call(call.id, clock) & notin(Submissions.unfinished_call(call.id))
+    )
+    Submissions.submitted_call(id_, clock) <- (
+        Submissions.returned_call(id_) & Submissions.submitted_call(id_, clock)
+    )
+    Submissions.submitted_call(id_, clock) <- (
+        LogPort.new_snapshot(_, _) & Submissions.submitted_call(id_, clock)
+    )
+
+    # --- the requests that wait for a command
+
+    new_waiter = scratch(request=str, id=str)           # from this tick on, it waits for the call
+    waiter = table(request=str, id=str, since=float)    # it has waited since an earlier tick
+    returned_waiter = scratch(request=str, id=str)      # its call returns in this round
+    stored_result = scratch(request=str, result=Result)     # another command has run its call
+    abandoned_waiter = scratch(request=str)             # no result can be expected any more
+    finished_waiter = scratch(request=str)              # it gets its reply in this tick
+
+    new_waiter(request, call.id) <= (
+        Requests.fresh_request(request, call) & notin(Submissions.local_outcome(call.id, _))
+    )
+    returned_waiter(request, id_) <= Submissions.returned_call(id_) & waiter(request, id_, _)
+    returned_waiter(request, id_) <= Submissions.returned_call(id_) & new_waiter(request, id_)
+    Replies.logged_result(request, min_(result)) <= (
+        returned_waiter(request, id_) & LoggedCalls.call_result(id_, result)
+        & notin(Answers.stored_answer(id=id_))
+    )
+    stored_result(request, result) <= (
+        waiter(request, id_, _) & Answers.stored_answer(id_, result, _, _, _)
+    )
+    Replies.local_result <= stored_result
+
+    abandoned_waiter(request) <= (
+        LogPort.beat(_) & waiter(request, id_, _) & notin(stored_result(request, _))
+        & notin(Submissions.submitted_call(id_, _)) & notin(Submissions.queued_call(id=id_))
+        & notin(arriving_call(id_, _))
+    )
+    abandoned_waiter(request) <= (
+        LogPort.beat(_) & waiter(request, _, since) & (now() - since > PATIENCE)
+        & notin(stored_result(request, _)) & notin(Replies.logged_result(request, _))
+    )
+    Replies.local_result(request, Result(UNKNOWN, "the result of the command is unknown", ())) <= (
+        abandoned_waiter(request)
+    )
+
+    finished_waiter(request) <= stored_result(request, _)
+    finished_waiter(request) <= Replies.logged_result(request, _)
+    finished_waiter(request) <= abandoned_waiter(request)
+    waiter(request, id_, now()) <+ new_waiter(request, id_) & notin(finished_waiter(request))
+    waiter(request, id_, since) <- finished_waiter(request) & waiter(request, id_, since)

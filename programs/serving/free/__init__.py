@@ -1,0 +1,19 @@
+"""The modules of a service that has free calls, in the order in which such a call meets them.
+
+| module | what it does |
+|---|---|
+| `audits.py` | finds out whether the base obeys the invariants |
+| `early_calls.py` | runs a free call on the view, and answers it |
+| `pending.py` | keeps the answered call on the disk, until the base has it |
+| `bundles.py` | sends the pending calls to the log |
+| `admissions.py` | applies a bundle to the base, which makes its calls final |
+| `pins.py` | keeps an id while a replica may have another copy of its call |
+| `polls.py` | lets a query with `latest=True` wait for the free calls of all replicas |
+
+Only a service with escrow has these two:
+
+| module | what it does |
+|---|---|
+| `rights.py` | grants and recalls the rights to lower a counter, in the base |
+| `escrow.py` | spends the rights of this replica, and gives them back |
+"""

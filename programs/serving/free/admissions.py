@@ -1,0 +1,55 @@
+"""Applies a bundle to the base, at every replica. From then on, its calls are final.
+
+A bundle has a round of its own. It runs no rule of the service, so it cannot fail. A call whose id
+is remembered is left out: another replica has answered a copy, and that one came first.
+"""
+
+from bloomish import Address, Any, Program, _, as_record, each, notin, scratch, variables
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.answers import Answers
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.progress import Progress
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.records import BUNDLE, OK, Bundle, Pending, Result
+
+bundle, call, command, entry, last, name, sender, write = variables(
+    "bundle call command entry last name sender write"
+)
+
+
+class Admissions(Program):
+    # --- provides
+
+    # The bundle of this round, if it is new and comes from a member.
+    admitted_bundle = scratch(sender=Address, version=str, bundle=Bundle)
+    admitted_call = scratch(call=Pending)       # this round applies its writes
+    # A `Write` of an admitted call. Compiled rules apply these in the order of their numbers.
+    admitted_write = scratch(number=int, write=Any)
+
+
+class AdmissionRules(Admissions, Answers, Catalog, Progress, Rounds, LogPort):
+    repeated_bundle = scratch(sender=Address)   # the base has the bundle of this round already
+
+    repeated_bundle(sender) <= (
+        Rounds.round_command(command, _) & (command.kind == BUNDLE) & (sender == command.sender)
+        & Progress.sender_progress(sender, last, _)
+        & (as_record(command.body, Bundle).sequence <= last)
+    )
+    Admissions.admitted_bundle(command.sender, command.version, bundle) <= (
+        Rounds.round_command(command, True) & (command.kind == BUNDLE) & notin(repeated_bundle(_))
+        & (bundle == as_record(command.body, Bundle)) & LogPort.member(bundle.member)
+    )
+    Progress.sender_progress(sender, bundle.sequence, bundle.covered) <+ (
+        Admissions.admitted_bundle(sender, _, bundle)
+    )
+    Admissions.admitted_call(call) <= (
+        Admissions.admitted_bundle(_, name, bundle) & Catalog.version(name)
+        & each(entry, bundle.calls) & (call == as_record(entry, Pending))
+        & notin(Answers.stored_answer(id=call.id))
+    )
+    Admissions.admitted_write(call.number, write) <= (
+        Admissions.admitted_call(call) & each(write, call.writes)
+    )
+    Answers.new_answer(call.id, Result(OK, "", call.rows), call.given, call.given) <= (
+        Admissions.admitted_call(call)
+    )

@@ -1,0 +1,104 @@
+"""Runs a fresh call of a free operation on the view. If it succeeds, it is answered, and pending.
+
+Any other outcome sends the call to the log, because only the log may refuse. But a call that
+exceeds a limit fails here, so that it cannot stop the other replicas.
+"""
+
+from bloomish import (
+    Any, Key, Program, _, collect, either, index, max_, min_, notin, scratch, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.draining import Draining
+from bloomish.programs.serving.core.local_runs import LocalRuns
+from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.core.submissions import Submissions
+from bloomish.programs.serving.free.audits import Audits
+from bloomish.programs.serving.free.pending import PendingCalls
+from bloomish.programs.serving.functions import LARGEST, exceeds_a_limit, weight
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import FAILED, OK, Pending, Result
+
+call, entry, epoch, id_, last, me, message, name, number, rank, request = variables(
+    "call entry epoch id_ last me message name number rank request"
+)
+result, rows, saw, size_, time, write, writes = variables("result rows saw size_ time write writes")
+
+MOST_PENDING = 100_000
+"""While so many calls are pending, no further one is answered early."""
+
+
+class EarlyCalls(Program):
+    # --- provides
+
+    early_permit = known_as("early_allowed", scratch(yes=bool))     # this replica may answer early
+    # An early call that has succeeded, and that fits into a bundle. This tick answers it.
+    accepted_call = scratch(id=str, size=int, rows=Any, writes=Any)
+
+
+class EarlyCallRules(
+    Audits, Catalog, Draining, EarlyCalls, LocalRuns, PendingCalls, Replies, Requests, Submissions,
+    LogPort,
+):
+    # --- which calls run. Another replica may have answered the first attempt with a made-up id,
+    # --- and such an id is not pinned. So only the log may run its retry
+
+    full_backlog = scratch(yes=bool)        # too many calls are pending
+
+    EarlyCalls.early_permit(True) <= (
+        Draining.open_epoch(epoch) & Audits.legal_epoch(epoch) & notin(LogPort.stale_witness(_))
+    )
+    full_backlog(True) <= PendingCalls.pending_count(number) & (number >= MOST_PENDING)
+    Requests.known_result(request, Result(OK, "", entry.rows)) <= (
+        Requests.ready_call(request, call) & PendingCalls.pending_call(_, call.id, _, _, entry)
+    )
+    LocalRuns.early_call(call.id, max_(call)) <= (
+        Requests.fresh_request(_, call) & Catalog.operation(call.operation, _, True)
+        & EarlyCalls.early_permit(_) & either(call.given == True, call.retry == False)
+        & notin(Submissions.queued_call(id=call.id)) & notin(Submissions.submitted_call(call.id, _))
+        & notin(full_backlog(_))
+    )
+    LocalRuns.local_run(id_, call.operation, call.arguments) <= LocalRuns.early_call(id_, call)
+
+    # --- which ones are answered
+
+    write_list = scratch(id=Key(str), writes=Any)           # all writes of an early call
+    early_effect = scratch(id=str, rows=Any, writes=Any)    # the answer and the writes of a success
+
+    write_list(id_, collect(write)) <= LocalRuns.local.write(id_, write)
+    early_effect(id_, result.rows, writes) <= (
+        LocalRuns.early_call(id_, _) & LocalRuns.local.success(id_)
+        & LocalRuns.local.result(id_, result) & write_list(id_, writes)
+    )
+    early_effect(id_, result.rows, ()) <= (
+        LocalRuns.early_call(id_, _) & LocalRuns.local.success(id_)
+        & LocalRuns.local.result(id_, result) & notin(write_list(id_, _))
+    )
+    EarlyCalls.accepted_call(id_, size_, rows, writes) <= (
+        early_effect(id_, rows, writes) & (size_ == weight((rows, writes))) & (size_ <= LARGEST)
+    )
+    Submissions.local_outcome(id_, Result(OK, "", rows)) <= (
+        EarlyCalls.accepted_call(id_, _, rows, _)
+    )
+    Submissions.local_outcome(id_, min_(Result(FAILED, message, ()))) <= (
+        LocalRuns.failed_run(id_, message) & LocalRuns.early_call(id_, _) & exceeds_a_limit(message)
+    )
+
+    # --- number and store them. The reply leaves the node when the disk has them
+
+    ranked_call = scratch(rank=int, id=str)     # the place of an accepted call in this tick
+
+    ranked_call(index(id_), id_) <= EarlyCalls.accepted_call(id_, _, _, _)
+    PendingCalls.stored_call(
+        me, number, id_, name, saw, size_, Pending(number, id_, call.given, time, rows, writes)
+    ) <+ (
+        ranked_call(rank, id_) & EarlyCalls.accepted_call(id_, size_, rows, writes)
+        & LocalRuns.early_call(id_, call) & PendingCalls.used_number(last)
+        & (number == last + rank + 1) & LogPort.sender(me) & Catalog.version(name)
+        & LogPort.position(saw) & LocalRuns.local.now(time)
+    )
+    Replies.newest_free_call(max_(last + rank + 1)) <= (
+        ranked_call(rank, _) & PendingCalls.used_number(last)
+    )
+    PendingCalls.last_number(me, number) <+ Replies.newest_free_call(number) & LogPort.sender(me)

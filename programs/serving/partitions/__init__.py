@@ -1,0 +1,21 @@
+"""The modules of a partitioned service: each group of replicas has its own log, and its own keys.
+
+Every call enters the log of the lowest group that has one of its keys, its *first group*. A call
+with keys in several groups is a *commit*. No call of such a service is free.
+
+| file | what it does |
+|---|---|
+| `forwarding.py` | brings a request to its first group |
+| `locks.py` | decides whether a call may have its keys now; queries obey locks, too |
+| `commits.py` | takes a commit through its groups, and runs it |
+| `endings.py` | applies the result of a commit in each group, and answers |
+| `debts.py` | gets a command from the log of one group into that of another, once |
+| `contacts.py` | says which node of another group gets a message |
+| `closings.py` | stops new calls before an upgrade or a backup |
+| `keys.py`, `records.py` | the keys of a call; the commands that groups exchange |
+| `cuts.py` | says whether the stores of all groups show one moment |
+
+Sources: Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for Distributed Database
+Systems" (TODS 1978), for locks across sites; Gray, "Notes on Data Base Operating Systems" (1978),
+for the linear form of commit; Corbett et al., "Spanner" (OSDI 2012), for logs as participants.
+"""

@@ -1,0 +1,107 @@
+"""Closes a group, so that its locks go away and no new ones come.
+
+- Before an upgrade, a group turns away new commits. The version changes only after a command has
+  found no lock. So the writes of a commit always meet the tables that they were made for.
+- For a backup, a group turns away all calls for some seconds. If all groups do so at once, and none
+  has a lock, then no commit is under way, and their stores show one moment.
+
+Either ends with its epoch. Queries of one key go on.
+"""
+
+from bloomish import (
+    Key, Max, Program, _, as_record, here, input, notin, now, protocol, scratch, table, variables,
+    when,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.draining import Draining
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.partitions.locks import Locks
+from bloomish.programs.serving.partitions.records import CLOSE, Closing
+from bloomish.programs.serving.records import Command
+
+closing, command, configuration, epoch, id_, me, name, offset, seconds, time, until = variables(
+    "closing command configuration epoch id_ me name offset seconds time until"
+)
+
+UPGRADE, NEVER = "", 1e18
+"""The name and the end of the closing for an upgrade."""
+
+
+class Closings(Program):
+    # --- accepts
+
+    # An operator closes the group for some seconds. The same name with 0 seconds ends that.
+    pause_request = known_as("pause", input(request=str, name=str, seconds=float))
+
+
+class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
+    # --- in the base
+
+    # The group is closed under this name, until this time of the log or the end of this epoch.
+    stored_closing = known_as("closings", table(
+        name=Key(str), epoch=int, until=float, durable=True
+    ))
+    # In this epoch, the group was closed for an upgrade and had no lock.
+    emptied_epoch = known_as("emptied", table(epoch=Max(int), durable=True))
+    current_epoch = scratch(epoch=int)      # the epoch of this round
+    new_closing = scratch(closing=Closing)  # a command of this round has it
+    valid_closing = scratch(name=str)       # it is in force in this round
+
+    BASE = (stored_closing, emptied_epoch)
+    protocol(by="the log", ordered=current_epoch)
+
+    current_epoch(configuration.epoch) <= LogPort.configuration(configuration)
+    new_closing(closing) <= (
+        Rounds.round_command(command, _) & (command.kind == CLOSE)
+        & (closing == as_record(command.body, Closing)) & current_epoch(closing.epoch)
+    )
+    stored_closing(closing.name, closing.epoch, closing.until) <+- new_closing(closing)
+    emptied_epoch(closing.epoch) <+ (
+        new_closing(closing) & (closing.name == UPGRADE) & notin(Locks.key_lock(_, _))
+    )
+    valid_closing(name) <= (
+        Rounds.round_time(time) & stored_closing(name, epoch, until) & current_epoch(epoch)
+        & (time < until)
+    )
+    stored_closing(name, epoch, until) <- (
+        stored_closing(name, epoch, until) & LogPort.round_entry(_, _, _, _, _)
+        & Rounds.round_end(_) & notin(valid_closing(name))
+    )
+
+    Locks.contention(True) <= stored_closing(_, _, _)
+    Locks.rejected_call(id_, "a backup is being made") <= (
+        valid_closing(name) & (name != UPGRADE) & Locks.claiming_call(id=id_)
+        & notin(Locks.resumed_call(_, id_))
+    )
+    Locks.rejected_call(id_, "a group of its keys is about to be upgraded") <= (
+        valid_closing(UPGRADE) & Locks.commit_call(id_) & notin(Locks.resumed_call(_, id_))
+    )
+
+    # --- into the log
+
+    wanted_closing = scratch(closing=Closing)       # this replica sends a command with it
+
+    LogPort.new_command(Command(CLOSE, name, me, 0.0, closing)) <= (
+        wanted_closing(closing) & Catalog.version(name) & LogPort.sender(me)
+    )
+    wanted_closing(Closing(name, epoch, until)) <= (
+        Closings.pause_request(_, name, seconds) & (name != UPGRADE)
+        & Clocks.clock_correction(offset) & current_epoch(epoch)
+        & (until == when(seconds > 0.0, now() + offset + seconds, 0.0))
+    )
+
+    # --- an upgrade closes the group only when all members have the new version
+
+    wanted_closing(Closing(UPGRADE, epoch, NEVER)) <= (
+        LogPort.beat(_) & LogPort.leader(here) & LogPort.next_version(_)
+        & notin(LogPort.dissenter(_)) & current_epoch(epoch) & notin(emptied_epoch(epoch))
+        & Clocks.majority_contact(_)
+    )
+    LogPort.upgrade_blocker(here) <= current_epoch(epoch) & notin(emptied_epoch(epoch))
+    Draining.reopen_request(here, epoch) <~ (
+        LogPort.beat(_) & LogPort.leader(here) & LogPort.dissenter(_) & current_epoch(epoch)
+        & stored_closing(UPGRADE, epoch, _)
+    )

@@ -1,0 +1,183 @@
+"""Takes a commit through its groups, and runs it.
+
+1. It visits its groups in ascending order. Each one locks its keys, and adds the rows that the
+   call reads there.
+2. One group runs the call in its log. That decides it. This is the group of the call's anchor, or
+   else the last group, which then needs no lock. `endings.py` spreads the outcome.
+
+Each step from group to group is a debt. So no single node has a part that another one could not
+take over.
+"""
+
+from typing import Any
+
+from bloomish import (
+    Program, _, as_record, collect, const, each, either, min_, notin, scratch, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.logged_calls import LoggedCalls
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.functions import too_large_to_carry
+from bloomish.programs.serving.partitions.contacts import Contacts
+from bloomish.programs.serving.partitions.debts import Debts
+from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.locks import Locks
+from bloomish.programs.serving.partitions.records import COMMIT, FINISH, RUN, VISIT, Commit, Ending
+from bloomish.programs.serving.records import FAILED, RETRY, Command, Result, Write
+
+call, command, commit, first, id_, key, kind, last, locked, me, message = variables(
+    "call command commit first id_ key kind last locked me message"
+)
+number, other, result, row, rows, runs, write, writes = variables(
+    "number other result row rows runs write writes"
+)
+
+NONE: Any = ()
+TOO_LARGE = "a call may carry 1 MiB from group to group, and this one needs more"
+
+
+class Commits(Program):
+    # --- provides
+
+    # Compiled rules put the rows that this call reads in this group into `cargo`.
+    gathering_call = scratch(id=str, operation=str, arguments=Any)
+    passing_commit = scratch(id=str, commit=Commit)     # it locks its keys, and leaves this group
+    deciding_commit = scratch(id=str, commit=Commit, runs=bool)     # this round is to run it
+    commit_outcome = scratch(id=str, commit=Commit, result=Result)  # it is decided in this round
+    group_writes = scratch(id=str, group=int, writes=Any)   # what a success writes in a group
+
+    # --- accepts
+
+    split_table = const(table=str)      # the groups share its rows; group 0 has all other tables
+    cargo = scratch(id=str, row=Any)    # a row for the commit, after the name of its table
+
+
+class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort):
+    present_commit = scratch(id=str, commit=Commit, runs=bool)  # it is cleared, and is no stray
+    deciding_group = scratch(id=str, group=int)     # it will run this cleared commit
+    next_group = scratch(id=str, group=int)         # the lowest later group with one of its keys
+    locking_commit = scratch(id=str, commit=Commit)     # it is present, and does not run now
+
+    Debts.new_debt(first, VISIT, Commit(call, command.sender, command.clock, NONE, NONE)) <= (
+        Locks.cleared_commit(id_) & Locks.stray_call(id_, first)
+        & Locks.starting_call(id_, command, call)
+    )
+    present_commit(id_, Commit(call, command.sender, command.clock, NONE, NONE), True) <= (
+        Locks.cleared_commit(id_) & notin(Locks.stray_call(id_, _))
+        & Locks.starting_call(id_, command, call)
+    )
+    present_commit(id_, commit, runs) <= (
+        Locks.cleared_commit(id_) & Locks.visiting_commit(id_, _, commit, runs)
+    )
+    deciding_group(id_, other) <= (
+        Locks.cleared_commit(id_) & Locks.claimed.anchor(id_, key)
+        & Locks.placed_key(id_, key, other)
+    )
+    deciding_group(id_, last) <= (
+        Locks.group_span(id_, _, last) & notin(Locks.claimed.anchor(id_, _))
+    )
+    next_group(id_, min_(other)) <= (
+        Locks.cleared_commit(id_) & Locks.placed_key(id_, _, other) & Contacts.own_group(me)
+        & (other > me)
+    )
+    Commits.deciding_commit(id_, commit, runs) <= (
+        present_commit(id_, commit, runs) & notin(next_group(id_, _)) & deciding_group(id_, me)
+        & Contacts.own_group(me)
+    )
+    Commits.deciding_commit(commit.call.id, commit, runs) <= (
+        Rounds.round_command(command, runs) & (command.kind == RUN)
+        & (commit == as_record(command.body, Commit))
+    )
+    locking_commit(id_, commit) <= (
+        present_commit(id_, commit, _) & notin(Commits.deciding_commit(id_, _, _))
+    )
+
+    # The keys of these commands are locked, so no other command of their round can have them.
+    # A `Commit` begins with its call, like an `Ending`.
+    LogPort.command_keys(command, (call.id,)) <= (
+        LogPort.entering_command(_, command) & (kind == as_record(command, Command).kind)
+        & either(kind == RUN, kind == FINISH)
+        & (call == as_record(as_record(command, Command).body, Ending).call)
+    )
+
+    # --- 1. lock, and pass on
+
+    cargo_list = scratch(id=str, rows=Any)          # all rows that a locking commit takes along
+    overloaded_commit = scratch(id=str)             # these rows do not fit into a command
+    locked_group = scratch(id=str, group=int)       # it holds locks for a locking commit
+    locked_list = scratch(id=str, locked=list[int])     # all these groups
+
+    Commits.gathering_call(id_, commit.call.operation, commit.call.arguments) <= (
+        locking_commit(id_, commit) & deciding_group(id_, other) & notin(Contacts.own_group(other))
+    )
+    Commits.cargo(id_, row) <= locking_commit(id_, commit) & each(row, commit.rows)
+    cargo_list(id_, collect(row)) <= locking_commit(id_, _) & Commits.cargo(id_, row)
+    cargo_list(id_, ()) <= locking_commit(id_, _) & notin(Commits.cargo(id_, _))
+    overloaded_commit(id_) <= cargo_list(id_, rows) & too_large_to_carry(rows)
+    locked_group(id_, other) <= locking_commit(id_, commit) & each(other, commit.locked)
+    locked_group(id_, me) <= locking_commit(id_, _) & Contacts.own_group(me)
+    locked_list(id_, collect(other)) <= locked_group(id_, other)
+    Commits.passing_commit(id_, Commit(commit.call, commit.sender, commit.clock, locked, rows)) <= (
+        locking_commit(id_, commit) & locked_list(id_, locked) & cargo_list(id_, rows)
+        & notin(overloaded_commit(id_))
+    )
+    Locks.key_lock(key, id_) <+ Commits.passing_commit(id_, _) & Locks.own_key(id_, key)
+    Debts.new_debt(other, VISIT, commit) <= (
+        Commits.passing_commit(id_, commit) & next_group(id_, other)
+    )
+    Debts.new_debt(other, RUN, commit) <= (
+        Commits.passing_commit(id_, commit) & notin(next_group(id_, _)) & deciding_group(id_, other)
+    )
+
+    # --- 2. run. The rules of a commit read `cargo`, and only report their writes
+
+    placed_write = scratch(id=str, group=int, write=Any)    # a write of a success, with its group
+    placed_list = scratch(id=str, group=int, writes=Any)    # all of them for one group
+    oversized_commit = scratch(id=str)      # its result or its writes do not fit into a command
+
+    Commits.gathering_call(id_, commit.call.operation, commit.call.arguments) <= (
+        Commits.deciding_commit(id_, commit, True)
+    )
+    Commits.cargo(id_, row) <= Commits.deciding_commit(id_, commit, True) & each(row, commit.rows)
+    LoggedCalls.logged.call(id_, commit.call.operation + COMMIT, commit.call.arguments) <= (
+        Commits.deciding_commit(id_, commit, True)
+    )
+    placed_write(id_, group_of_key(as_record(write, Write).first, number), write) <= (
+        LoggedCalls.logged.write(id_, write) & LoggedCalls.logged.success(id_)
+        & Commits.split_table(as_record(write, Write).table) & Contacts.group_count(number)
+    )
+    placed_write(id_, 0, write) <= (
+        LoggedCalls.logged.write(id_, write) & LoggedCalls.logged.success(id_)
+        & notin(Commits.split_table(as_record(write, Write).table))
+    )
+    placed_list(id_, other, collect(write)) <= placed_write(id_, other, write)
+    oversized_commit(id_) <= (
+        placed_list(id_, other, writes) & notin(Contacts.own_group(other))
+        & too_large_to_carry(writes)
+    )
+    oversized_commit(id_) <= (
+        Commits.deciding_commit(id_, _, True) & LoggedCalls.logged.result(id_, result)
+        & (result.rows != ()) & too_large_to_carry(result)
+    )
+    Commits.group_writes(id_, other, writes) <= (
+        placed_list(id_, other, writes) & notin(oversized_commit(id_))
+    )
+
+    # --- the outcome. A commit that fails, or that a group turns away, has no writes
+
+    Commits.commit_outcome(id_, commit, result) <= (
+        Commits.deciding_commit(id_, commit, True) & LoggedCalls.logged.result(id_, result)
+        & notin(oversized_commit(id_))
+    )
+    Commits.commit_outcome(id_, commit, Result(FAILED, TOO_LARGE, ())) <= (
+        Commits.deciding_commit(id_, commit, _) & oversized_commit(id_)
+    )
+    Commits.commit_outcome(id_, commit, Result(FAILED, TOO_LARGE, ())) <= (
+        locking_commit(id_, commit) & overloaded_commit(id_)
+    )
+    Commits.commit_outcome(id_, commit, Result(FAILED, "a rule has failed", ())) <= (
+        Commits.deciding_commit(id_, commit, False)
+    )
+    Commits.commit_outcome(id_, commit, min_(Result(RETRY, message, ()))) <= (
+        Locks.rejected_call(id_, message) & Locks.visiting_commit(id_, _, commit, _)
+    )

@@ -1,0 +1,85 @@
+"""Which node of another group gets a message: its leader, or else the one that failed least lately.
+
+All of this is only a hint. Any member of a group takes a message, and passes it on to its leader.
+"""
+
+from bloomish import (
+    Address, Key, Max, Program, _, argmin, as_record, channel, const, each, here, min_, notin, now,
+    scratch, table, variables,
+)
+from bloomish.programs.log.interface import Configuration, Member
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.names import known_as, sent_as
+
+configuration, leader, me, member, node, number, other, time = variables(
+    "configuration leader me member node number other time"
+)
+
+ANNOUNCE_BEATS = 50
+"""After how many beats a group whose members may have changed tells the others again."""
+
+
+class Contacts(Program):
+    # --- provides
+
+    foreign_node = scratch(group=int, node=Address)     # a member of another group, as last heard
+    contact = scratch(group=int, node=Address)          # it gets the next message for its group
+
+    # --- accepts
+
+    # A group, and the role of its nodes in the cluster.
+    group_role = known_as("groups", const(number=Key(int), role=Address))
+    own_group = const(number=int)                       # this replica belongs to it
+    group_count = const(groups=int)                     # how many groups there are
+    declared_node = scratch(group=int, node=Address)    # the roster of a group has this node
+    answered_node = scratch(node=Address)       # it is in another group, and hears from this one
+    missed_node = scratch(node=Address)         # it has not answered in time
+
+
+class ContactRules(Contacts, LogPort):
+    # --- the members of the other groups
+
+    # The leader of a group tells its members, unless these are the founders.
+    announcement = sent_as("Contacts.announcement", channel(
+        to=Address, group=int, configuration=Configuration
+    ))
+    last_announcement = table(group=Key(int), configuration=Max(Configuration))     # of each group
+
+    Contacts.foreign_node(other, node) <= (
+        Contacts.declared_node(other, node) & notin(last_announcement(other, _))
+        & notin(Contacts.own_group(other))
+    )
+    Contacts.foreign_node(other, as_record(member, Member).replica) <= (
+        last_announcement(other, configuration)
+        & each(member, as_record(configuration, Configuration).members)
+    )
+    announcement(node, me, configuration) <~ (
+        LogPort.beat(number) & (number % ANNOUNCE_BEATS == 0) & LogPort.leader(here)
+        & LogPort.configuration(configuration) & (configuration.epoch > 1) & Contacts.own_group(me)
+        & Contacts.foreign_node(_, node)
+    )
+    last_announcement(other, configuration) <= announcement(_, other, configuration)
+
+    # --- one of them
+
+    # With each answer, a node tells who leads its group.
+    leader_notice = sent_as("Contacts.led_by", channel(to=Address, group=int, leader=Address))
+    foreign_leader = table(group=Key(int), node=Address)    # by the last notice, until it is missed
+    last_miss = table(node=Key(Address), time=Max(float))   # when a node has last been missed
+    miss_time = scratch(group=int, node=Address, time=float)    # the same for each node, or 0
+    best_guess = scratch(group=int, node=Address)           # its last miss is the oldest
+
+    leader_notice(node, me, leader) <~ (
+        Contacts.answered_node(node) & Contacts.own_group(me) & LogPort.leader(leader)
+    )
+    foreign_leader(other, min_(node)) <+- (
+        leader_notice(_, other, node) & Contacts.foreign_node(other, node)
+    )
+    foreign_leader(other, node) <- Contacts.missed_node(node) & foreign_leader(other, node)
+    last_miss(node, now()) <+ Contacts.missed_node(node)
+
+    miss_time(other, node, time) <= Contacts.foreign_node(other, node) & last_miss(node, time)
+    miss_time(other, node, 0.0) <= Contacts.foreign_node(other, node) & notin(last_miss(node, _))
+    best_guess(other, argmin(node, by=(time, node))) <= miss_time(other, node, time)
+    Contacts.contact(other, node) <= foreign_leader(other, node)
+    Contacts.contact(other, node) <= best_guess(other, node) & notin(foreign_leader(other, _))

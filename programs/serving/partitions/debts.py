@@ -1,0 +1,159 @@
+"""Gets a command from the log of one group into the log of another one, exactly once.
+
+Such a command is a *debt*. It is part of the base, so it outlives any minority of its group. All
+replicas give it the same number. For the other log, the whole group is then one sender, whose
+repeated commands it drops. The group forgets the debt when its own log says that it is paid.
+
+Debts need no order: a commit makes its next one only when the last one is logged.
+"""
+
+from bloomish import (
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, here, index, min_, notin,
+    scratch, table, variables,
+)
+from bloomish.programs.log.port import LogPort, RelayPort
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.names import known_as, sent_as
+from bloomish.programs.serving.partitions.contacts import Contacts
+from bloomish.programs.serving.partitions.records import PAID, Payment
+from bloomish.programs.serving.records import Command
+
+body, command, entry, first, kind, leader, low, mark, me, name, node, number, other = variables(
+    "body command entry first kind leader low mark me name node number other"
+)
+payment, payments, rank, session, time = variables("payment payments rank session time")
+
+LEADER_BEATS, FOLLOWER_BEATS = 3, 15
+"""After how many beats a replica repeats a debt. A follower helps a leader whose links are cut."""
+WINDOW = 1000
+"""How many debts to one group are repeated at once."""
+
+
+class Debts(Program):
+    # --- accepts
+
+    new_debt = scratch(group=int, kind=str, body=Any)   # this round owes that group such a command
+    # The number of the next debt to a group.
+    next_debt = known_as("debt_numbers", table(group=Key(int), next=Max(int), durable=True))
+
+
+class DebtRules(Catalog, Contacts, Debts, Rounds, RelayPort):
+    # --- in the base
+
+    # A debt that is not paid. All debts below `low` were paid when this one was made.
+    open_debt = known_as("debts", table(
+        group=Key(int), number=Key(int), low=int, command=Command, durable=True
+    ))
+    ranked_debt = scratch(rank=int, group=int, kind=str, body=Any)  # a new debt, with its place
+    unpaid_number = scratch(group=int, number=int)      # that of an open debt, or the next one
+    oldest_debt = scratch(group=int, number=int)        # the least unpaid number
+    numbered_debt = scratch(group=int, number=int, low=int, command=Command)    # it is new
+    logged_payment = scratch(payment=Payment)           # a command of this round reports it
+
+    BASE = (open_debt, Debts.next_debt)
+
+    ranked_debt(index((kind, body), per=other), other, kind, body) <= (
+        Debts.new_debt(other, kind, body)
+    )
+    unpaid_number(other, number) <= open_debt(other, number, _, _)
+    unpaid_number(other, number) <= Debts.next_debt(other, number)
+    oldest_debt(other, min_(number)) <= unpaid_number(other, number)
+    numbered_debt(other, number + rank, low, Command(kind, name, session, time, body)) <= (
+        ranked_debt(rank, other, kind, body) & Debts.next_debt(other, number)
+        & oldest_debt(other, low) & Catalog.version(name) & Contacts.own_group(me)
+        & Contacts.group_role(me, session) & Rounds.round_time(time)
+    )
+    open_debt <+ numbered_debt
+    Debts.next_debt(other, number + 1) <+ numbered_debt(other, number, _, _)
+    logged_payment(as_record(entry, Payment)) <= (
+        Rounds.round_command(command, _) & (command.kind == PAID) & each(entry, command.body)
+    )
+    open_debt(payment.group, payment.number, low, command) <- (
+        logged_payment(payment) & open_debt(payment.group, payment.number, low, command)
+    )
+
+    # --- the leader sends a debt to one node. If no receipt comes, it goes to all
+
+    # A node asks another group to log a debt.
+    debt_message = sent_as("Debts.debt", channel(
+        to=Address, node=Address, number=int, low=int, command=Command
+    ))
+    # That group has logged it.
+    receipt = sent_as("Debts.receipt", channel(to=Address, group=int, number=int))
+    known_receipt = table(group=int, number=int)    # it has arrived here, and the debt is open
+    repetition = scratch(yes=bool)                  # this tick sends old debts again
+    last_mark = table(group=Key(int), number=int)   # `next_debt` at the last repetition
+    overdue_debt = scratch(group=int, number=int, low=int, command=Command)     # it is sent again
+
+    debt_message(node, here, number, low, command) <~ (
+        numbered_debt(other, number, low, command) & LogPort.leader(here)
+        & Contacts.contact(other, node)
+    )
+    repetition(True) <= LogPort.beat(number) & (number % LEADER_BEATS == 0) & LogPort.leader(here)
+    repetition(True) <= LogPort.beat(number) & (number % FOLLOWER_BEATS == 0)
+    last_mark(other, number) <+- repetition(_) & Debts.next_debt(other, number)
+    overdue_debt(other, number, low, command) <= (
+        repetition(_) & last_mark(other, mark) & oldest_debt(other, first) & (first < mark)
+        & open_debt(other, number, low, command) & (number < mark) & (number < first + WINDOW)
+        & notin(known_receipt(other, number))
+    )
+    debt_message(node, here, number, low, command) <~ (
+        overdue_debt(other, number, low, command) & Contacts.foreign_node(other, node)
+    )
+    Contacts.missed_node(node) <= overdue_debt(other, _, _, _) & Contacts.contact(other, node)
+
+    # --- the receipts of a beat share one command
+
+    new_receipt = table(group=int, number=int)      # it has arrived since the last beat
+    payment_list = scratch(payments=Any)            # this beat reports these `Payment`s
+
+    known_receipt(other, number) <+ receipt(_, other, number) & open_debt(other, number, _, _)
+    known_receipt(other, number) <- (
+        known_receipt(other, number) & notin(open_debt(other, number, _, _))
+    )
+    new_receipt(other, number) <+ (
+        receipt(_, other, number) & open_debt(other, number, _, _)
+        & notin(known_receipt(other, number))
+    )
+    new_receipt(other, number) <- LogPort.beat(_) & new_receipt(other, number)
+    payment_list(collect(Payment(other, number))) <= LogPort.beat(_) & new_receipt(other, number)
+    LogPort.new_command(Command(PAID, name, me, 0.0, payments)) <= (
+        payment_list(payments) & Catalog.version(name) & LogPort.sender(me)
+    )
+    LogPort.command_keys(command, (PAID,)) <= (
+        LogPort.entering_command(_, command) & (as_record(command, Command).kind == PAID)
+    )
+
+    # --- the other side. The replica that got a debt gives the receipt when it has applied it
+
+    # A follower passes a debt on to its leader.
+    passed_debt = sent_as("Debts.passed_debt", channel(
+        to=Address, number=int, low=int, command=Command
+    ))
+    arriving_debt = scratch(number=int, low=int, command=Command)   # by either of the two channels
+    owed_receipt = table(session=Address, number=int, node=Address)     # that node waits for it
+    due_receipt = scratch(session=Address, number=int, node=Address)    # the log has its debt
+
+    arriving_debt(number, low, command) <= debt_message(_, _, number, low, command)
+    arriving_debt(number, low, command) <= passed_debt(_, number, low, command)
+    owed_receipt(command.sender, number, node) <+ debt_message(_, node, number, _, command)
+    RelayPort.wanted_number(command.sender, number) <= arriving_debt(number, _, command)
+    RelayPort.wanted_number(session, number) <= LogPort.beat(_) & owed_receipt(session, number, _)
+
+    RelayPort.relayed_sender(session) <= Contacts.group_role(_, session)
+    RelayPort.relayed_command(command.sender, number, low, command) <= (
+        arriving_debt(number, low, command) & LogPort.leader(here)
+        & notin(RelayPort.logged_number(command.sender, number))
+    )
+    passed_debt(leader, number, low, command) <~ (
+        debt_message(_, _, number, low, command) & LogPort.leader(leader) & (leader != here)
+        & notin(RelayPort.logged_number(command.sender, number))
+    )
+
+    due_receipt(session, number, node) <= (
+        RelayPort.logged_number(session, number) & owed_receipt(session, number, node)
+    )
+    receipt(node, me, number) <~ due_receipt(_, number, node) & Contacts.own_group(me)
+    owed_receipt <- due_receipt
+    Contacts.answered_node(node) <= due_receipt(_, _, node)

@@ -1,0 +1,155 @@
+"""Brings a request to the first group of its call. Any node takes any request.
+
+A node forwards a request once, to one node. If that one falls silent, the client is told that the
+outcome is unknown. Its next attempt goes to another node. Tokens are ignored, because every call
+and every query passes a log.
+"""
+
+from bloomish import (
+    Address, Any, Key, Program, _, channel, const, formatted, here, min_, notin, now, scratch,
+    table, use, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.queries import Queries
+from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.names import known_as, sent_as
+from bloomish.programs.serving.partitions.contacts import Contacts
+from bloomish.programs.serving.partitions.keys import Keys, group_of_key
+from bloomish.programs.serving.records import NO_TOKEN, PATIENCE, RETRY, UNKNOWN, Call, Result
+
+call, guest, key, name, node, number, other, reason, request, result, time = variables(
+    "call guest key name node number other reason request result time"
+)
+
+QUIET, SILENT = 0.3, 1.5
+"""After how many seconds without a sign a node asks about a request, and gives it up."""
+
+
+class Forwarding(Program):
+    # --- accepts
+
+    client_request = scratch(request=str, call=Call)    # a client of this node has just made it
+    route = use(Keys)
+    # How a client finds a key in the arguments of an operation: see `runtime/service/routes.py`.
+    client_route = known_as("routes", const(operation=str, route=Any))
+
+
+class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, Requests, LogPort):
+    # A node hands the request of its client to the first group.
+    forwarded_call = sent_as("Forwarding.forward", channel(
+        to=Address, node=Address, request=str, version=str, call=Call
+    ))
+    # The first group sends the result back.
+    relayed_result = sent_as("Forwarding.relayed", channel(to=Address, request=str, result=Result))
+    # The node asks whether its request is still under way.
+    probe = sent_as("Forwarding.probe", channel(to=Address, node=Address, request=str))
+    # The request is still under way, at a node that hears a majority.
+    probe_reply = sent_as("Forwarding.working", channel(to=Address, request=str))
+
+    # --- where a request belongs. After a stall it stays here, and `Requests` turns it away
+
+    first_group = scratch(request=str, group=int)       # the lowest group that has one of its keys
+    drowsy_tick = scratch(yes=bool)                     # this process has just stood still
+    outgoing_request = scratch(request=str, group=int)  # its first group is another one
+    routed_request = scratch(request=str, call=Call)    # this node takes it, for a client or a node
+
+    Forwarding.route.call(request, call.id, call.operation, call.arguments) <= (
+        Forwarding.client_request(request, call)
+    )
+    first_group(request, min_(group_of_key(key, number))) <= (
+        Forwarding.route.key(request, key) & Contacts.group_count(number)
+    )
+    first_group(request, 0) <= (
+        Forwarding.client_request(request, _) & notin(Forwarding.route.key(request, _))
+    )
+    drowsy_tick(True) <= Clocks.last_beat(_, time) & (now() - time > PATIENCE) & first_group(_, _)
+    drowsy_tick(True) <= Requests.recent_stall(_, _) & first_group(_, _)
+    outgoing_request(request, other) <= (
+        first_group(request, other) & notin(Contacts.own_group(other)) & notin(drowsy_tick(_))
+    )
+    routed_request(request, call) <= (
+        Forwarding.client_request(request, call) & notin(outgoing_request(request, _))
+    )
+    Requests.new_request(request, call, NO_TOKEN) <= (
+        routed_request(request, call) & notin(Catalog.operation(call.operation, "query", _))
+    )
+    Queries.new_query(request, call, NO_TOKEN, True) <= (
+        routed_request(request, call) & Catalog.operation(call.operation, "query", _)
+    )
+
+    # --- at the node of the client
+
+    destination = scratch(request=str, node=Address)    # this tick forwards the request there
+    # That node has the request, and has last given a sign at this time.
+    forwarded_request = table(request=Key(str), node=Address, heard=float)
+    abandoned_request = scratch(request=str, node=Address)      # that node has fallen silent
+
+    destination(request, min_(node)) <= (
+        outgoing_request(request, other) & Contacts.contact(other, node)
+        & notin(forwarded_request(request, _, _))
+    )
+    forwarded_call(node, here, request, name, call) <~ (
+        destination(request, node) & Forwarding.client_request(request, call)
+        & Catalog.version(name)
+    )
+    forwarded_request(request, node, now()) <+ destination(request, node)
+    Replies.reply(request, min_(result), NO_TOKEN) <= (
+        relayed_result(_, request, result) & forwarded_request(request, _, _)
+    )
+    forwarded_request(request, node, time) <- (
+        relayed_result(_, request, _) & forwarded_request(request, node, time)
+    )
+
+    probe(node, here, request) <~ (
+        LogPort.beat(_) & forwarded_request(request, node, time) & (now() - time > QUIET)
+    )
+    forwarded_request(request, node, now()) <+- (
+        probe_reply(_, request) & forwarded_request(request, node, _)
+        & notin(relayed_result(_, request, _))
+    )
+    abandoned_request(request, node) <= (
+        LogPort.beat(_) & forwarded_request(request, node, time) & (abs(now() - time) > SILENT)
+        & notin(probe_reply(_, request)) & notin(relayed_result(_, request, _))
+    )
+    Replies.reply(request, Result(UNKNOWN, reason, ()), NO_TOKEN) <= (
+        abandoned_request(request, node) & (reason == formatted("{} does not answer", node))
+    )
+    forwarded_request(request, node, time) <- (
+        abandoned_request(request, _) & forwarded_request(request, node, time)
+    )
+    Contacts.missed_node(node) <= abandoned_request(_, node)
+
+    # --- in the first group. A message that the network repeats must not be a second attempt
+
+    # The request of another node arrives. Here it has the name `guest`.
+    new_guest = scratch(guest=str, node=Address, request=str, call=Call)
+    open_guest = table(guest=str, node=Address, request=str)    # that node waits for its result
+    recent_guest = table(node=Address, request=str, time=float)     # it has arrived at this time
+
+    new_guest(formatted("{} {}", node, request), node, request, call) <= (
+        forwarded_call(_, node, request, name, call) & Catalog.version(name)
+        & notin(recent_guest(node, request, _))
+    )
+    relayed_result(node, request, Result(RETRY, "the nodes run different versions", ())) <~ (
+        forwarded_call(_, node, request, name, _) & notin(Catalog.version(name))
+    )
+    routed_request(guest, call) <= new_guest(guest, _, _, call)
+    open_guest(guest, node, request) <= new_guest(guest, node, request, _)
+    recent_guest(node, request, now()) <+ new_guest(_, node, request, _)
+    recent_guest(node, request, time) <- (
+        LogPort.beat(number) & (number % 100 == 0) & recent_guest(node, request, time)
+        & (now() - time > PATIENCE)
+    )
+    relayed_result(node, request, result) <~ (
+        Replies.reply(guest, result, _) & open_guest(guest, node, request)
+    )
+    open_guest(guest, node, request) <- (
+        Replies.reply(guest, _, _) & open_guest(guest, node, request)
+    )
+    probe_reply(node, request) <~ (
+        probe(_, node, request) & open_guest(_, node, request) & Clocks.majority_contact(_)
+    )
+    Contacts.answered_node(node) <= new_guest(_, node, _, _)
