@@ -59,6 +59,8 @@ class Stalls:
         evaluator.stopwatch.why_to_end = self.watch.why_to_end
         self._pause = 0.0
         """The seconds of the pause after an interruption in this tick."""
+        self._has_stalled = False
+        """Whether a log has stalled since the last look.  Its tables show that a tick later."""
         self._applied: list[Any] = []
         self._started: float | None = None
 
@@ -82,6 +84,7 @@ class Stalls:
 
     def rows(self, skip: str, faults: Mapping[int, TickFailed]) -> list[Arrival]:
         """Return the rows that stall a log in the commands with these ranks."""
+        self._has_stalled = True
         tried = {
             rank: fault
             for rank, fault in faults.items()
@@ -110,7 +113,10 @@ class Stalls:
         self._started = self._started or now
         before, contents = self._applied, self._evaluator.contents
         self._applied = [contents(log + APPLIED) for log in self._logs]
-        if before != self._applied and not any(contents(log + STALLED) for log in self._logs):
+        has_stalled, self._has_stalled = self._has_stalled, False
+        if has_stalled or any(contents(log + STALLED) for log in self._logs):
+            return
+        if before != self._applied:
             self.watch.seconds = self._first_try
             if abs(now - self._started) > AFTER_RESTART:
                 self.watch.forget_hung_call()

@@ -53,6 +53,9 @@ class Careless(Run):
         mistakes += [self.failing_function] * (6 if self.workload.calls_function else 0)
         return [*mistakes, self.chance.choice(super().actions())]
 
+    def _wait(self, what: str, done: Callable[[], object]) -> None:
+        super()._wait(what, lambda: self._give_up() or done())
+
     def _says(self, text: str) -> bool:
         return any(text in problem for problem in self._problems())
 
@@ -206,8 +209,14 @@ class Careless(Run):
         for bit, machine in enumerate(damaged):
             self._flip(machine, word, bit)
         self.faulty = story == "among faults"
-        self._wait("report of the difference", lambda: self._says(" other rows "))
-        assert self._says(f" in {write.table}")
+        began = world.now
+
+        def is_noticed() -> bool:  # or a replica that was behind has taken a snapshot anyway
+            return self._says(f" in {write.table}") or (
+                story == "among faults" and any(one.snapshot_at > began for one in damaged)
+            )
+
+        self._wait("report of the difference", is_noticed)
         if story == "no majority":
             self._wait("advice", lambda: self._says("bloomish repair --from"))
 
@@ -286,17 +295,17 @@ class Careless(Run):
             self._write(caller, write, word)
         world.run(1)
         if story == "one is gone":
-            self._change(REMOVE, (machines[-1].name,), None, self._give_up)
+            self._change(REMOVE, (machines[-1].name,), None)
             self.spared.discard(machines[-1].name)
-        self._wait("end of the stall", lambda: not self._give_up() and self._is_healthy())
+        self._wait("end of the stall", self._is_healthy)
         for word in words - {*self._words(caller, write)} if caller.up else words:
             if not self.workload.pending:
                 self.waiting.pop(word, None)  # a program says nothing about a skipped command
         world.on_output = self._output
         return None
 
-    def _give_up(self) -> bool:
-        """Do what `status` says about commands that may never end.  Return whether any stalls."""
+    def _give_up(self) -> None:
+        """Do what `status` says about commands that may never end."""
         up = [one for one in self._machines() if one.up and one.rows("stalled")]
         for machine in up:
             position = machine.rows("stalled")[0][0]
@@ -305,7 +314,6 @@ class Careless(Run):
                 assert re.search("'word \\d+'", stall["reason"])[0] in stall["command"]
             if self._says(f"`bloomish give-up {position}`"):
                 machine.insert(self.software.log + GIVE_UP, (position,))
-        return bool(up)
 
     def _judge(self) -> None:
         super()._judge()

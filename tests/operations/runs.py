@@ -200,18 +200,11 @@ class Run:
         assert members.items() <= disks.items(), "healthy, although a member has no vote"
         return True
 
-    def _change(
-        self,
-        input: str,
-        row: tuple[str, ...],
-        disk: str | None,
-        meanwhile: Callable[[], object] = lambda: None,
-    ) -> None:
+    def _change(self, input: str, row: tuple[str, ...], disk: str | None) -> None:
         """Ask the others for a change until all of them have it."""
         others = [one for one in self._machines() if one.name != row[0]] or self._machines()
 
         def done() -> bool:
-            meanwhile()
             lacking = [one for one in others if not one.up or one.members().get(row[0]) != disk]
             if len(lacking) == len(others) and (asked := self.chance.choice(others)).up:
                 asked.insert(self.world.software.log + input, row)
