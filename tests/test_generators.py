@@ -18,10 +18,6 @@ from tests.runtime.randomprograms import case
 from tests.services.random_services import service
 from tests.services.typed_services import generated
 
-UNUSED_BY_SERVICES = """
-    Antichain GCounter LWWRegister Lex MVRegister ORSet PNCounter Pair Renamed VectorClock
-    and own-lattice |
-"""
 UNUSED_BY_PROGRAMS = """
     / Antichain Default Enum GCounter List Literal ORSet Optional PNCounter Pair Renamed UUID When
     bytes date datetime eventually record timedelta unary:- |
@@ -118,8 +114,9 @@ def test_what_no_generated_service_uses():
     classes += [service(seed, "columns") for seed in range(4)]
     classes += [generated(seed)[1] for seed in range(40)] + [generated(0, "groups")[1]]
     classes += [generated(seed, "columns")[1] for seed in (3, 10)]
+    classes += [generated(seed, "lattices")[1] for seed in range(10)]
     wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
-    assert unused(wanted, [compile(one).program for one in classes]) == UNUSED_BY_SERVICES.split()
+    assert unused(wanted, [compile(one).program for one in classes]) == []
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")

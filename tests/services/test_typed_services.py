@@ -75,8 +75,15 @@ def test_writes_of_columns_agree_with_one_machine(seed):
     agrees_with_one_machine(seed, "columns")
 
 
+@pytest.mark.slow
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("seed", range(10))
+def test_composed_lattices_agree_with_one_machine(seed):
+    agrees_with_one_machine(seed, "lattices")
+
+
 @pytest.mark.campaign
-@pytest.mark.parametrize("kind", ["", "groups", "columns"])
+@pytest.mark.parametrize("kind", ["", "groups", "columns", "lattices"])
 @pytest.mark.parametrize("tens", range(10))
 def test_many_services_agree_with_one_machine(tens, kind, many_seeds):
     for seed in many_seeds[10 * tens :][:10]:

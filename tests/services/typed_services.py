@@ -16,6 +16,7 @@ import warnings
 from functools import cache
 
 from bloomish import ProgramError, compile
+from tests.services import typed_lattices
 
 HEAD = """\
 from datetime import UTC, date, datetime, timedelta
@@ -188,19 +189,28 @@ class Writer:
         self.writes = chance.sample(PARTIAL_WRITES if kind == "columns" else WRITES, 5)
         self.referring = ("lines", "marks", "total") if kind == "columns" and seed % 4 > 1 else ()
         self.facts = [f"{name} <= [(KEY, VALUE)]" for name in ("rows", "pairs")] * (seed % 2)
+        self.tables, self.tests, self.answers, self.violations = TABLES, TESTS, ANSWERS, VIOLATIONS
+        if kind == "lattices":
+            parts = typed_lattices.Parts(chance, seed)
+            self.tables, self.writes = (
+                TABLES | {"merged": parts.table},
+                parts.writes + self.writes[:1],
+            )
+            self.tests, self.answers = parts.tests, [parts.answers]
+            self.violations = [parts.violation, *VIOLATIONS[2:4]]
 
     def lines(self):
         chance = self.chance
         lines = ['partition(by="k", groups=2)'] * self.is_split
         lines += ["time_limit(seconds=5)"] * (chance.random() < 0.2)
-        lines += [f"{name} = {self.typed(text)}" for name, text in TABLES.items()]
+        lines += [f"{name} = {self.typed(text)}" for name, text in self.tables.items()]
         lines += [f'of_{t} = reference({t}, "k", to=rows, cascade=True)' for t in self.referring]
         has_invariant = chance.random() < 0.6
         # With groups, an old violation excuses fewer calls than on one machine.
         lines += [*map(self.typed, VIEWS), *self.facts * (not (self.is_split and has_invariant))]
         if has_invariant:
             lines.append(self.typed("broken = invariant(k={key})"))
-            lines += chance.sample(VIOLATIONS, chance.choice((1, 2, 3)))
+            lines += chance.sample(self.violations, chance.choice((1, 2, 3)))
         for name in ("f", "g"):
             lines += self.call(name, "operation")
         lines += self.call("q", "query")
@@ -223,7 +233,7 @@ class Writer:
             f"k={self.like(self.key)}, j={self.key}, v={self.like(self.value)}, "
             f"ks={keys}, vs=list[{self.value}], r=Both"
         )
-        rules = [f'$.refuse("no") <= @ & {chance.choice(TESTS)}'] * (chance.random() < 0.4)
+        rules = [f'$.refuse("no") <= @ & {chance.choice(self.tests)}'] * (chance.random() < 0.4)
         if chance.random() < 0.3:
             columns_, rule = chance.choice(SCRATCHES)
             rules[:0] = [f"$_own = scratch({self.typed(columns_)})", f"$_own{rule}"]
@@ -233,7 +243,7 @@ class Writer:
             rules += chance.sample(self.writes, chance.choice((1, 2, 3)))
         declared = f"{name} = {kind}({columns})"
         if kind == "query" or chance.random() < 0.6:
-            returned, answers = chance.choice(ANSWERS)
+            returned, answers = chance.choice(self.answers)
             declared += f".returns({self.typed(returned)})"
             if "v=" in returned and chance.random() < 0.3:
                 declared += f'.first(2, by="{chance.choice(("v", "-v"))}")'
@@ -263,10 +273,12 @@ def _loaded(text, name):
 
 @cache
 def generated(seed, kind=""):
-    """Return the text and the class of a service.  `kind` may be "groups" or "columns"."""
+    """Return the text and the class of a service.  `kind`: "groups", "columns" or "lattices"."""
     for attempt in range(20):
         writer = Writer(seed + 1_000_003 * attempt, kind)
         head, lines = writer.typed(HEAD), writer.lines()
+        if "Span" in "".join(lines):
+            head = head.replace("class Typed", typed_lattices.OWN_LATTICE + "class Typed")
         while True:
             text = head + "".join(f"    {line}\n" for line in lines)
             try:
