@@ -38,7 +38,7 @@ Planned = tuple[CompiledCluster, tuple[str, ...]]
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
 KEPT = 200
-"""How many files of each kind stay.  The oldest ones are forgotten."""
+"""How many files of each kind stay.  Those that were not used for longest are forgotten."""
 _CHECKSUM_BYTES = 16
 _NO_SOURCE = ("__pycache__", "engine")
 """Folders without Python source."""
@@ -113,6 +113,8 @@ def _once(
     try:
         # Readers need no lock, because the file appears as a whole.
         if (found := known()) is not None:
+            with suppress(OSError):
+                os.utime(file)
             return found
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with file.with_suffix(".lock").open("w") as lock:
@@ -169,7 +171,8 @@ def _write(file: Path, content: bytes) -> None:
     with NamedTemporaryFile(dir=file.parent, delete=False) as draft:
         draft.write(content)
     Path(draft.name).replace(file)
-    known = sorted(file.parent.glob(f"*{file.suffix}"), key=lambda path: path.stat().st_mtime)
-    for path in known[:-KEPT]:
-        path.unlink()
-        path.with_suffix(".lock").unlink(missing_ok=True)
+    with suppress(FileNotFoundError):  # another process forgets the same files
+        known = sorted(file.parent.glob(f"*{file.suffix}"), key=lambda path: path.stat().st_mtime)
+        for path in known[:-KEPT]:
+            path.unlink()
+            path.with_suffix(".lock").unlink(missing_ok=True)
