@@ -383,7 +383,7 @@ class Encoder:
                 scope.bound[name], holds[place] = scope.value(expr), TRUE
             elif each:
                 place, literal = each[0]
-                elements = self._elements(scope.value(literal.source), len(literal.items))
+                elements = self.each(scope, literal)
                 variables += elements.variables
                 holds[place] = elements.condition
                 for item, value in zip(literal.items, elements.row, strict=True):
@@ -397,9 +397,9 @@ class Encoder:
             else:
                 raise Unsupported("its variables depend on each other")
 
-    def _elements(self, source: Value, count: int) -> Clause:
+    def each(self, scope: Scope, literal: ir.Each) -> Clause:
         """Return the items of `each`: those of a set or a map, or else unknown ones."""
-        values = self.values
+        values, source, count = self.values, scope.value(literal.source), len(literal.items)
         element, entry = parts(source.type, "SetUnion"), parts(source.type, "MapUnion")
         if not element and not entry:
             row = [Value(self.theory.variable(), ANY) for _ in range(count)]

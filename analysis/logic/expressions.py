@@ -162,7 +162,7 @@ class Scope:
         bottom, numbers = or_(left.bottom, right.bottom), types <= {*NUMBERS}
         if op == "!=":
             return Value(not_(self._binary("==", left, right).term), BOOL)
-        by_value = numbers or (types == {INT, DECIMAL} and values.whole == "Real")
+        by_value = numbers or types == {INT, DECIMAL}
         if op in COMPARISONS and not (by_value or (len(types) == 1 and is_ordered(left.type))):
             unknown = values.unknown(op, [left, right], BOOL).term
             return Value(or_(values.same(left, right), unknown) if op == "==" else unknown, BOOL)

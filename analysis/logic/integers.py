@@ -1,12 +1,14 @@
-"""Rules over the integers, for services and plans.  No verdict depends on this file."""
+"""Rules over the integers and over lists, for services and plans.  No verdict depends on this file."""
 
 from __future__ import annotations
 
-from bloomish.analysis.logic.clauses import Encoder
+from bloomish import ir
+from bloomish.analysis.logic.clauses import Clause, Encoder
 from bloomish.analysis.logic.expressions import Scope
-from bloomish.analysis.logic.formulas import Term, apply, compare, if_, number
-from bloomish.analysis.logic.values import Value
-from bloomish.checks.type_relations import INT
+from bloomish.analysis.logic.formulas import Term, and_, apply, compare, equal, if_, number
+from bloomish.analysis.logic.values import Value, is_ordered
+from bloomish.checks.type_relations import BOOL, INT
+from bloomish.lattices.plain_methods import ENUMERATED
 
 ZERO = number(0, "Int")
 
@@ -38,3 +40,22 @@ class IntegerEncoder(Encoder):
     """
 
     scope, whole, lean = IntegerScope, "Int", False
+
+    def each(self, scope: Scope, literal: ir.Each) -> Clause:
+        """Return the items of `each`.  Those of a list have their type, and one for each place."""
+        values, source = self.values, literal.source
+        numbered = source if isinstance(source, ir.Method) and source.name == ENUMERATED else None
+        whole = scope.value(numbered.receiver if numbered else source)
+        is_list = isinstance(whole.type, ir.Plain) and whole.type.name == "List"
+        type_ = getattr(whole.type, "of", None) if is_list else None
+        if type_ is None or not is_ordered(type_) or (numbered and not literal.items[1:]):
+            return super().each(scope, literal)
+        item = Value(self.theory.variable(values.sort(type_)), type_)
+        there = values.unknown("has item", [whole, item], BOOL).term
+        if numbered:
+            place = Value(self.theory.variable("Int"), INT)
+            exists = values.unknown("has place", [whole, place], BOOL).term
+            is_there = equal(item.term, values.unknown("item at", [whole, place], type_).term)
+            return Clause([place.term, item.term], and_(there, exists, is_there), [place, item])
+        items = [values.item(item, 0), values.item(item, 1)] if literal.items[1:] else [item]
+        return Clause([item.term], there, items)

@@ -32,7 +32,7 @@ from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.services.footprints import Change
 from bloomish.analysis.services.keys import one_match_per_key
 from bloomish.analysis.services.states import Call, Machine, State, Table
-from bloomish.analysis.services.totals import ZERO
+from bloomish.analysis.services.totals import ZERO, Rows
 from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part
 from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
@@ -183,11 +183,25 @@ class Writes:
             old = if_(before.has(*key), before.count(*key), ZERO)
             count = theory.define(key, apply("+", old, self.amount(*key), sort="Int"))
             relation = Relation(lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1]))))
-            return Table(relation, has, count)
+            return Table(relation, has, count, changed=self._changed())
         rows = machine.encoder.rows(self.collection, before.relation)
         kept = rows.where(not_(self.doing(["put", "drop"], self._key(rows))))
         clauses = [kept, *self.clauses("put"), *self.clauses("merge")]
-        return Table(machine.encoder.union(self.collection, clauses), has)
+        return Table(machine.encoder.union(self.collection, clauses), has, changed=self._changed())
+
+    def _changed(self) -> Rows | None:
+        """Return the rows that may differ from the first state after the call, if it names them."""
+        machine, clauses = self.machine, [*map(self._clause, self.changes)]
+        earlier = machine.table(self.name, self.state).changed
+        is_plain = not self.setting and not machine.written.merges(self.name)
+        if earlier is None or not is_plain or any(one.variables for one in clauses):
+            return None
+        keys = [*map(self._key, clauses)]
+        if self.name in machine.written.counters:
+            return [*earlier, *keys]
+        columns = machine.table(self.name, State()).columns.values()
+        old = ([*key, *(column(*key) for column in columns)] for key in keys)
+        return [*earlier, *old, *([cell.term for cell in one.row] for one in self.clauses("put"))]
 
     def same(self, other: Writes) -> Iterator[Term]:
         """Yield that the same call does the same in another state."""

@@ -6,6 +6,7 @@ from bloomish import ir
 from bloomish.ir.binding import assigned, is_positive, ranged, ranges
 from bloomish.ir.service import Written
 from bloomish.ir.walk import variables_of
+from bloomish.lattices.plain_methods import ENUMERATED
 
 
 def one_row_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
@@ -64,7 +65,8 @@ def _followed(
 def _key(written: Written, rule: ir.Rule, literal: ir.Literal) -> tuple[ir.Expr, ...]:
     """Return the expressions that determine what a literal matches."""
     if isinstance(literal, ir.Each):
-        is_map = any(
+        is_map = isinstance(literal.source, ir.Method) and literal.source.name == ENUMERATED
+        is_map |= any(
             arg == literal.source and getattr(column.type, "name", "") == "MapUnion"
             for atom in filter(is_positive, rule.body)
             for arg, column in zip(

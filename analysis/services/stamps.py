@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.footprints import Change, Footprints
 from bloomish.ir.updates import stated_body
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, mentions, walk
 
 Fault = tuple[ir.Rule, str, str]
 """A rule, what it does with the time, and the fix."""
 
 
 class Stamps:
-    """The columns into which operations copy `now()`."""
+    """The columns that operations fill with `now()`, or with a function of it."""
 
     def __init__(self, footprints: Footprints) -> None:
         self.footprints, self.written = footprints, footprints.written
@@ -32,11 +32,26 @@ class Stamps:
                         self.places.setdefault(table, set()).update(copied)
 
     def _copies(self, rule: ir.Rule) -> set[int]:
-        """Return the columns outside the key into which a rule copies `now()`."""
+        """Return the columns outside a declared key that a rule computes from `now()`."""
         if rule.op == "<-" or rule.head not in self.written.tables:
             return set()
-        first = self.written.key_size(rule.head)
-        return {place for place, arg in enumerate(rule.args) if arg == ir.Now() and place >= first}
+        columns = self.written.collections[rule.head].columns
+        first = 0 if self._is_a_set(rule.head) else self.written.key_size(rule.head)
+        return {
+            place
+            for place in range(first, len(columns))
+            if not isinstance(arg := rule.args[place], ir.Aggregate) and mentions(arg, ir.Now)
+        }
+
+    def _is_a_set(self, table: str) -> bool:
+        """Return whether a table has no key.  Its stamps then decide how many rows it has."""
+        columns = self.written.collections[table].columns
+        return not any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+
+    def _counts_matches(self, rule: ir.Rule) -> bool:
+        write = self.written.write_of(rule) if rule.head in self.written.collections else None
+        has_aggregate = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+        return has_aggregate or (write is not None and write[1] == "add")
 
     def faults(self, operation: str) -> Iterator[Fault]:
         """Yield each use of the time that keeps an operation from being free."""
@@ -48,20 +63,28 @@ class Stamps:
         shared = [r for name, rules in self.written.views.items() if name in views for r in rules]
         for rule in (*own, *shared):
             nodes = Counter(walk(rule))
-            if nodes[ir.Now()] > len(self._copies(rule)):
-                fix = "pass the time as a parameter, or only copy `now()` into a non-key column"
+            stored = Counter(one for place in self._copies(rule) for one in walk(rule.args[place]))
+            if nodes[ir.Now()] > stored[ir.Now()]:
+                fix = "pass the time as a parameter"
                 yield rule, "its outcome depends on `now()`, and clocks differ", fix
             change = changes.get(rule.name)
-            if change and change.table in self.places and self.footprints.compares(change):
+            if change and change.table in self.places and self._must_match(change):
                 yield self._reading(rule, change.table, min(self.places[change.table]))
             # A set does not write the columns that it fetches.
             for atom in atoms_of(replace(rule, body=stated_body(rule)) if rule.sets else rule):
                 for place in sorted(self.places.get(atom.collection, ())):
                     arg = atom.args[place]
-                    if arg != ir.Wild() and not (isinstance(arg, ir.Var) and nodes[arg] == 1):
+                    is_unread = arg == ir.Wild() or (isinstance(arg, ir.Var) and nodes[arg] == 1)
+                    is_counted = self._is_a_set(atom.collection) and self._counts_matches(rule)
+                    if is_counted or not is_unread:
                         yield self._reading(rule, atom.collection, place)
+
+    def _must_match(self, change: Change) -> bool:
+        """Return whether the stamp of an old row decides what a write does."""
+        drops_by_stamp = change.kind == "drop" and self._is_a_set(change.table)
+        return drops_by_stamp or self.footprints.compares(change)
 
     def _reading(self, rule: ir.Rule, table: str, place: int) -> Fault:
         stamp = f"{table}.{self.written.collections[table].columns[place].name}"
-        why = f"its outcome depends on {stamp}, a copy of `now()` that a repeated call may change"
+        why = f"its outcome depends on {stamp}, a stamp of `now()` that a repeated call may change"
         return rule, why, f"fill {stamp} from a parameter"

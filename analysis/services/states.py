@@ -41,7 +41,7 @@ from bloomish.analysis.logic.integers import IntegerEncoder
 from bloomish.analysis.logic.values import Unsupported, Value
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.keys import one_row_per_key
-from bloomish.analysis.services.totals import ZERO, Totals
+from bloomish.analysis.services.totals import ZERO, Rows, Totals
 from bloomish.checks.type_relations import STR
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.service import ANSWER, ID, part
@@ -60,6 +60,8 @@ class Table:
     count: Function | None = None
     columns: Mapping[int, Function] = field(default_factory=dict)
     """The plain columns after the key as functions of the key, if these are known."""
+    changed: Rows | None = None
+    """All rows that may differ from the first state, if these are known.  A count is left out."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -93,7 +95,9 @@ class Machine:
         self.rows = rows
         self._arguments: dict[Term, Term] = {}
         """The variables of rules that range over a call, and the argument that each holds."""
-        self._totals = Totals(self.encoder)
+        self._counts: dict[Term, Term] = {}
+        """The variables of rules that range over the counts of counters, and each count."""
+        self._totals = Totals(self.encoder, self._counts)
         self.first: dict[str, Table] = {}
         self.slots: dict[str, list[tuple[Term, list[Value]]]] = {}
         """The rows that a table may have in the first state, each with the formula that it has."""
@@ -187,7 +191,7 @@ class Machine:
 
         relation = Relation(has_row, {place: reader(place) for place in cell_places(collection)})
         columns = {place: column(place) for place in plain_places(collection)[size:]}
-        return Table(relation, has, column(size), columns)
+        return Table(relation, has, column(size), columns, () if version == "first" else None)
 
     def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> Value:
         terms = iter(range(2))
@@ -202,12 +206,22 @@ class Machine:
     def relation(self, name: str, state: State) -> Relation:
         """Return the rows of any collection."""
         collection = self.written.collections[name]
+        if name in self.written.counters:
+            return self._counter(self.table(name, state))
         if collection.kind == "table":
             return self.table(name, state).relation
         key = name, self._version([name], state)
         if key not in self._views:
             self._views[key] = self._derived(collection, state, key)
         return self._views[key]
+
+    def _counter(self, table: Table) -> Relation:
+        def has(*row: Term) -> Term:
+            assert table.count is not None
+            self._counts[row[-1]] = table.count(*row[:-1])
+            return table.relation.has(*row)
+
+        return Relation(has)
 
     def _version(self, names: Iterable[str], state: State, timed: bool = False) -> Hashable:
         """Return what these collections depend on in a state.  Equal versions have equal rows."""
@@ -262,7 +276,7 @@ class Machine:
         version = self._rule_version(rule, state)
         if (version, copy) not in self._clauses:
             try:
-                clause = self._totals.clause(rule, self._moment(state))
+                clause = self._totals.clause(rule, self._moment(state), self._changed(rule, state))
             except Unsupported:
                 if rule.op != "<=":
                     raise
@@ -270,6 +284,16 @@ class Machine:
                 clause = self.encoder.rows(head, self._any_relation(head, version))
             self._clauses[version, copy] = self._with_arguments(clause)
         return self._clauses[version, copy]
+
+    def _changed(self, rule: ir.Rule, state: State) -> Rows | None:
+        """Return the changed rows of the table that an aggregate reads, if it reads no more."""
+        match [one for one in rule.body if not isinstance(one, ir.Condition)]:
+            case [ir.Atom(name, _, False)] if name in self.written.tables:
+                if mentions(rule, ir.Aggregate) and not mentions(rule, ir.Now):
+                    if changed := self.table(name, state).changed:
+                        self.clause(rule, State())
+                    return changed
+        return None
 
     def _with_arguments(self, clause: Clause) -> Clause:
         """Replace the variables that hold the call's arguments.  Most writes have no others."""

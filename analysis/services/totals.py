@@ -1,12 +1,21 @@
-"""`count()` and `sum_` in several states: an unknown function for each, and two laws.
+"""`count()` and `sum_` in several states: an unknown function for each, and some laws.
 
-A total without matches is 0.  If no match adds more in one state than in another, nor does the
-total.  These laws compare the states directly, so the solver needs no reasoning about sets.
+1. A total without matches is 0.  It is negative only if a match is, and likewise positive.
+2. If no match adds more in one state than in another, nor does the total.
+3. If each match adds as much in two states together as in two others, so does the total.  So two
+   calls change a total by what each of them changes it alone.
+4. If a rule reads one table, and calls have changed a known list of its rows, then the total has
+   changed by what these rows add.  This law is exact, and replaces the last two.
+
+These laws compare the states directly, so the solver needs no reasoning about sets.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import combinations
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import Clause, Encoder, Moment
@@ -15,30 +24,46 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
+    apply,
     compare,
     equal,
     exists,
     forall,
     if_,
+    let,
+    not_,
     number,
     or_,
 )
 from bloomish.analysis.logic.values import Value
-from bloomish.checks.type_relations import INT
+from bloomish.checks.type_relations import DECIMAL, INT
 
 ZERO = number(0, "Int")
+Rows = Sequence[Sequence[Term]]
+
+
+class _Total(NamedTuple):
+    """A total in one state: its value for a group, and what a match of the group adds to it."""
+
+    value: Function
+    weight: Function
 
 
 class Totals:
-    """The totals of one question."""
+    """The totals of one question.  `counts` has the value of each variable that holds a count."""
 
-    def __init__(self, encoder: Encoder) -> None:
-        self.encoder = encoder
-        self._known: dict[ir.Rule, list[tuple[Function, Function]]] = {}
-        """For each rule and state: the total of a group, and what a match adds to it."""
+    def __init__(self, encoder: Encoder, counts: Mapping[Term, Term]) -> None:
+        self.encoder, self._counts = encoder, counts
+        self._known: dict[ir.Rule, list[_Total]] = {}
+        """The totals of each rule, state by state."""
+        self._first: dict[ir.Rule, _Total] = {}
 
-    def clause(self, rule: ir.Rule, moment: Moment) -> Clause:
-        """Return the rows of any rule; raise Unsupported."""
+    def clause(self, rule: ir.Rule, moment: Moment, changed: Rows | None = None) -> Clause:
+        """Return the rows of any rule; raise Unsupported.
+
+        If the rule reads only one table, `changed` may have all rows in which that table differs
+        from the first state.  Ask for the first state before.
+        """
         if (summand := _summand(rule, moment)) is None:
             return self.encoder.clause(rule, moment)
         theory, (place, value) = self.encoder.theory, summand
@@ -46,10 +71,13 @@ class Totals:
         matches = self.encoder.clause(replace(rule, args=args), moment)
         row = [*matches.row]
         group = [one.term for one in (*row[:place], *row[place + 1 :])]
-        gs, ms = theory.variables(term.sort for term in group), matches.variables
-        total = theory.function((g.sort for g in gs), "Int")
-        adds = if_(and_(matches.condition, all_equal(group, gs)), row[place].term, ZERO)
-        weight = theory.define([*gs, *ms], adds)
+        gs, amount = theory.variables(term.sort for term in group), row[place]
+        total, zero = theory.function((g.sort for g in gs), amount.term.sort), _zero(amount)
+        adds = if_(and_(matches.condition, all_equal(group, gs)), amount.term, zero)
+        # A row of a counter is the same match in all states, whatever its count is.
+        ms = [one for one in matches.variables if one not in self._counts]
+        counts = [(one, self._counts[one]) for one in matches.variables if one in self._counts]
+        weight = theory.define([*gs, *ms], let(counts, adds))
         there = theory.function((g.sort for g in gs), "Bool")
 
         def law(holds: Term, *functions: Function) -> None:
@@ -58,34 +86,73 @@ class Totals:
                 theory.assume(forall(gs, holds, [function(*gs)]))
 
         some = equal(there(*gs), matches.some(group, gs))
-        law(and_(some, or_(there(*gs), equal(total(*gs), ZERO))), total, there)
+        law(and_(some, or_(there(*gs), equal(total(*gs), zero))), total, there)
+        for sign in "<>":
+            has_sign = exists(ms, compare(sign, weight(*gs, *ms), zero))
+            law(or_(not_(compare(sign, total(*gs), zero)), has_sign), total)
         # A rule that has no match in a state has no variables there.
         known = self._known.setdefault(replace(rule, name=f"{rule.name} {len(ms)}"), [])
-        for other in known:
-            for (low, less), (high, more) in ((other, (total, weight)), ((total, weight), other)):
-                beaten = exists(ms, compare(">", less(*gs, *ms), more(*gs, *ms)))
-                law(or_(compare("<=", low(*gs), high(*gs)), beaten), low, high)
-        known.append((total, weight))
+        new, first = _Total(total, weight), self._first.get(rule)
+        if changed and first and {*map(len, changed)} == {len(ms)}:
+            law(_by_rows(new, first, gs, changed), total)
+        else:
+            for holds, *triggers in _comparisons(new, known, gs, ms):
+                law(holds, *triggers)
+        known.append(new)
+        if changed is not None and not changed and ms:
+            self._first[rule] = new
         xs = theory.variables(g.sort for g in gs)
         values = [
             Value(x, one.type) for x, one in zip(xs, row[:place] + row[place + 1 :], strict=True)
         ]
-        values.insert(place, Value(total(*xs), INT))
+        values.insert(place, Value(total(*xs), amount.type))
         return Clause(xs, there(*xs), values)
 
 
+def _comparisons(
+    new: _Total, known: Sequence[_Total], gs: Sequence[Term], ms: Sequence[Term]
+) -> Iterator[tuple[Term, *tuple[Function, ...]]]:
+    """Yield the laws 2 and 3, each with the totals that trigger it."""
+    for other in known:
+        for low, high in ((other, new), (new, other)):
+            beaten = exists(ms, compare(">", low.weight(*gs, *ms), high.weight(*gs, *ms)))
+            yield or_(compare("<=", low.value(*gs), high.value(*gs)), beaten), low.value, high.value
+    for three in combinations(known, 3):
+        for partner in three:
+            four = [new, partner, *(one for one in three if one is not partner)]
+            unlike = exists(ms, not_(_balance(*(one.weight(*gs, *ms) for one in four))))
+            yield or_(_balance(*(one.value(*gs) for one in four)), unlike), new.value
+
+
+def _by_rows(new: _Total, first: _Total, gs: Sequence[Term], changed: Rows) -> Term:
+    """Return law 4.  A row counts once, however often the list has it."""
+    total = first.value(*gs)
+    for place, row in enumerate(changed):
+        is_repeated = or_(*(all_equal(row, other) for other in changed[:place]))
+        more = apply("-", new.weight(*gs, *row), first.weight(*gs, *row), sort=total.sort)
+        total = apply("+", total, if_(is_repeated, number(0, total.sort), more), sort=total.sort)
+    return equal(new.value(*gs), total)
+
+
+def _zero(amount: Value) -> Term:
+    return number(0, amount.term.sort)
+
+
+def _balance(a: Term, b: Term, c: Term, d: Term) -> Term:
+    return equal(apply("+", a, b, sort=a.sort), apply("+", c, d, sort=a.sort))
+
+
 def _summand(rule: ir.Rule, moment: Moment) -> tuple[int, ir.Expr] | None:
-    """Return the place of a rule's only aggregate, and what a match adds, if that is an int."""
+    """Return the place of a rule's only aggregate, and what a match adds, if that is exact."""
     checker = moment.checker
     columns, types = checker.schema.collections[rule.head].columns, checker.rule(rule)
     found = [(place, arg) for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     if len(found) != 1 or any(isinstance(column.type, ir.Lattice) for column in columns):
         return None
     ((place, arg),) = found
-    if columns[place].type != INT:
-        return None
-    if arg == ir.Aggregate("count"):
+    type_ = columns[place].type
+    if arg == ir.Aggregate("count") and type_ == INT:
         return place, ir.Const(1)
-    if arg.name == "sum" and arg.value is not None and checker.expr(arg.value, types) == INT:
-        return place, arg.value
+    if arg.name == "sum" and arg.value is not None and type_ in (INT, DECIMAL):
+        return (place, arg.value) if checker.expr(arg.value, types) == type_ else None
     return None

@@ -182,10 +182,7 @@ def each(*items_and_source: Any, position: Any = None) -> Body:
         items = list(first)  # each((k, v), counts)
     values = operand(source, "`each`")
     if position is not None:
-        if len(items) != 1:
-            fix = "write `each(x, values, position=i)`"
-            fail("TYP08", "with `position`, `each` takes one variable or record for the item", fix)
-        items = [position, *items]
+        items = [position, tuple(items) if items[1:] else items[0]]
         values = Expression(ir.Method(ENUMERATED, values._expr), values._uses)
     terms = [
         term if isinstance(term := lift(item), Wild) else operand(term, "`each`") for item in items

@@ -82,7 +82,8 @@ def _named(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir
             return named
         return None
 
-    binds = is_positive(literal) or any(expr in records for expr in _matched(literal))
+    binds = is_positive(literal) or isinstance(literal, ir.Each)
+    binds |= any(expr in records for expr in _matched(literal))
     return transform.literal(literal, change) if binds else literal
 
 
@@ -130,7 +131,30 @@ def _pattern(
                     rest = [literal.source]
                 if not own <= bound and all(variables_of(other) <= bound for other in rest):
                     return arg, _type_of(records[arg])
+    for literal in waiting:
+        match literal:
+            case ir.Each((_, ir.TupleExpr() as pair), ir.Method(_, source)) if pair not in records:
+                if variables_of(source) <= bound and not variables_of(pair) <= bound:
+                    return pair, _type_of_pairs(source, pair, rule, collections)
     return None
+
+
+def _type_of_pairs(
+    source: ir.Expr, pair: ir.TupleExpr, rule: ir.Rule, collections: Mapping[str, ir.Collection]
+) -> ir.TupleOf:
+    """Return the type of the items of a list that `each` splits into pairs, with a position."""
+    for atom in filter(is_positive, rule.body):
+        for arg, column in zip(atom.args, collections[atom.collection].columns, strict=True):
+            item = getattr(column.type, "of", None)
+            if arg == source and isinstance(item, ir.TupleOf) and _fits(pair, item, {}):
+                return item
+    raise ProgramError(
+        rule.span,
+        f"`{expr_text(pair)}` cannot bind variables, because `{expr_text(source)}` is no column "
+        "with a list of pairs",
+        "declare it as `list[tuple[str, int]]`, or match a record: `each(Line(k, n), ...)`",
+        code="VAR08",
+    )
 
 
 def _type_of(record: type) -> ir.TupleOf:

@@ -400,7 +400,7 @@ class Sums(Service):
 
 
 class Clocks(Service):
-    """free: visit forget_all"""
+    """free: visit mark forget_all"""
 
     visits = table(visit=Key(str), at=float)
     seen = table(at=float)
