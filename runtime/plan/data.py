@@ -37,6 +37,7 @@ class Order(NamedTuple):
     first: int
     least: Data | None  # a register or constant: later steps drop the rows below it
     most: Data | None
+    start: Data | None
 
 
 class AtomStep(NamedTuple):

@@ -280,7 +280,8 @@ class _Steps:
         least, most = (
             self._operand(found[side], ANY) if side in found else None for side in ("least", "most")
         )
-        return Order(advice.column, advice.descending, first, least, most)
+        start = self._operand(ir.Var(advice.start), ANY) if first and advice.start else None
+        return Order(advice.column, advice.descending, first, least, most, start)
 
     def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:
         planned = self._planned

@@ -1,19 +1,19 @@
-"""Finds the rules that an ordered index makes quick: those of `first`, and those of `due`."""
+"""Finds the rules that an ordered index makes quick: `first`, `due`, extremes and ranges."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator, Set
 from dataclasses import replace
+from operator import itemgetter
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import CALL, NOW, test
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
-from bloomish.analysis.services.keys import one_row_per_key
+from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.scalars import BY_NAME
-from bloomish.ir.service import ANSWER, DUE, Written, part
-from bloomish.ir.text import expr_text
-from bloomish.ir.walk import conjuncts, mentions, variables_of
+from bloomish.ir.service import Written
+from bloomish.ir.walk import atoms_of, conjuncts, group_of, mentions, variables_of
 from bloomish.lattices.structure import is_optional
 
 _SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
@@ -33,81 +33,86 @@ def _advised(service: Written, rule: ir.Rule, by: ir.HeadArg, advice: ir.InOrder
     return None
 
 
-def for_first(service: Written, views: Views, operation: ir.Operation, rule: ir.Rule) -> ir.Rule:
-    """Return an `answer` rule that stops after the first rows of each group, if it can.
+def for_first(
+    service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var, start: str
+) -> ir.Rule:
+    """Return a rule that stops after its first rows in the order of a variable, if it can.
 
-    Only the engine stops early.  So in the log, where all replicas must fail alike, the rule must
-    not be able to fail.
+    `start` may name the variable with the value at which a page begins.
     """
-    columns = service.collections[rule.head].columns
-    if not operation.first or aggregates_of(rule) or service.merges(rule.head):
-        return rule
-    by = rule.args[[one.name for one in columns].index(operation.by)]
-    if not isinstance(by, ir.Var) or (operation.kind != "query" and views.can_fail(rule)):
-        return rule
-    after = (CALL.name, NOW.name) if mentions(rule, ir.Now) else (CALL.name,)
-    advice = ir.InOrder(0, after, operation.descending, operation.first)
+    after = _after(rule, filter(None, [start]))
+    advice = ir.InOrder(0, after, operation.descending, operation.first, start)
     return _advised(service, rule, by, advice) or rule
+
+
+def _after(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
+    """Return the variables that come before an ordered atom: those of the call, and these."""
+    return (CALL.name, *[NOW.name] * mentions(rule, ir.Now), *sorted(names))
+
+
+def is_advised(rule: ir.Rule) -> bool:
+    """Return whether a rule reads a table in order."""
+    return any(one.order for one in atoms_of(rule))
+
+
+def for_call(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> ir.Rule:
+    """Return a rule that finds an extreme or a range in an index, if it has one.
+
+    The call gives values to the variables `given`.
+    """
+    if is_advised(rule) or rule.head not in service.collections:
+        return rule
+    return _for_extreme(service, views, rule, given) or _for_range(service, views, rule, given)
+
+
+def _for_extreme(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> ir.Rule | None:
+    group = frozenset[str]().union(*(variables_of(rule.args[n]) for n in group_of(rule.args)))
+    match [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]:
+        case [ir.Aggregate("min" | "max" as name, ir.Var() as value)] if group <= given:
+            if not views.can_fail(rule) and not service.merges(rule.head):
+                advice = ir.InOrder(0, _after(rule, group), name == "max", 1)
+                return _advised(service, rule, value, advice)
+    return None
+
+
+def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> ir.Rule:
+    """Prefer a lower bound: the rows of the past grow, and those of the future do not."""
+    ranges = [
+        (is_upper, value, bound)
+        for low, high in comparisons(rule)
+        for is_upper, value, bound in ((False, high, low), (True, low, high))
+        if isinstance(value, ir.Var) and value.name not in given
+        if (variables_of(bound) or mentions(bound, ir.Now)) and variables_of(bound) <= given
+    ]
+    for _, value, bound in sorted(ranges, key=itemgetter(0)):
+        advice = ir.InOrder(0, _after(rule, variables_of(bound)))
+        if found := _advised(service, unfolded(service, views, rule, value), value, advice):
+            return found
+    return rule
+
+
+def comparisons(
+    rule: ir.Rule, ops: Container[str] = ("<", "<=", ">", ">=")
+) -> Iterator[tuple[ir.Expr, ir.Expr]]:
+    """Yield the lesser and the greater side of each comparison that a rule requires."""
+    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    for one in (one for whole in tests for one in conjuncts(whole)):
+        if isinstance(one, ir.Binary) and one.op in ops:
+            yield (one.left, one.right) if "<" in one.op else (one.right, one.left)
 
 
 def for_due(service: Written, rule: ir.Rule) -> ir.Rule:
     """Return a `due` rule that reads only the rows whose time has come, if it can."""
-    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
-    for comparison in (one for whole in tests for one in conjuncts(whole)):
-        for time, implied in _deadlines(comparison):
+    for low, high in comparisons(rule):
+        for time, implied in _deadlines(low, high):
             found = _advised(service, rule, time, ir.InOrder(0, (CALL.name, NOW.name)))
             if found is not None:
                 return replace(found, body=(*found.body, *implied))
     return rule
 
 
-def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
-    """Yield a warning for each rule of an operation that lacks an ordered index, or loses ties."""
-    views = Views(service)
-    for rule in service.rules_of(operation.name):
-        wants = operation.first and rule.head == part(operation.name, ANSWER)
-        if wants and for_first(service, views, operation, rule) is rule:
-            yield (
-                f"no index fits `first`, so each call sorts all matches of line {rule.span.line}; "
-                f"an index needs a rule without aggregates, and `{operation.by}` in a table's "
-                "column of numbers, texts or times that is no lattice"
-            )
-        if wants and (test_ := _skipping_ties(service, operation, rule)) is not None:
-            yield (
-                f"pages by `{expr_text(test_)}` in line {rule.span.line} skip the rows that tie "
-                "with the last row of a page; also pass the other columns of that row, and keep "
-                f"the rows with the same `{operation.by}` that are greater in these"
-            )
-    for rule in views.rules(part(operation.name, DUE)):
-        if mentions(rule, ir.Now) and for_due(service, rule) is rule:
-            yield (
-                f"no index fits line {rule.span.line}, so the leader tests all its rows ten times "
-                "a second; an index needs a column of a table in a test such as `until <= now()`"
-            )
-
-
-def _skipping_ties(service: Written, operation: ir.Operation, rule: ir.Rule) -> ir.Expr | None:
-    """Return the test by which an `answer` rule begins after a value that several rows may have."""
-    by = rule.args[[one.name for one in service.collections[rule.head].columns].index(operation.by)]
-    if one_row_per_key(service, replace(rule, args=(by, *rule.args)), 1):
-        return None
-    calls = (one for one in filter(is_positive, rule.body) if one.collection == operation.name)
-    given = {arg for one in calls for arg in one.args if isinstance(arg, ir.Var)}
-    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
-    for comparison in (one for whole in tests for one in conjuncts(whole)):
-        if isinstance(comparison, ir.Binary) and comparison.op in ("<", ">"):
-            is_left_later = (comparison.op == "<") == operation.descending
-            later, bound = (comparison.left, comparison.right)[:: 1 if is_left_later else -1]
-            if later == by and bound in given:
-                return comparison
-    return None
-
-
-def _deadlines(comparison: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
+def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
     """Yield a variable that the time bounds, and a condition that says so directly if needed."""
-    if not isinstance(comparison, ir.Binary) or comparison.op not in ("<", "<=", ">", ">="):
-        return
-    low, high = (comparison.left, comparison.right)[:: 1 if "<" in comparison.op else -1]
     match low, high:
         case ir.Var() as time, _ if mentions(high, ir.Now) and not variables_of(high):
             yield time, []
@@ -117,3 +122,47 @@ def _deadlines(comparison: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]
         ):
             # The extra second is more than any rounding error.
             yield time, [test("<=", time, ir.Binary("-", ir.Now(), ir.Const(age - 1)))]
+
+
+def unfolded(service: Written, views: Views, rule: ir.Rule, value: ir.Var) -> ir.Rule:
+    """Return a rule with the body of a plain view in place of the atom that binds a variable.
+
+    A row of the view may have several matches, so a rule that counts its matches stays as it is.
+    """
+    if aggregates_of(rule) - {"min", "max"} or (service.write_of(rule) or ("", ""))[1] == "add":
+        return rule
+    for place, literal in enumerate(rule.body):
+        if is_positive(literal) and value in literal.args and _is_plain(service, views, literal):
+            (view,) = views.rules(literal.collection)
+            names = {
+                old: new
+                for old, new in zip(view.args, literal.args, strict=True)
+                if new != ir.Wild()
+            }
+
+            def renamed(expr: ir.Expr, names: dict[ir.HeadArg, ir.Expr] = names) -> ir.Expr | None:
+                return (
+                    names.get(expr, ir.Var(f"{expr.name}__inner"))
+                    if isinstance(expr, ir.Var)
+                    else None
+                )
+
+            body = (transform.literal(one, renamed) for one in view.body)
+            return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
+    return rule
+
+
+def _is_plain(service: Written, views: Views, literal: ir.Atom) -> bool:
+    """Return whether an atom with only variables reads a view that only selects and joins."""
+    name = literal.collection
+    if not views.is_view(name) or len(views.rules(name)) != 1 or views.cycle(name):
+        return False
+    (rule,) = views.rules(name)
+    return (
+        all(isinstance(arg, (ir.Var, ir.Wild)) for arg in literal.args)
+        and all(isinstance(arg, ir.Var) for arg in rule.args)
+        and len({*rule.args}) == len(views.selectable(name)) == len(rule.args)
+        and views.is_safe(name)
+        and not service.merges(name)
+        and all(one.collection != name for one in service.program.facts)
+    )

@@ -200,7 +200,12 @@ impl<'a> Exec<'a, '_> {
             let rank = |bound: Option<Operand>| {
                 bound.and_then(|bound| sorted::rank(self.env.interner, regs.operand(bound)))
             };
-            let ranks = rank(order.least).unwrap_or(0)..=rank(order.most).unwrap_or(u64::MAX);
+            let (least, most) = (rank(order.least), rank(order.most).unwrap_or(u64::MAX));
+            let first_rank = rank(order.start);
+            let ranks = match order.descending {
+                true => least.unwrap_or(0)..=most.min(first_rank.unwrap_or(u64::MAX)),
+                false => least.max(first_rank).unwrap_or(0)..=most,
+            };
             let mut rows = index.rows(bucket, ranks);
             let mut next = || if order.descending { rows.next_back() } else { rows.next() };
             let wanted = if order.first == 0 { usize::MAX } else { order.first };
@@ -209,6 +214,7 @@ impl<'a> Exec<'a, '_> {
             // Rows of equal rank have no order among them, so all of them count.
             while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
                 let (mut found, start) = (Found::new(), self.out.len());
+                let counts = order.first > 0 && row.map(|(rank, _)| rank) != first_rank;
                 while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
                     let fits = search.is_visible(id) && search.passes(batch.lane(lane), id);
                     found.push_if(fits, lane, id);
@@ -217,7 +223,7 @@ impl<'a> Exec<'a, '_> {
                 if found.count > 0 && self.take(at, search, &mut batch, &found)? {
                     return Ok(true);
                 }
-                if order.first > 0 {
+                if counts {
                     derived.extend(self.out[start..].chunks(self.job.head.len()).map(Box::from));
                 }
             }

@@ -226,6 +226,7 @@ fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Or
         first: value.getattr("first")?.extract()?,
         least: bound("least")?,
         most: bound("most")?,
+        start: bound("start")?,
     }))
 }
 

@@ -52,6 +52,8 @@ pub struct Order {
     /// Later steps drop the rows whose column is below or above these.
     pub least: Option<Operand>,
     pub most: Option<Operand>,
+    /// Nobody needs the rows before this value. Those at it do not count for `first`.
+    pub start: Option<Operand>,
 }
 
 #[derive(Clone, Debug)]
@@ -183,7 +185,8 @@ fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
             Step::Rows(atom) | Step::Absent(atom) => {
                 atom.carried = needed[..].into();
                 needed.extend(atom.operands().filter_map(Operand::register));
-                let bounds = atom.order.iter().flat_map(|order| [order.least, order.most]);
+                let bounds =
+                    atom.order.iter().flat_map(|order| [order.least, order.most, order.start]);
                 needed.extend(bounds.flatten().filter_map(Operand::register));
             }
             Step::Each(each) => {
