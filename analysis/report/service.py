@@ -11,7 +11,7 @@ from typing import Any
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.picture import Box, Line, Picture
 from bloomish.analysis.report.sarif import location
-from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
+from bloomish.analysis.result import Evidence, Fix, Flag, Point, Report, Verdict
 from bloomish.analysis.services.explanation import Explained, Explanation
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.ir.errors import counted, where
@@ -58,10 +58,14 @@ def _lines(service: Explained) -> Iterator[str]:
 def _details(one: Explanation) -> Iterator[tuple[str, str]]:
     if one.witness is not None:
         yield "why", str(one.witness)
-    elif one.rule is not None:
-        yield "rule", " ".join((one.rule.span.text or rule_text(one.rule)).split())
     elif one.reason.startswith("not proved"):
-        yield "why", "the solver found no proof, and no replay showed a counterexample"
+        lacks = f"; it knows too little of {', '.join(one.unknown)}" * bool(one.unknown)
+        yield "why", f"the solver found no proof, and no replay showed a counterexample{lacks}"
+    if one.invariants:
+        yield "keeps", f"the invariant {', '.join(one.invariants)}"
+    for rule in (one.rule,) if one.rule else one.rules:
+        stated = " ".join((rule.span.text or rule_text(rule)).split())
+        yield "rule", f"line {rule.span.line}: {stated}" if rule.span.line else stated
     yield from (("fix", fix) for fix in one.fixes)
     yield from (("note", note) for note in one.notes)
 
@@ -85,6 +89,10 @@ def as_data(service: Explained) -> dict[str, Any]:
             "span": as_json(one.span),
             "counterexample": one.witness and asdict(one.witness),
             "rule": one.rule and one.rule.name,
+            "other": one.other or None,
+            "rules": [{"name": rule.name, "span": as_json(rule.span)} for rule in one.rules],
+            "invariants": list(one.invariants),
+            "why": [detail for label, detail in _details(one) if label not in ("fix", "note")],
             "fixes": list(one.fixes),
             "notes": list(one.notes),
         }
@@ -133,7 +141,8 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
             fixes = tuple(Fix("rewrite", fix) for fix in one.fixes)
             point = Point(id, "is ordered", role, "", "", one.span, why, "", (), "", (), fixes)
             flags = (Flag(point, ()),) if why or fixes else ()
-            verdicts.append(Verdict(id, role, "input", one.word, "", one.span, one.reason, flags))
+            verdict = Verdict(id, role, "input", one.word, "", one.span, one.reason, flags)
+            verdicts.append(replace(verdict, evidence=_evidence(one)))
     points = (point for verdict in verdicts for point in verdict.points)
     return replace(
         report,
@@ -141,6 +150,12 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
         points=(*report.points, *points),
         warnings=(*report.warnings, *(text for one in services for text in one.warnings)),
     )
+
+
+def _evidence(one: Explanation) -> Evidence:
+    if one.witness:
+        return "witness"
+    return "not proved" if one.reason.startswith("not proved") else "proved"
 
 
 def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:

@@ -115,8 +115,11 @@ class Small:
 
     def _value(self, value: Value, type_: ir.Type) -> Reader:
         values, plain = self.machine.values, carrier(type_)
-        if isinstance(type_, ir.Plain) and (type_.choices or type_.of):
+        if isinstance(type_, ir.Plain) and type_.of:
             return lambda: self._other(type_)
+        if isinstance(type_, ir.Plain) and type_.choices:
+            choices = (values.constant(one, type_).term for one in type_.choices)
+            self.machine.theory.assume(or_(*(equal(value.term, one) for one in choices)))
         if is_chain(type_):
             bottom, inner = self._term(value.bottom), self._value(value, plain)
             return lambda: None if bottom() else inner()

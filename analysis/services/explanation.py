@@ -18,6 +18,8 @@ class Witness:
     state: tuple[str, ...]
     calls: tuple[str, str]
     story: str
+    refusal: str = ""
+    """The reason for which one of the calls is refused in the story, if one is."""
 
     def __str__(self) -> str:
         rows, more = self.state[:SHOWN_ROWS], len(self.state[SHOWN_ROWS:])
@@ -29,8 +31,9 @@ class Witness:
 class Explanation:
     """The class of an operation, and the reason for it.
 
-    `rule` is the rule that needs the time, if that is the reason.  Each fix is a change that would
-    make the operation free.
+    `rule` is the rule that needs the time, if that is the reason.  Otherwise, the operation
+    conflicts with the `other` one, by some `rules` and `invariants`.  Without a witness, `unknown`
+    says what the proof lacks.  Each fix is a change that would make the operation free.
     """
 
     operation: ir.Operation
@@ -41,6 +44,10 @@ class Explanation:
     rule: ir.Rule | None = None
     fixes: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    other: str = ""
+    rules: tuple[ir.Rule, ...] = ()
+    invariants: tuple[str, ...] = ()
+    unknown: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

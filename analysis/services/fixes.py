@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.prover import Prover, Question
+from bloomish.analysis.services.stale import stale_reads, stale_writes
+from bloomish.checks.service import of_missing_row
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.text import expr_text
+from bloomish.ir.updates import key_of
+from bloomish.ir.walk import walk
 
+SECONDS = 10.0
+"""The bound that a fix proposes for a stale table."""
 COST = "if a replica dies, nobody can spend its share until it is back or removed"
 """What escrow costs."""
 
@@ -19,22 +30,66 @@ class Fixes:
         self.prover, self.written, self.free = prover, prover.written, free
 
     def of(self, operation: ir.Operation) -> Iterator[str]:
-        """Yield the fixes of an ordered operation."""
-        prover, name = self.prover, operation.name
-        steps = ["remove `ordered=True`"] * operation.ordered
-        steps += dict.fromkeys(fix for _, _, fix in prover.stamps.faults(name))
+        """Yield the cheapest fix of an ordered operation."""
+        name = operation.name
+        if stale_writes(self.written, name):
+            return
+        for changes, prover in self._variants(name):
+            if (last := self._last_step(prover, operation)) is not None:
+                steps = ["remove `ordered=True`"] * operation.ordered
+                steps += dict.fromkeys(fix for _, _, fix in prover.stamps.faults(name))
+                steps += (*changes, *last)
+                has_clauses = any(";" in one for one in steps[:-1])
+                yield from filter(None, [(". Also " if has_clauses else ", and ").join(steps)])
+                return
+
+    def _variants(self, name: str) -> Iterator[tuple[list[str], Prover]]:
+        """Yield the service as it is, and then with changes, those that give up least first."""
+        program, setting = self.written.program, with_sets(self.written, name)
+        if setting is None or not any(self.prover.stamps.faults(name)):  # a set reads no stamp
+            yield [], self.prover
+        if setting is not None:
+            program, change = setting
+            yield [change], Prover(Written(program), self.prover.without)
+        if (stale := self._with_stale(program, name)) is not None:
+            changes = [stale[1]] if setting is None else [setting[1], stale[1]]
+            yield changes, Prover(Written(stale[0]), self.prover.without)
+
+    def _with_stale(self, program: ir.Program, name: str) -> tuple[ir.Program, str] | None:
+        """Return a service in which those tables are stale that decide only a call's refusals."""
+        footprints, service = self.prover.footprints, self.written.service
+        others = (one.question.other for one in self.prover.obstacles(name))
+        tables = {table for other in others for table in footprints.of(other).changes}
+        tables -= {*footprints.of(name).changes, *dict(service.stale)}
+
+        def declared(names: Iterable[str]) -> ir.Program:
+            stale = (*service.stale, *((table, SECONDS) for table in sorted(names)))
+            return replace(program, service=replace(program.service or service, stale=stale))
+
+        tables.intersection_update(stale_reads(Written(declared(tables)), name))
+        if not tables:
+            return None
+        writers = (one for one in sorted(self.free) if tables & footprints.of(one).changes.keys())
+        change = (
+            f"declare {', '.join(sorted(tables))} with `.stale(seconds={SECONDS:g})`; a call may "
+            "then succeed for that long after a change that would refuse it"
+        )
+        return declared(tables), change + _would_be_ordered(writers)
+
+    def _last_step(self, prover: Prover, operation: ir.Operation) -> list[str] | None:
+        """Return what else makes an operation free in a variant: nothing, or a change of `late`."""
+        name = operation.name
         first = next(prover.obstacles(name), None)
         if first is None:
-            yield from [", and ".join(steps)] if steps else ()
-        elif first.question.condition == "independent":  # so the other conditions hold
+            return []
+        if first.question.condition == "independent":  # so the other conditions hold
             others = [one.question.other for one in prover.obstacles(name)]
-            if name not in others:
-                yield ", and ".join((*steps, f"remove `late=True` from {', '.join(others)}"))
-        elif not operation.late and not any(prover.obstacles(name, late=True)):
-            late = "declare it with `late=True`; it may then take effect after its answer"
-            questions = (Question("independent", other, name) for other in sorted(self.free))
-            lost = ", ".join(one.question.operation for one in prover.unproved(questions))
-            yield ", and ".join((*steps, late)) + f", and {lost} would be ordered" * bool(lost)
+            return None if name in others else [f"remove `late=True` from {', '.join(others)}"]
+        if operation.late or any(prover.obstacles(name, late=True)):
+            return None
+        questions = (Question("independent", other, name) for other in sorted(self.free))
+        lost = _would_be_ordered(one.question.operation for one in prover.unproved(questions))
+        return [f"declare it with `late=True`; it may then take effect after its answer{lost}"]
 
     def escrow(self, operation: ir.Operation) -> Iterator[str]:
         """Yield the fix `escrow=True`, if that would let an ordered operation be answered early."""
@@ -59,3 +114,49 @@ class Fixes:
                 f"`escrow=True` has no effect on {one}: it needs an invariant that only says "
                 f"`{one}({columns}n) & (n < 0)`"
             )
+
+
+def _would_be_ordered(operations: Iterable[str]) -> str:
+    names = ", ".join(operations)
+    return f", and {names} would be ordered" if names else ""
+
+
+def with_sets(service: Written, name: str) -> tuple[ir.Program, str] | None:
+    """Return a service in which an operation sets columns where it has copied whole rows."""
+    rules = {rule.name: one for rule in service.rules_of(name) if (one := _as_set(service, rule))}
+    if not rules:
+        return None
+    refusals = [of_missing_row(rule, name) for rule in rules.values()]
+    own = (*service.operations[name].rules, *(rule.name for rule in refusals))
+    operations = service.operations | {name: replace(service.operations[name], rules=own)}
+    program = replace(
+        service.program,
+        rules=(*(rules.get(rule.name, rule) for rule in service.program.rules), *refusals),
+        service=replace(service.service, operations=tuple(operations.values())),
+    )
+    heads = (f"`{_head_text(rule)}` in line {rule.span.line}" for rule in rules.values())
+    return program, f"write {' and '.join(heads)}, which refuses a missing row"
+
+
+def _head_text(rule: ir.Rule) -> str:
+    key = key_of(rule)
+    values = zip(rule.sets, rule.args[len(key) :], strict=True)
+    cells = (f"{name}={expr_text(value)}" for name, value in values if name)
+    return f"{rule.head}({', '.join(map(expr_text, key))}).set({', '.join(cells)})"
+
+
+def _as_set(service: Written, rule: ir.Rule) -> ir.Rule | None:
+    """Return a `<+-` as a `set`, if it reads the old row only to copy some of its columns."""
+    if rule.op != "<+-" or rule.sets or service.merges(rule.head):
+        return None
+    size, uses = service.key_size(rule.head), Counter(walk(rule))
+    for atom in filter(is_positive, rule.body):
+        if atom.collection == rule.head and atom.args[:size] == rule.args[:size]:
+            columns = service.collections[rule.head].columns
+            cells = [*zip(atom.args, rule.args, columns, strict=True)][size:]
+            sets = tuple(column.name if old == ir.Wild() else "" for old, _, column in cells)
+            kept = [(old, new) for old, new, _ in cells if old != ir.Wild()]
+            only_copies = all(isinstance(a, ir.Var) and a == b and uses[a] == 2 for a, b in kept)
+            if kept and only_copies and any(sets):
+                return replace(rule, sets=sets)
+    return None

@@ -1,0 +1,85 @@
+"""The rules and the invariants by which two operations get in each other's way."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bloomish import ir
+from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.prover import Question
+from bloomish.ir.service import REFUSE, part
+from bloomish.ir.walk import atoms_of, walk
+
+SHOWN = 2
+"""How many rules of each operation a cause names."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """Some rules of both operations, and invariants.  `unknown` is what the logic lacks of them."""
+
+    rules: tuple[ir.Rule, ...]
+    invariants: tuple[str, ...]
+    unknown: tuple[str, ...]
+
+
+def cause_of(footprints: Footprints, question: Question, refusal: str | None) -> Cause:
+    """Return what a question is about.
+
+    `refusal` is the reason that a replay has shown.  It is "" if the replay has shown something
+    else, and None without a replay.
+    """
+    condition, reader, writer = question.canonical()
+    mine, theirs = footprints.of(reader), footprints.of(writer)
+    changed = theirs.changes.keys() - {*mine.stale}
+    writing = [one for table in mine.changes if table in changed for one in mine.changes[table]]
+    invariants = [
+        name
+        for name in mine.invariants
+        if condition != "commuting" and footprints.tables([name]) & changed
+        if refusal in (None, name)
+    ]
+    if condition == "commuting" or refusal in mine.changes:
+        rules = [one.rule for one in writing if refusal in (None, "", one.table)]
+    elif refusal in invariants:
+        below = footprints.tables(invariants)
+        rules = [
+            one.rule for table in mine.changes if table in below for one in mine.changes[table]
+        ]
+    else:
+        rules = [
+            rule for rule in footprints.rules_of(reader) if _tables(footprints, rule) & changed
+        ]
+        rules += (one.rule for one in writing if footprints.compares(one))
+        rules = [rule for rule in rules if _explains(rule, reader, refusal)] or rules
+    read = [*invariants, *(one.collection for rule in rules for one in atoms_of(rule))]
+    tables = footprints.tables(read) | {one.table for one in writing if one.rule in rules}
+    writes = [
+        one.rule for table in theirs.changes if table in tables for one in theirs.changes[table]
+    ]
+    shown = {rule.span: rule for rule in (*rules[:SHOWN], *writes[:SHOWN])}
+    unknown = _unknown(footprints, [*rules, *writes, *footprints.written.rules_below(read)])
+    return Cause(tuple(shown.values()), tuple(invariants), unknown)
+
+
+def _explains(rule: ir.Rule, operation: str, refusal: str | None) -> bool:
+    """Return whether a rule may be behind what a replay has shown."""
+    if rule.head != part(operation, REFUSE):
+        return not refusal
+    return refusal is None or ir.Const(refusal) in rule.args
+
+
+def _tables(footprints: Footprints, rule: ir.Rule) -> frozenset[str]:
+    return footprints.tables(one.collection for one in atoms_of(rule))
+
+
+def _unknown(footprints: Footprints, rules: list[ir.Rule]) -> tuple[str, ...]:
+    """Return the parts of some rules that a proof treats as unknown."""
+    found = [f"the recursion of {rule.head}" for rule in rules if rule.head in footprints.recursive]
+    for node in (node for rule in rules for node in walk(rule)):
+        match node:
+            case ir.Call(name):
+                found.append(f"the function `{name}`")
+            case ir.Aggregate("sum" | "count" | "avg" | "index" | "collect" as name):
+                found.append(f"the value of `{name}`")
+    return tuple(dict.fromkeys(found))
