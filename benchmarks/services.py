@@ -54,9 +54,9 @@ def run(quick: bool) -> Iterable[Row]:
 
 
 @asynccontextmanager
-async def _replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]]:
+async def replicas(name: str, **options: Any) -> AsyncIterator[list[RemoteNode]]:
     """Run a service, and yield connections to its replicas, the leader first."""
-    target = name if name == SHOP else f"{PROGRAMS}:{name}"
+    target = name if "." in name else f"{PROGRAMS}:{name}"
     with TemporaryDirectory() as folder:
         async with launch(target, data=folder, **options) as cluster:
             nodes = [await cluster.connect(node) for node in cluster.running]
@@ -80,7 +80,7 @@ async def _rate(call: Call, seconds: float) -> float:
     return done / (time.perf_counter() - started)
 
 
-async def _latency(call: Call, calls: int) -> float:
+async def latency(call: Call, calls: int) -> float:
     """Return the median milliseconds of a call, for one client."""
     took = []
     for _ in range(calls):
@@ -96,8 +96,8 @@ async def _rates(turns: int, seconds: float) -> list[Row]:
     with TemporaryDirectory() as folder:
         async with (
             etcd.leader(Path(folder)) as channel,
-            _replicas("planned") as planned,
-            _replicas("all_ordered") as ordered,
+            replicas("planned") as planned,
+            replicas("all_ordered") as ordered,
         ):
             for node in (planned[0], ordered[0]):
                 await node.ask("sign_up", "ada")
@@ -149,12 +149,12 @@ async def _distant(calls: int) -> Row:
     log.info("replicas at a distance")
     async with (
         delayed([f"feed-{n}" for n in range(3)], DISTANCE) as routes,
-        _replicas("planned", routes=routes) as (leader, *_),
+        replicas("planned", routes=routes) as (leader, *_),
     ):
         await leader.ask("sign_up", "ada")
-        free = await _latency(lambda n: leader.ask("publish", "ada", "hello"), calls)
+        free = await latency(lambda n: leader.ask("publish", "ada", "hello"), calls)
         await leader.decided()
-        ordered = await _latency(lambda n: leader.ask("sign_up", f"user {n}"), calls)
+        ordered = await latency(lambda n: leader.ask("sign_up", f"user {n}"), calls)
     name = f"free call, {DISTANCE * 1000:g} ms between replicas"
     return beside(name, "ms", free, "an ordered call", ordered, at_most=0.2)
 
@@ -162,7 +162,7 @@ async def _distant(calls: int) -> Row:
 async def _growth(sizes: tuple[int, int], calls: int) -> list[Row]:
     """Time calls on a small and on a large table.  The reader follows all authors."""
     took: dict[str, list[float]] = {}
-    async with _replicas("archive") as nodes:
+    async with replicas("archive") as nodes:
         node, rows = nodes[0], 0
         for n in range(AUTHORS):
             await node.ask("sign_up", f"author {n}", "nobody")
@@ -183,7 +183,7 @@ async def _growth(sizes: tuple[int, int], calls: int) -> list[Row]:
                 await node.decided()
                 rows += POSTS_AT_ONCE
             for name, call in timed.items():
-                took.setdefault(name, []).append(await _latency(call, calls))
+                took.setdefault(name, []).append(await latency(call, calls))
         memory = max([(await one.status())["memory_bytes"] for one in nodes]) / 1e6
     small, large = (f"{size:,} rows" for size in sizes)
     return [
@@ -197,7 +197,7 @@ async def _growth(sizes: tuple[int, int], calls: int) -> list[Row]:
 
 async def _constant_load(seconds: float) -> Row:
     """Compare the memory after a time of load with that after three times as long."""
-    async with _replicas("hits") as (node, *_):
+    async with replicas("hits") as (node, *_):
         memory = []
         for part in range(3):
             log.info("constant load, part %d of 3", part + 1)
@@ -213,7 +213,7 @@ async def _escrow(calls: int) -> Row:
     items, clients = [f"item {n}" for n in range(4)], 12
     async with (
         delayed([f"shop-{n}" for n in range(3)], DISTANCE) as routes,
-        _replicas(SHOP, routes=routes) as nodes,
+        replicas(SHOP, routes=routes) as nodes,
     ):
 
         async def early() -> int:
@@ -278,6 +278,6 @@ async def _costs(bank: RemoteNode, pids: list[int], seconds: float, groups: int)
 async def _commit(bank: RemoteNode, groups: int, calls: int) -> Row:
     """Time a call with one key, and a transfer between two groups."""
     source, far = (next(n for n in range(100) if shard_of(n, groups) == one) for one in (0, 1))
-    within = await _latency(lambda _: bank.ask("change", source, 1), calls)
-    across = await _latency(lambda _: bank.ask("transfer", source, far, 1), calls)
+    within = await latency(lambda _: bank.ask("change", source, 1), calls)
+    across = await latency(lambda _: bank.ask("transfer", source, far, 1), calls)
     return beside("commit across two groups", "ms", across, "an ordered call", within, at_most=4)
