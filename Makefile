@@ -120,7 +120,7 @@ release: .venv/for-release
 	# Run the documentation in an environment that has the wheel, what some pages ask for, and no Rust.
 	$(PYTHON) -m venv $(RELEASED)
 	PATH=/usr/bin:/bin $(RELEASED)/bin/python -m pip install --quiet \
-		dist/*_$$(uname -m).whl pytest fastapi uvicorn pysyncobj
+		dist/*_$$(uname -m).whl pytest fastapi uvicorn pysyncobj pyjwt
 	PATH=/usr/bin:/bin BLOOMISH_PYTHON=$(RELEASED)/bin/python \
 		$(BIN)/python -m pytest -n logical tests/test_docs.py
 	@echo "The wheels and the source archive are in dist/."

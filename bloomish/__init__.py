@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from bloomish.version import __version__
 
 __all__ = [
+    "Acting",
     "Any",
     "Antichain",
     "Bool",
@@ -66,6 +67,7 @@ __all__ = [
     "assumption",
     "at",
     "avg",
+    "caller",
     "channel",
     "check",
     "choose",
@@ -144,6 +146,7 @@ if TYPE_CHECKING:
         _,
         as_record,
         at,
+        caller,
         div,
         each,
         field,
@@ -226,6 +229,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.cluster.cluster import launch
     from bloomish.runtime.cluster.launcher import StartFailed
     from bloomish.runtime.node.join import join
+    from bloomish.runtime.service.acting import Acting
     from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
     from bloomish.runtime.service.tokens import Token
     from bloomish.runtime.simulation.explore.checking import check
@@ -241,6 +245,7 @@ _TOOLS = {
     "launch": "bloomish.runtime.cluster.cluster",
     "StartFailed": "bloomish.runtime.cluster.launcher",
     "Token": "bloomish.runtime.service.tokens",
+    "Acting": "bloomish.runtime.service.acting",
     **dict.fromkeys(["Failed", "Ok", "Refused", "SessionLost"], "bloomish.runtime.service.answers"),
     "simulate": "bloomish.runtime.simulation.random.testing",
     **dict.fromkeys(
@@ -262,7 +267,7 @@ _WORDS = {
     "bloomish.ir.errors": "BloomishError ProgramError",
     "bloomish.notation.aggregates": "argmax argmin avg choose collect count index max_ min_ sum_",
     "bloomish.notation.builtins": (
-        "_ as_record at div each field here notin now random size tick_number variables"
+        "_ as_record at caller div each field here notin now random size tick_number variables"
     ),
     "bloomish.notation.claims": "Claims across assumption",
     "bloomish.notation.cluster": "Cluster",

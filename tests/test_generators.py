@@ -51,6 +51,7 @@ OF_PROGRAMS = {
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
+    *"caller stale".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -97,11 +98,12 @@ def _own(node):
             limits = {
                 f"limits({n})": getattr(node, n) for n in ("seconds", "attempts", "concurrency")
             }
+            limits["caller"] = node.has_caller
             return {kind: True, "late": late, "ordered": ordered, "first": first, **limits}
         case ir.Counter(escrow=escrow):
             return {"counter": True, "escrow": escrow}
-        case ir.Service(partition=partition, seconds=seconds):
-            return {"partition": partition, "time_limit": seconds}
+        case ir.Service(partition=partition, seconds=seconds, stale=stale):
+            return {"partition": partition, "time_limit": seconds, "stale": stale}
     return {}
 
 
@@ -113,7 +115,7 @@ def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
     classes += [generated(seed)[1] for seed in range(40)] + [generated(0, "groups")[1]]
-    classes += [generated(seed, "columns")[1] for seed in (3, 10)]
+    classes += [generated(seed, "columns")[1] for seed in (3, 10)] + [generated(0, "callers")[1]]
     classes += [generated(seed, "lattices")[1] for seed in range(10)]
     wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
     assert unused(wanted, [compile(one).program for one in classes]) == []

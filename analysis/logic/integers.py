@@ -1,4 +1,4 @@
-"""Rules over the integers and over lists, for services and plans.  No verdict depends on this file."""
+"""Rules over integers and lists, for services and plans.  No verdict depends on this file."""
 
 from __future__ import annotations
 

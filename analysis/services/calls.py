@@ -238,8 +238,10 @@ class Outcome:
     """The outcome of a call in a state."""
 
     def __init__(self, machine: Machine, call: Call, state: State) -> None:
-        self.machine, self.call, self.state = machine, call, replace(state, call=call)
+        self.machine, self.call, self._before = machine, call, state
         self.footprint = machine.footprints.of(call.operation)
+        stale = {table: machine.stale(table, call) for table in self.footprint.stale}
+        self.state = State({**state.written, **stale}, call)
         self.writes = {
             table: Writes(machine, self.state, changes)
             for table, changes in self.footprint.changes.items()
@@ -248,7 +250,7 @@ class Outcome:
     @cached_property
     def after(self) -> State:
         """The state after the call, if it succeeds."""
-        return State({**self.state.written, **{n: one.after() for n, one in self.writes.items()}})
+        return State({**self._before.written, **{n: one.after() for n, one in self.writes.items()}})
 
     def succeeds(self) -> Term:
         """Return that the call is not refused, does not fail, and keeps keys and invariants."""

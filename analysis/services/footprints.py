@@ -11,11 +11,12 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from bloomish import ir
+from bloomish.analysis.services.stale import stale_reads
 from bloomish.checks.drops import blind_body
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
 from bloomish.ir.binding import is_positive
-from bloomish.ir.service import DUE, ID, REFUSE, Write, Written, part
+from bloomish.ir.service import DUE, REFUSE, Write, Written, part, prefix_of_id
 from bloomish.ir.walk import atoms_of, walk
 
 Signs = frozenset[tuple[str, int]]
@@ -45,6 +46,8 @@ class Footprint:
     reads: frozenset[str]
     sensitive: frozenset[str]
     """The tables among `reads` whose new rows may change the outcome of a call that succeeds."""
+    stale: tuple[str, ...]
+    """The tables that its own rules read stale.  To a proof, their rows are like arguments."""
 
 
 class Footprints:
@@ -161,6 +164,8 @@ class Footprints:
                 # A scratch counts where it is read, unless computing it can fail the call.
                 unread = rule.head.startswith(part(operation, "")) or not self._is_plain(rule.head)
                 signs |= self._both([rule.head] if unread else [])
+        stale = tuple(stale_reads(self.written, operation))
+        signs = {(table, sign) for table, sign in signs if table not in stale}
         if self.written.operations[operation].kind == "timer":
             signs |= self._both([part(operation, DUE)])
         invariants = [name for name in self.invariants if not self.below(name).isdisjoint(changes)]
@@ -171,6 +176,7 @@ class Footprints:
             tuple(invariants),
             frozenset(table for table, _ in signs),
             frozenset(table for table, sign in signs if sign > 0),
+            stale,
         )
 
     def _change(self, operation: str, rule: ir.Rule) -> Change | None:
@@ -178,13 +184,11 @@ class Footprints:
             return None
         table, kind = write
         blind = blind_body(self.written, rule) if kind == "drop" else None
-        ids = [
-            a.args[0] for a in filter(is_positive, rule.body) if a.collection == part(operation, ID)
-        ]
         minted = frozenset(
             place
             for place, arg in enumerate(rule.args)
-            if arg in ids and (table, place) in self.minted
+            if (table, place) in self.minted
+            and prefix_of_id(operation, rule, arg) == self.minted[table, place].prefix
         )
         if blind is not None:
             key = rule.args[: self.written.key_size(table)]

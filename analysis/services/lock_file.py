@@ -55,6 +55,7 @@ def _meaning(service: Compiled) -> Iterator[str]:
     yield from (f"{facts.collection} {value_text(facts.rows)}" for facts in program.facts)
     yield from (f"{o.name} {o.kind} {o.late} {o.ordered}" for o in program.service.operations)
     yield from (f"{one.name} {one.escrow}" for one in program.service.counters)
+    yield from (f"{table} stale" for table, _ in program.service.stale)
     code: list[Any] = [service.externals.functions.get(one.name) for one in program.functions]
     for one in (*code, *(service.externals.lattices.get(one.name) for one in program.lattices)):
         try:

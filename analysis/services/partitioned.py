@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.analysis.services.compiler.scans import scans
 from bloomish.analysis.services.explanation import Explained, Explanation
 from bloomish.analysis.services.lock_file import Decision
 from bloomish.checks.origins import ARGUMENTS, CALL, Origin, accesses

@@ -22,6 +22,7 @@ from bloomish.analysis.services.lock_file import (
     locked,
     text_of,
 )
+from bloomish.analysis.services.stale import stale_reads, stale_writes
 from bloomish.ir.service import Written, is_source
 from bloomish.notation.elaborate import Compiled
 
@@ -104,6 +105,8 @@ def _decision(prover: Prover, operation: ir.Operation) -> Decision:
         return Decision("ordered", f"a {operation.kind} is always ordered")
     if operation.ordered:
         return Decision("ordered", "it is declared with `ordered=True`")
+    for table in stale_writes(prover.written, operation.name):
+        return Decision("ordered", f"it writes {table}, which is stale")
     for _, why, _ in prover.stamps.faults(operation.name):
         return Decision("ordered", why)
     if prover.never_succeeds(operation.name):
@@ -114,9 +117,10 @@ def _decision(prover: Prover, operation: ir.Operation) -> Decision:
         return Decision("escrow", f"answered at once while its replica has rights to {lowered}")
     for obstacle in prover.obstacles(operation.name):
         return Decision("ordered", reason(obstacle))
-    if operation.late:
-        return Decision("free", "answered at once; it may take effect after its answer")
-    return Decision("free", "answered at once")
+    stale = stale_reads(prover.written, operation.name)
+    parts = ["answered at once", *["it may take effect after its answer"] * operation.late]
+    parts += (f"{table} may be {seconds:g} s old" for table, seconds in stale.items())
+    return Decision("free", "; ".join(parts))
 
 
 def reason(obstacle: Obstacle) -> str:

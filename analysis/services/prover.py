@@ -27,6 +27,7 @@ from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.calls import Outcome
 from bloomish.analysis.services.examples import ROWS, Example, Small
 from bloomish.analysis.services.footprints import Footprints, only_adds
+from bloomish.analysis.services.stale import stale_writes
 from bloomish.analysis.services.stamps import Stamps
 from bloomish.analysis.services.states import Machine, State
 from bloomish.analysis.services.totals import ZERO
@@ -79,7 +80,7 @@ class Prover:
     """Asks the questions about one service, each once.  The invariants `without` are left out."""
 
     def __init__(self, written: Written, without: frozenset[str] = frozenset()) -> None:
-        self.written = written
+        self.written, self.without = written, without
         self.footprints = Footprints(written, without)
         self.stamps = Stamps(self.footprints)
         self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
@@ -102,7 +103,9 @@ class Prover:
 
     def is_free(self, name: str, late: bool | None = None) -> bool:
         """Return whether an operation meets all conditions, perhaps with another `late`."""
-        return not any(self.stamps.faults(name)) and not any(self.obstacles(name, late))
+        if stale_writes(self.written, name) or any(self.stamps.faults(name)):
+            return False
+        return not any(self.obstacles(name, late))
 
     def obstacles(self, name: str, late: bool | None = None) -> Iterator[Obstacle]:
         """Yield the questions about an operation that have no proof."""
@@ -144,7 +147,8 @@ class Prover:
             small, refuted = self._small(question)
             if solve(small.machine.theory, refuted, SMALL).result == "sat":
                 return "sat"
-            return solve(machine.theory, goal, RLIMIT).result
+            result = solve(machine.theory, goal, RLIMIT, "wide").result
+            return solve(machine.theory, goal, RLIMIT).result if result == "unknown" else result
         return result
 
     def _tolerates_all_like(self, f: str, g: str) -> bool:

@@ -102,6 +102,7 @@ class Machine:
         self.slots: dict[str, list[tuple[Term, list[Value]]]] = {}
         """The rows that a table may have in the first state, each with the formula that it has."""
         self.calls: list[Call] = []
+        self._stale: dict[tuple[str, Call], Table] = {}
         self._views: dict[Hashable, Relation] = {}
         self._clauses: dict[Hashable, Clause] = {}
 
@@ -122,6 +123,14 @@ class Machine:
         if name not in state.written and name not in self.first:
             self.first[name] = self._any_table(name)
         return state.written.get(name) or self.first[name]
+
+    def stale(self, name: str, call: Call) -> Table:
+        """Return a table as one call reads it stale: any rows, the same in all states."""
+        if self.rows:  # an example has only one state
+            return self.table(name, State())
+        if (name, call) not in self._stale:
+            self._stale[name, call] = self._any_table(name, f"stale {call.tick}")
+        return self._stale[name, call]
 
     def key(self, table: str) -> list[Term]:
         """Return new variables for a key of a table."""
@@ -172,8 +181,9 @@ class Machine:
             xs = self.key(name)
             found = (and_(is_, all_equal(xs, [v.term for v in row[:size]])) for is_, row in slots)
             has = theory.define(xs, or_(*found))
-        for table, place in self.footprints.minted:
-            for call in self.calls if table == name else ():
+        for (table, place), minted in self.footprints.minted.items():
+            is_known = table == name and not minted.prefix and not version.startswith("stale")
+            for call in self.calls if is_known else ():
                 key = self.key(name)
                 id = self.values.cast(Value(call.id, STR), collection.columns[place].type).term
                 others = key[:place] + key[place + 1 :]

@@ -162,8 +162,8 @@ class _Tracer:
             if kind != "put" or size < len(row):
                 yield from self._changed(table, of_key, gains=False)
             for place in range(size):
-                if self._name in minted.get((table, place), ()):
-                    id_ = self._own[part(self._name, ID)]
+                if (column := minted.get((table, place))) and self._name in column.operations:
+                    id_ = (None,) if column.prefix else self._own[part(self._name, ID)]
                     yield Access(rule, table, (*unknown[:place], *id_, *unknown[place + 1 :]))
 
     def _changed(self, name: str, row: tuple[Origins, ...], gains: bool) -> Iterator[Access]:

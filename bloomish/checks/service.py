@@ -45,7 +45,7 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     for rule in program.rules:
         check.head(rule, owners.get(rule.name))
     for rule in [rule for rule in program.rules if rule.sets]:
-        refusal = _of_missing_row(rule, owners[rule.name])
+        refusal = of_missing_row(rule, owners[rule.name])
         owners[refusal.name] = owners[rule.name]
         program = replace(program, rules=(*program.rules, refusal))
     operations = tuple(
@@ -124,7 +124,7 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
     return replace(program, collections=tuple(collections), rules=tuple(rules))
 
 
-def _of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
+def of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
     """Return the rule that refuses a call if the row that it sets is missing."""
     body, key = stated_body(rule), key_of(rule)
     row = (*fetch_of(rule).args[: len(key)], *(ir.Wild() for _ in rule.sets))

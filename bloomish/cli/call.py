@@ -42,6 +42,8 @@ TIMEOUT = 10.0
     help="A call with the same key and arguments takes effect only once.",
 )
 @click.option("--session", metavar="TOKEN", help="See all that the call with this token has seen.")
+@click.option("--caller", metavar="NAME", help="Call as this user, whom rules read as `caller()`.")
+@click.option("--cursor", help="Let a query with `first` answer with the page after this cursor.")
 @click.option("--latest", is_flag=True, help="Let a query see all calls that were answered before.")
 @click.option(
     "--timeout",
@@ -175,9 +177,17 @@ async def called(
     answer, more = None, dict[str, Any]()
     try:
         if is_service:
-            ok = await node.ask(name, *row, timeout=timeout, **options)
+            signature, named = Signature(name, node.collections), dict(options)
+            asked = node.acting_as(named.pop("caller")) if "caller" in named else node
+            row += (options.get("caller", ""),) * signature.has_caller
+            if "cursor" in named and signature.cursor_option:
+                named[signature.cursor_option] = named.pop("cursor")
+            ok = await asked.ask(name, *values.values(), timeout=timeout, **named)
             more = {"id": ok.id, "token": ok.token}
-            if returns := Signature(name, node.collections).returns:
+            more |= {"cursor": ok.cursor} if signature.cursor_option else {}
+            if ok.cursor and form != "json":
+                click.echo(f"more rows may follow: add `--cursor {ok.cursor}`", err=True)
+            if returns := signature.returns:
                 answer = Answer.of([*map(ir.Column, returns, returns.values())], ok.rows)
         elif node.collections[name].names[0] == REQUEST:
             found = await node.ask(name, *row, timeout=timeout)
@@ -189,8 +199,8 @@ async def called(
         shown = ", ".join(map(value_text, refused.rows[:10])) + ", ..." * (len(rows) > 10)
         text = f"{refused.reason}: {shown}" if rows else refused.reason
         _not_ok(form, "refused", text, reason=refused.reason, rows=rows, token=refused.token)
-        asked = shlex.quote(row_text(name, row))
-        click.echo(f"  help: `bloomish why {asked}` shows the derivation", err=True)
+        question = shlex.quote(row_text(name, row))
+        click.echo(f"  help: `bloomish why {question}` shows the derivation", err=True)
         return REFUSED
     except (Failed, RowsRejected) as failed:
         return _not_ok(form, "failed", str(failed), reason=str(failed))

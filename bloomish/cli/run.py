@@ -115,6 +115,11 @@ class _Command(click.Command):
     metavar="FILE.py:FUNCTION",
     help="Serve only the requests for which this function returns True.",
 )
+@click.option(
+    "--api-caller",
+    metavar="FILE.py:FUNCTION",
+    help="This function returns the `caller()` of a request.",
+)
 @coordinated
 @directory_option
 def run(
@@ -138,6 +143,7 @@ def run(
     api_cert: str | None,
     api_cert_key: str | None,
     api_authorize: str | None,
+    api_caller: str | None,
 ) -> int:
     """Run a cluster on this machine, each node as a process.
 
@@ -161,7 +167,7 @@ def run(
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
-    web = _web_server(declared, api, api_cert, api_cert_key, api_authorize)
+    web = _web_server(declared, api, api_cert, api_cert_key, api_authorize, api_caller)
     output = Output(declared, form)
     if evaluator == "auto" and chosen() == "reference":
         output.message(
@@ -189,7 +195,9 @@ def _web_server(declared: Roles, address: str | None, *options: str | None) -> W
     """Return the server that `--api` asks for."""
     if address is None:
         if any(options):
-            raise BadOption("--api-cert, --api-cert-key and --api-authorize need --api")
+            raise BadOption(
+                "--api-cert, --api-cert-key, --api-authorize and --api-caller need --api"
+            )
         return None
     require("starlette", "uvicorn")
     from bloomish.runtime.api.server import WebServer

@@ -252,12 +252,16 @@ class InOrder:
     An evaluator then skips the rows that a comparison of this column excludes.  With `first`, it
     may also stop when the rows so far have derived that many head rows.  So whatever reads the head
     must need only its first rows in this order, for each value of `after`.
+
+    `start` may name one of these variables.  Unless its value is None, whatever reads the head must
+    need no row before that value.  Rows at that value do not count among the first ones.
     """
 
     column: int
     after: tuple[str, ...]
     descending: bool = False
     first: int = 0
+    start: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -506,7 +510,8 @@ class Operation:
     without a function and without `due`.  Its last column is the error of the last attempt.
 
     `rules` names the rules that belong to the operation, in source order.  Each of them reads the
-    input.  With `first`, the answer has only that many rows, sorted by the column `by`.
+    input.  With `first`, the answer has only that many rows, sorted by the column `by`.  With
+    `has_caller`, the last column of the input is the caller, or "" if there is none.
     """
 
     name: str
@@ -521,6 +526,7 @@ class Operation:
     seconds: float = 0.0
     attempts: int = 0
     concurrency: int = 0
+    has_caller: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -552,7 +558,8 @@ class Service:
     """What a service declares beside its collections.
 
     It remembers given idempotency keys for `hours`, and at most `ids` of them.  `seconds` is the
-    time limit of a call, or 0 if the service states none.
+    time limit of a call, or 0 if the service states none.  `stale` has each table that a replica
+    may read without the log, with the seconds for which it may answer by old rows.
 
     A service is written for one machine, and compiled to a program for replicas.  In that program,
     `source` holds the rules as they were written, and `free` names the operations that a replica
@@ -568,6 +575,7 @@ class Service:
     escrow: tuple[str, ...] = ()
     partition: Partition | None = None
     seconds: float = 0.0
+    stale: tuple[tuple[str, float], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from typing import Literal as OneOf
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
@@ -42,6 +43,8 @@ A version without the feature has no use for their rows.  An upgrade waits until
 """
 PENDING_CALLS = f"{SERVING}.pending"
 """The table with the free calls that a replica has answered, and that its log may lack."""
+LAPSED = f"{SERVING}.lapsed"
+"""The table with the calls for which a replica has stale rows beyond their bound."""
 GROUPS = f"{SERVING}.groups"
 """The const with the role of each group.  Only the nodes of a partitioned service have it."""
 
@@ -58,6 +61,11 @@ def result_input(task: str) -> str:
     return f"{SERVING}.finish.{task}"
 
 
+def page_input(query: str) -> str:
+    """Return the input of a compiled service that asks for a later page of a query."""
+    return f"{SERVING}.page.{query}"
+
+
 def is_scheduled(operation: ir.Operation) -> bool:
     """Return whether an operation has rows that are due."""
     return operation.kind == "timer" or bool(operation.function)
@@ -66,6 +74,13 @@ def is_scheduled(operation: ir.Operation) -> bool:
 def is_source(program: ir.Program) -> bool:
     """Return whether a program is a service as it was written, which no node can run yet."""
     return program.service is not None and program.service.source is None
+
+
+class Minted(NamedTuple):
+    """The operations that mint the keys of a column, and the text that comes before each id."""
+
+    operations: set[str]
+    prefix: str
 
 
 class Written:
@@ -139,12 +154,13 @@ class Written:
                 read = dict.fromkeys(one.collection for one in atoms_of(rule))
                 names += [one for one in read if one not in names]
 
-    def minted(self) -> dict[tuple[str, int], set[str]]:
-        """Return the minted key columns as (table, place), and the operations that mint each.
+    def minted(self) -> dict[tuple[str, int], Minted]:
+        """Return the minted key columns by (table, place).
 
-        Every put fills such a column from an id, or from that same column.
+        Every put fills such a column from an id, or with a value that the column has already.  A
+        constant text may come before the id, if it is the same in all puts.
         """
-        found: dict[tuple[str, int], set[str]] = {}
+        found: dict[tuple[str, int], Minted] = {}
         spoiled: set[tuple[str, int]] = set()
         for name in self.operations:
             for rule in self.rules_of(name):
@@ -152,17 +168,48 @@ class Written:
                 if write == "drop":
                     continue
                 for place, arg in enumerate(rule.args[: self.key_size(table)]):
-                    read = {
-                        (one.collection, column)
-                        for one in filter(is_positive, rule.body)
-                        for column, other in enumerate(one.args)
-                        if other == arg
-                    }
-                    if (part(name, ID), 0) in read:
-                        found.setdefault((table, place), set()).add(name)
-                    elif (table, place) not in read:
-                        spoiled.add((table, place))
-        return {column: names for column, names in found.items() if column not in spoiled}
+                    if (prefix := prefix_of_id(name, rule, arg)) is not None:
+                        minted = found.setdefault((table, place), Minted(set(), prefix))
+                        minted.operations.add(name)
+                        if minted.prefix == prefix:
+                            continue
+                    elif self._is_there(name, rule, arg, (table, place)):
+                        continue
+                    spoiled.add((table, place))
+        return {column: one for column, one in found.items() if column not in spoiled}
+
+    def _is_there(self, name: str, rule: ir.Rule, arg: ir.HeadArg, column: tuple[str, int]) -> bool:
+        """Return whether a column has a value: the rule reads it there, or a refusal needs it."""
+        sources = _sources(rule, arg)
+        for guard in (one for one in self.rules_of(name) if one.head == part(name, REFUSE)):
+            match sorted(guard.body, key=is_positive):
+                case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:
+                    named = [one for one in args if one != ir.Wild()]
+                    is_open = all(isinstance(one, ir.Var) for one in named) and len(
+                        {*named}
+                    ) == len(named)
+                    is_fixed = all(isinstance(one, ir.Const) for one in guard.args)
+                    if is_open and is_fixed and sources & _sources(guard, row[column[1]]):
+                        return True
+        return column in sources
+
+
+def _sources(rule: ir.Rule, arg: ir.HeadArg) -> set[tuple[str, int]]:
+    """Return the columns in which a rule reads a value, as (collection, place)."""
+    atoms = filter(is_positive, rule.body) if arg != ir.Wild() else ()
+    return {
+        (one.collection, n) for one in atoms for n, other in enumerate(one.args) if other == arg
+    }
+
+
+def prefix_of_id(operation: str, rule: ir.Rule, arg: ir.HeadArg) -> str | None:
+    """Return the text before the id of the call, if an argument of a rule is only these two."""
+    match arg:
+        case ir.Binary("+", ir.Const(str(prefix)), id_):
+            pass
+        case _:
+            prefix, id_ = "", arg  # type: ignore[assignment]
+    return prefix if (part(operation, ID), 0) in _sources(rule, id_) else None
 
 
 def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:

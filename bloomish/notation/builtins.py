@@ -6,6 +6,7 @@ import keyword
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.caller import CALLER
 from bloomish.ir.text import expr_text
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.notation.collections import Collection
@@ -62,6 +63,11 @@ def div(left: Any, right: Any) -> Term:
 def now() -> Term:
     """Return the clock of the tick: seconds since the epoch, the same for the whole tick."""
     return Expression(ir.Now())
+
+
+def caller() -> Term:
+    """Return the name of the user who makes the current call of a service."""
+    return Expression(CALLER)
 
 
 def tick_number() -> Term:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar
 
 from bloomish import ir
 from bloomish.deprecated.programs import with_keys
@@ -23,12 +23,13 @@ from bloomish.notation.source import fail, span_at, user_frame
 from bloomish.notation.terms import Term, lift
 
 P = TypeVar("P", bound="type[Any]")
+DAY = 86_400
 
 
 class Collection(Declared, Operand):
     """A declared collection; called with columns it is a literal or a rule's head."""
 
-    __slots__ = ("_data", "_declared", "_lattices", "_path", "_root")
+    __slots__ = ("_data", "_declared", "_lattices", "_path", "_root", "_stale")
 
     def __init__(
         self,
@@ -43,6 +44,7 @@ class Collection(Declared, Operand):
         self._path = path
         self._root = root  # the class body that assigned the first name of the path
         self._lattices = lattices
+        self._stale = 0.0
 
     @property
     def name(self) -> str:
@@ -92,6 +94,22 @@ class Collection(Declared, Operand):
                 exprs.append(getattr(term, "_aggregate", None) or term._expr)
         omitted = tuple(name for name in names if name not in by_name)
         return Atom(self, tuple(exprs), uses, omitted, is_short=is_short)
+
+    def stale(self, *, seconds: float) -> Self:
+        """Let a replica of a service answer by the old rows of this table for some seconds."""
+        is_number = type(seconds) in (int, float)
+        if (
+            self._root is not None
+            or self.kind != "table"
+            or not (is_number and 1 <= seconds <= DAY)
+        ):
+            fail(
+                "SRV09",
+                f"`stale` belongs to the declaration of a table, with 1 to {DAY:,} seconds",
+                "write `members = table(user=Key(str)).stale(seconds=10)`",
+            )
+        self._stale = float(seconds)
+        return self
 
     def _default(self, column: ir.Column) -> ir.Expr:
         return lift(*column.default)._expr

@@ -12,9 +12,11 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from bloomish import ir
+from bloomish.checks.caller import CALLER, CALLERS, READS_CALLER
 from bloomish.ir.embedding import embedded, merged
 from bloomish.ir.errors import ProgramError, counted
 from bloomish.ir.externals import Externals
+from bloomish.ir.walk import walk
 from bloomish.lattices.structure import expand
 from bloomish.lattices.values import Misfit, Values
 from bloomish.notation.builtins import Lattices
@@ -222,6 +224,8 @@ class _Builder:
             stated.rule = self.rule(stated)
         (rule,) = _of_class(owner, [replace(stated.rule, name=f"{head}_{ordinal}")])
         self.rules.append(rule)
+        if READS_CALLER in rule.body:
+            self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
         if "_bloomish_compiled" not in vars(owner):
             self.new.append(rule)
 
@@ -232,6 +236,9 @@ class _Builder:
             for arg, column in zip(stated.args, stated.head.columns, strict=True)
         )
         rule = ir.Rule("", stated.head.name, args, stated.op, stated.body, span=stated.span)
+        if CALLER in walk(rule):
+            rule = replace(rule, body=(READS_CALLER, *rule.body))
+            self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
         built = (used for used in stated.uses if isinstance(used, Built))
         records = {one.expr: one.cls for one in sorted(built, key=lambda one: one.cls.__name__)}
         rule = without_patterns(rule, self.collections, records)

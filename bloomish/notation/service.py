@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Self
 
 from bloomish import ir
+from bloomish.checks.caller import READS_CALLER, tied_to_calls, with_caller_parameters
 from bloomish.checks.cascades import with_cascades
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
@@ -349,7 +350,12 @@ def service_of(cls: type[Any]) -> ir.Service:
         *getattr(cls, _REMEMBER, ()),
     )
     split, seconds = getattr(cls, _PARTITION, (None,))[0], getattr(cls, _TIME_LIMIT, 0.0)
-    return replace(service, partition=split, seconds=seconds)
+    stale = tuple((one.name, one._stale) for one in declared if _is_stale(one))
+    return replace(service, partition=split, seconds=seconds, stale=stale)
+
+
+def _is_stale(declared: object) -> bool:
+    return isinstance(declared, Collection) and bool(declared._stale)
 
 
 def _with_whole_rows(program: ir.Program) -> ir.Program:
@@ -371,6 +377,10 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 f"write `class {cls.__name__}(Service):`",
                 code="SRV08",
             )
+        if _is_stale(one) and not is_service:
+            what = f"`stale` belongs in a service, but {cls.__name__} is a Program"
+            fix = f"write `class {cls.__name__}(Service):`"
+            raise ProgramError(one._data.span, what, fix, code="SRV08")
         if isinstance(one, Embedding) and any(compiled(p).program.service for p in one._programs):
             raise ProgramError(
                 one._span,
@@ -389,11 +399,17 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
         fix = f"write `class {cls.__name__}(Service):`; a Program is split with `--shards`"
         raise ProgramError(span, what, fix, code="SRV08")
     if not is_service:
+        for rule in (rule for rule in result.program.rules if READS_CALLER in rule.body):
+            what = f"`caller()` belongs in a service, but {cls.__name__} is a Program"
+            fix = f"write `class {cls.__name__}(Service):`, or send the user in a column"
+            raise ProgramError(rule.span, what, fix, code="SRV08")
         return replace(result, program=_with_whole_rows(result.program))
     operations = [one for one in declared if isinstance(one, Operation)]
     runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
-    program = with_cascades(checked_service(result.program, service_of(cls)), cascades)
+    service = service_of(cls)
+    program = checked_service(tied_to_calls(result.program, service), service)
+    program = with_cascades(with_caller_parameters(program), cascades)
     if split is not None:
         from bloomish.checks.partition import Partitioning  # few programs need it
 

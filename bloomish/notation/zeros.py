@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.caller import CALLER
 from bloomish.checks.type_relations import plain
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
@@ -70,7 +71,7 @@ def with_zeros(
         for column, arg in zip(stated.head.columns, stated.args, strict=True)
         if not isinstance(arg, (ir.Aggregate, ir.Wild)) and not isinstance(column.type, ir.Lattice)
     ] or [(ir.Column("matched", ir.Plain("bool")), ir.Const(True))]
-    outside = frozenset[str]().union(*map(variables_of, rest))
+    outside = frozenset({CALLER.name}).union(*map(variables_of, rest))
     for _, arg in group:
         for lost in sorted(variables_of(arg) - outside):
             what = f"`{lost}` names a group, but has a value only inside `or_zero`"

@@ -26,6 +26,7 @@ CORE = (
 )
 FEATURES = {
     "Trials": ("core.trials:TrialRules",),
+    "StaleReads": ("core.stale_reads:StaleReadRules",),
     "FreeCalls": (
         "free.audits:AuditRules",
         "free.early_calls:EarlyCallRules",

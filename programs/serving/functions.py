@@ -10,6 +10,7 @@ import msgpack
 
 from bloomish import function
 from bloomish.ir.limits import TOO_MANY_ROWS, TOO_SLOW
+from bloomish.ir.order import order_key
 from bloomish.programs.log.rounds import size_of
 
 LARGEST = 1 << 20
@@ -61,3 +62,12 @@ def _packable(value: object) -> object:
 def exceeds_a_limit(message: str) -> bool:
     """Return whether a call has failed because of its time or its size."""
     return TOO_SLOW in message or TOO_MANY_ROWS in message
+
+
+@function
+def page_row_follows(row: Any, last: Any, place: int, descending: bool) -> bool:
+    """Return whether a row of an answer follows another one: by one column, then by all."""
+    mine, theirs = order_key(row[place]), order_key(last[place])
+    if mine == theirs:
+        return bool(order_key(row) > order_key(last))
+    return bool(mine < theirs if descending else mine > theirs)

@@ -14,6 +14,8 @@ LOST = "lost"
 """The token names calls that no reachable replica has."""
 FULL = "full"
 """The service remembers as many given keys as it may."""
+OUTDATED = "this replica has not reached a majority for longer than its stale tables allow"
+"""Why a replica does not answer a query.  Another attempt is unlikely to help."""
 NOT_DUE = "not due"
 """Why a timer refuses a row that is due no more."""
 
@@ -47,6 +49,22 @@ class Attempt(NamedTuple):
     id: str
     given: bool
     retry: bool
+
+
+class CallerAttempt(NamedTuple):
+    """An `Attempt` at an operation that reads `caller()`."""
+
+    id: str
+    given: bool
+    retry: bool
+    caller: str
+
+
+class CallerQuery(NamedTuple):
+    """What a client says about a query that reads `caller()`."""
+
+    latest: bool
+    caller: str
 
 
 class Need(NamedTuple):

@@ -26,7 +26,7 @@ from bloomish.ir.json import from_json
 from bloomish.lattices.values import shortened
 from bloomish.runtime.api.calls import Call, calls_of
 from bloomish.runtime.api.events import Streams, as_stream, event
-from bloomish.runtime.api.guard import Authorize, admit
+from bloomish.runtime.api.guard import Authorize, Identify, admit
 from bloomish.runtime.api.link import Link
 from bloomish.runtime.api.openapi import openapi
 from bloomish.runtime.api.page import Page
@@ -35,6 +35,7 @@ from bloomish.runtime.api.request import StrictRequest
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.service.caller import LONGEST
+from bloomish.runtime.service.wire import CALLER
 
 Reply = Response | AsyncIterator[bytes]
 """A response, or server-sent events."""
@@ -52,7 +53,13 @@ class Api:
         timeout: float = 10.0,
         max_body: int = 1_000_000,
         page: Page | None = None,
+        caller: Identify | None = None,
     ) -> None:
+        if caller is not None and not callable(caller):
+            raise BloomishError(
+                "`caller` is not a function\n"
+                "  help: pass one that takes a request, and returns the user's name or None"
+            )
         if authorize is not None and not callable(authorize):
             raise BloomishError(
                 "`authorize` is not a function\n"
@@ -61,6 +68,7 @@ class Api:
         if not 0 < timeout <= LONGEST:
             raise BloomishError(f"`timeout` is {timeout}; it must be above 0, and at most 60")
         self._link, self._authorize, self._page = link, authorize, page
+        self._identify = caller
         self._timeout, self._max_body = timeout, max_body
         self._collections: Mapping[str, CollectionInfo] = {}
         self._calls: dict[str, Call] = {}
@@ -103,37 +111,42 @@ class Api:
         path = f"{scope['path']}/".removeprefix(f"{root}/").strip("/")
         name, _, rest = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
-        await admit(request, self._authorize)
+        caller = await admit(request, self._authorize, self._identify)
+        acting = {} if caller is None else {CALLER: caller}
         node = await self._link.node()
         if node.collections is not self._collections:
             self._collections, self._calls = node.collections, calls_of(node.collections)
         call = self._calls.get(name)
         if call is not None and not rest:
             _allow(request, *(("GET", "POST") if call.is_query else ("POST",)))
-            return await self._call(request, node, call)
+            return await self._call(request, node, call, acting)
         if call is not None and call.is_query and rest == "watch":
             _allow(request, "GET")
-            return self._watch(request, node, call)
+            return self._watch(request, node, call, acting)
         if path == "openapi.json":
             _allow(request, "GET")
             return json_response(openapi(from_json(await node.program_text()), self._calls, root))
         if self._page is not None and (reply := self._page.reply(path, root, self._calls)):
             _allow(request, "GET")
+            if self._authorize is None:  # the page shows all rows, so a caller is not enough
+                await admit(request, None)
             return reply
         routes = ", ".join(f"{root}/{one}" for one in (*self._calls, "openapi.json"))
         raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try {routes}")
 
-    async def _call(self, request: StrictRequest, node: RemoteNode, call: Call) -> Response:
+    async def _call(
+        self, request: StrictRequest, node: RemoteNode, call: Call, acting: dict[str, str]
+    ) -> Response:
         arguments, options = await _read(request, call)
-        ok = await node.calls.ask(call.name, arguments, options, self._timeout)
+        ok = await node.calls.ask(call.name, arguments, options | acting, self._timeout)
         return json_response(call.answer(ok), headers={SESSION: ok.token})
 
     async def _watch(
-        self, request: StrictRequest, node: RemoteNode, call: Call
+        self, request: StrictRequest, node: RemoteNode, call: Call, acting: dict[str, str]
     ) -> AsyncIterator[bytes]:
         arguments, options = await _read(request, call)
         async for ok in node.calls.watch(
-            call.name, arguments, options | {"timeout": self._timeout}
+            call.name, arguments, options | acting | {"timeout": self._timeout}
         ):
             yield event(call.answer(ok), id=ok.token)
 
@@ -166,6 +179,8 @@ async def _read(request: StrictRequest, call: Call) -> tuple[list[object], dict[
     """Return the arguments and the options of a call."""
     texts = request.texts()
     options: dict[str, Any] = {"session": request.token(texts.pop("session", None))}
+    if call.cursor_option:
+        options[call.cursor_option] = texts.pop(call.cursor_option, None)
     if not call.is_query:
         options["idempotency_key"] = request.idempotency_key()
     elif (latest := texts.pop("latest", "false")) in ("true", "false"):

@@ -85,7 +85,7 @@ class Call:
         signature = Signature(name, collections)
         self.name, self.is_query = name, signature.is_query
         self.parameters = {one.name: Parameter(one.name, one.type) for one in signature.parameters}
-        self.returns = signature.returns
+        self.returns, self.cursor_option = signature.returns, signature.cursor_option
 
     def arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""
@@ -124,6 +124,8 @@ class Call:
         """Return an answer as JSON."""
         names, types = self.returns.keys(), self.returns.values()
         rows = [dict(zip(names, map(json_value, row, types), strict=True)) for row in ok.rows]
+        if self.cursor_option:
+            return {"rows": rows, "cursor": ok.cursor}
         return {"rows": rows} if self.is_query else {"id": ok.id, "rows": rows}
 
 

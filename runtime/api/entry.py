@@ -11,7 +11,7 @@ from bloomish.ir.errors import BloomishError
 if TYPE_CHECKING:
     from bloomish.notation.program import Service
     from bloomish.runtime.api.app import Api
-    from bloomish.runtime.api.guard import Authorize
+    from bloomish.runtime.api.guard import Authorize, Identify
     from bloomish.runtime.client.client import RemoteNode
     from bloomish.runtime.client.opening import Opening
 
@@ -20,6 +20,7 @@ def asgi(
     service: str | Path | type[Service] | Opening[Any] | RemoteNode,
     *,
     authorize: Authorize | None = None,
+    caller: Identify | None = None,
     data: str | Path | None = None,
     timeout: float = 10.0,
     max_body: int = 1_000_000,
@@ -37,7 +38,9 @@ def asgi(
     at its first request, unless the outer application gets its `lifespan`.
 
     `authorize(request)` gets each Starlette request, and returns True to let it pass.  It may be
-    `async`.  Callers outside loopback are served only with `authorize`, and only over TLS.
+    `async`.  `caller(request)` returns the name that rules read as `caller()`, or None.  Without
+    `authorize`, a request must have a caller.  Requests from outside loopback are served only with
+    one of the two functions, and only over TLS.
 
     A call is retried for `timeout` seconds.  A body has at most `max_body` bytes.
     """
@@ -45,7 +48,7 @@ def asgi(
     from bloomish.runtime.api.app import Api
     from bloomish.runtime.api.link import link_to
 
-    return Api(link_to(service, data), authorize, timeout, max_body)
+    return Api(link_to(service, data), authorize, timeout, max_body, caller=caller)
 
 
 def require(*packages: str) -> None:

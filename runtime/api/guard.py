@@ -1,7 +1,8 @@
 """Decides who may call.
 
-A request from outside loopback needs TLS and the user's `authorize`.  On loopback, `authorize` may
-be missing.  Then a page of another site must not reach the API through the user's browser:
+A request from outside loopback needs TLS, and the user's `authorize` or a caller.  On loopback,
+both may be missing.  Without `authorize`, a page of another site must not reach the API through the
+user's browser:
 
 - After DNS rebinding, its requests have a foreign `Host`, so they count as from outside.
 - Its scripts and forms send a foreign `Origin`, and its images a foreign `Sec-Fetch-Site`.
@@ -22,6 +23,7 @@ from starlette.requests import Request
 from bloomish.runtime.api.problems import Problem
 
 Authorize = Callable[[Request], bool | Awaitable[bool]]
+Identify = Callable[[Request], str | Awaitable[str | None] | None]
 
 _HOST = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:\[\]]+))(?::\d+)?")
 _PROXIED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
@@ -41,10 +43,12 @@ def _address(host: str) -> IPv4Address | IPv6Address | None:
     return getattr(address, "ipv4_mapped", None) or address
 
 
-async def admit(request: Request, authorize: Authorize | None) -> None:
-    """Raise Problem unless a request may pass."""
+async def admit(
+    request: Request, authorize: Authorize | None, identify: Identify | None = None
+) -> str | None:
+    """Return the caller of a request, if it has one.  Raise Problem unless it may pass."""
     if outside := _why_outside(request):
-        if authorize is None:
+        if authorize is None and identify is None:
             raise Problem(
                 "forbidden",
                 f"{outside}, and the API does not check its callers\n  help: call it on loopback, "
@@ -57,13 +61,20 @@ async def admit(request: Request, authorize: Authorize | None) -> None:
                 "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
             )
     if authorize is not None:
-        await _ask(authorize, request)
+        if await _asked(authorize, request) is not True:
+            raise Problem("forbidden", "`authorize` has not returned True for this request")
     elif _from_another_site(request):
         raise Problem(
             "forbidden",
             "the request comes from a page of another site, and the API does not check its "
             "callers\n  help: give it `authorize=` (`--api-authorize` in `bloomish run`)",
         )
+    caller = None if identify is None else await _asked(identify, request)
+    if isinstance(caller, str) and caller:
+        return caller
+    if caller is not None or (identify is not None and authorize is None):
+        raise Problem("forbidden", "`caller` has not returned a user's name for this request")
+    return None
 
 
 def _why_outside(request: Request) -> str:
@@ -91,18 +102,16 @@ def _from_another_site(request: Request) -> bool:
     return headers.get("sec-fetch-site") in ("cross-site", "same-site") and not followed_link
 
 
-async def _ask(authorize: Authorize, request: Request) -> None:
+async def _asked(function: Authorize | Identify, request: Request) -> object:
+    """Return what a function of the user says about a request."""
     try:
-        verdict: object
-        if inspect.iscoroutinefunction(authorize):
-            verdict = authorize(request)
+        said: object
+        if inspect.iscoroutinefunction(function):
+            said = function(request)
         else:
-            verdict = await run_in_threadpool(authorize, request)
-        if inspect.isawaitable(verdict):
-            verdict = await verdict
+            said = await run_in_threadpool(function, request)
+        return await said if inspect.isawaitable(said) else said
     except HTTPException as own:
         problem = Problem("forbidden", str(own.detail), own.headers)
         problem.status = own.status_code
         raise problem from None
-    if verdict is not True:
-        raise Problem("forbidden", "`authorize` has not returned True for this request")

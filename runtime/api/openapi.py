@@ -36,6 +36,11 @@ _PARAMETERS = {
         "schema": {"type": "boolean", "default": False},
     },
 }
+_CURSOR = {
+    "in": "query",
+    "description": "The `cursor` of an earlier answer. This answer then has the rows that follow.",
+    "schema": _TEXT,
+}
 _PROBLEM = {
     "type": "object",
     "required": ["error", "reason"],
@@ -66,6 +71,7 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         route |= {"description": docs[name]} if docs.get(name) else {}
         options = [_shared("parameters", "latest" if call.is_query else "key")]
         options.append(_shared("parameters", "session"))
+        options += [_CURSOR | {"name": call.cursor_option}] * bool(call.cursor_option)
         schemas = {one.name: one.schema for one in call.parameters.values()}
         needed = [one.name for one in call.parameters.values() if not one.optional]
         post = route | {
@@ -112,7 +118,10 @@ def _object(properties: Json, required: Iterable[str]) -> Json:
 
 def _answer(call: Call) -> Json:
     row = _object({name: json_schema(type_) for name, type_ in call.returns.items()}, call.returns)
-    parts = ({} if call.is_query else {"id": _TEXT}) | {"rows": {"type": "array", "items": row}}
+    parts: Json = ({} if call.is_query else {"id": _TEXT}) | {
+        "rows": {"type": "array", "items": row}
+    }
+    parts |= {"cursor": {"type": ["string", "null"]}} if call.cursor_option else {}
     return {"type": "object", "properties": parts, "required": list(parts)}
 
 

@@ -17,7 +17,7 @@ from starlette.routing import Mount, Router
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.api.app import Api
-from bloomish.runtime.api.guard import Authorize, is_loopback
+from bloomish.runtime.api.guard import is_loopback
 from bloomish.runtime.api.link import Link, service_roles
 from bloomish.runtime.api.page import Page
 from bloomish.runtime.cluster.cluster import RunningCluster
@@ -40,6 +40,7 @@ class WebServer:
         certificate: str | None,
         key: str | None,
         authorize: str | None,
+        caller: str | None = None,
     ) -> None:
         self._roles = service_roles(declared)
         found = ADDRESS.fullmatch(address)
@@ -55,7 +56,8 @@ class WebServer:
             )
         _check_certificate(certificate, key)
         self._certificate, self._key = certificate, key
-        self._authorize = None if authorize is None else _function(authorize)
+        self._authorize = None if authorize is None else _function("--api-authorize", authorize)
+        self._caller = None if caller is None else _function("--api-caller", caller)
         self._listener = _listen(self._host, int(found[2]))
 
     @asynccontextmanager
@@ -68,7 +70,7 @@ class WebServer:
             apis: dict[str, Api] = {}
             for role in self._roles:
                 link = Link(partial(cluster.connect, role.name))
-                api = Api(link, self._authorize, page=Page(cluster, role))
+                api = Api(link, self._authorize, page=Page(cluster, role), caller=self._caller)
                 await stack.enter_async_context(api.lifespan())
                 apis[f"/{role.name}" if self._roles[1:] else ""] = api
             config = uvicorn.Config(
@@ -132,7 +134,7 @@ def _check_certificate(certificate: str | None, key: str | None) -> None:
         ) from None
 
 
-def _function(text: str) -> Authorize:
+def _function(option: str, text: str) -> Any:
     """Return the function that `path/to/file.py:name` or `package.module:name` stands for."""
     where, _, name = text.rpartition(":")
     found: Any = None
@@ -142,7 +144,7 @@ def _function(text: str) -> Authorize:
         found = getattr(import_module(where), name, None)
     if not callable(found):
         raise BloomishError(
-            f"--api-authorize {text}: there is no such function\n"
+            f"{option} {text}: there is no such function\n"
             "  help: write path/to/file.py:function or package.module:function"
         )
-    return found  # type: ignore[no-any-return]
+    return found

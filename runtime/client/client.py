@@ -42,6 +42,7 @@ from bloomish.runtime.selection import LIMIT, Comparison, Selection, in_order
 from bloomish.runtime.state.objects import SharedState
 
 if TYPE_CHECKING:
+    from bloomish.runtime.service.acting import Acting
     from bloomish.runtime.service.caller import Caller
 
 __all__ = [
@@ -161,7 +162,8 @@ class RemoteNode(SharedState):
         """Call an operation or a query of a service, or ask a program a question.
 
         A service returns `Ok`, or raises `Refused` or `Failed`.  Beside its arguments, a call takes
-        `idempotency_key`, `session` and, for a query, `latest`.  It is retried until `timeout`.
+        `idempotency_key`, `session` and, for a query, `latest` and `cursor`.  It is retried until
+        `timeout`.
 
         For a program, this inserts a row into an input, and returns the `Answer` to it.
         The first column of the input must be `request`.  It gets a new name, and the answer is the
@@ -187,6 +189,14 @@ class RemoteNode(SharedState):
         result.collection = output
         result.columns = answering.names[1:]
         return result
+
+    def acting_as(self, caller: str) -> Acting:
+        """Return an object whose `ask` and `watch` call a service as this user: see `caller()`."""
+        from bloomish.runtime.service.acting import Acting  # most clients never need it
+
+        if REPLY not in self.collections:
+            raise RequestFailed(f"{self.program} is a program, and only a service has callers")
+        return Acting(self.calls, caller)
 
     def _question_row(
         self, question: str, values: tuple[object, ...], named: dict[str, object]

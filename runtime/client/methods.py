@@ -24,7 +24,17 @@ PLAIN = {"Address": "str", "Any": "Any"}
 """Types of columns that have another name in Python."""
 _TAKEN = (
     *("Any", "NamedTuple", "RemoteNode", "Watch", "AsyncIterator", "Iterator", "TypedDict"),
-    *("Unpack", "Ok", "CallOptions", "QueryOptions", "Literal", "IntEnum", "StrEnum", *BY_NAME),
+    *(
+        "Acting",
+        "Unpack",
+        "Ok",
+        "CallOptions",
+        "QueryOptions",
+        "Literal",
+        "IntEnum",
+        "StrEnum",
+        *BY_NAME,
+    ),
 )
 _OPTIONS = """
 
@@ -35,6 +45,7 @@ class CallOptions(TypedDict, total=False):
 
 
 class QueryOptions(TypedDict, total=False):
+    cursor: str | None
     latest: bool
     session: str | None
     timeout: float"""
@@ -65,13 +76,14 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
 
 
 def _client_class(name: str, program: ir.Program) -> list[str]:
+    has_callers = program.service and any(one.has_caller for one in program.service.operations)
     return [
         "",
         "",
         f"class {name}:",
         f"    {_docstring(f'A node that runs {program.name}.')}",
         "",
-        "    def __init__(self, node: RemoteNode) -> None:",
+        f"    def __init__(self, node: RemoteNode{' | Acting' * bool(has_callers)}) -> None:",
         "        self.node = node",
     ]
 
@@ -95,8 +107,9 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
     define, wait, each = ("def", "", "for") if blocking else ("async def", "await ", "async for")
     for one, name, watch in zip(called, names, watches, strict=True):
         declared, row = service.collections[one.name], rows[one.name] if answers[one.name] else ""
-        labels = _identifiers((c.name for c in declared.columns), ("self", "options", "ok", row))
-        annotations = (types.annotation(c.type, given=True) for c in declared.columns)
+        columns = declared.columns[: len(declared.columns) - one.has_caller]
+        labels = _identifiers((c.name for c in columns), ("self", "options", "ok", row))
+        annotations = (types.annotation(c.type, given=True) for c in columns)
         parameters = "".join(
             f"{label}: {type_}, " for label, type_ in zip(labels, annotations, strict=True)
         )
@@ -105,9 +118,7 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         arguments = ", ".join((value_text(one.name), *labels, "**options"))
         typed = "Ok(*ok)"
         if answer := answers[one.name]:
-            typed = (
-                f"Ok(ok.id, [{types.row(row, answer.columns, 'row')} for row in ok.rows], ok.token)"
-            )
+            typed = f"ok.with_rows([{types.row(row, answer.columns, 'row')} for row in ok.rows])"
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
         lines.append(f"        {_summary(declared, f'Call the {one.kind}')}")
@@ -146,7 +157,7 @@ def _module(
             "",
             *(line for module in sorted(modules) for line in _imports(module, modules[module])),
             "",
-            *_imports("bloomish", words & {"Ok", "RemoteNode", "Watch"}),
+            *_imports("bloomish", words & {"Acting", "Ok", "RemoteNode", "Watch"}),
             body,
         ]
     )

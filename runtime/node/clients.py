@@ -22,7 +22,7 @@ from typing import Any, Protocol
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import VERBS, json_keys
-from bloomish.ir.service import MAY_TAKE_LONG
+from bloomish.ir.service import MAY_TAKE_LONG, page_input
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import (
     FRAME_MAXIMUM,
@@ -638,7 +638,8 @@ def _long_calls(program: ir.Program) -> dict[str, float]:
     """Return the calls that may keep the node busy, each with its time limit; 0 if it has none."""
     seconds = program.service.seconds if program.service else 0.0
     facts = (one for one in program.facts if one.collection == MAY_TAKE_LONG)
-    return {str(name): seconds for one in facts for (name,) in one.rows}
+    names = [str(name) for one in facts for (name,) in one.rows]
+    return dict.fromkeys((*names, *map(page_input, names)), seconds)
 
 
 def _a(collection: ir.Collection) -> str:

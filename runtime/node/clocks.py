@@ -7,11 +7,12 @@ corrected.  Services have one, and so have rules behind an inserted log that rea
 from __future__ import annotations
 
 import re
+import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import timedelta
-from statistics import median_low
+from math import inf
 from typing import Any
 
 from bloomish import ir
@@ -23,6 +24,9 @@ NOTICED = 5.0
 """Clocks that are this many seconds apart are worth a warning.  No status takes so long."""
 HARMFUL = 60.0
 """An agreed time that is this many seconds ahead is a problem."""
+OVERLOOKED = 0.04
+"""A smaller step of the clock does not count.  `stale_reads.py` leaves a margin for it."""
+CLOCK_STEP = f"{SERVING}.backward_step"
 _CURES = {
     True: "correct the clocks, then run `bloomish reset-time`",
     False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
@@ -59,6 +63,30 @@ def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> dict[
     return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
 
 
+def uptime() -> float:
+    """Return the seconds of a clock that never steps, and that counts while the machine sleeps."""
+    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+class ClockSteps:
+    """Tells the rules that bound the age of stale tables when `now()` has gone back."""
+
+    def __init__(self, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+        self._is_needed = any(one.name == CLOCK_STEP for one in evaluator.program.collections)
+        self._offset = -inf
+        """The greatest difference between the two clocks since the last step."""
+
+    def watch(self, now: float, steady: float) -> None:
+        """Compare `now()` of the next tick with a clock that never steps."""
+        if self._is_needed:
+            offset = now - steady
+            if offset < self._offset - OVERLOOKED:
+                self._evaluator.insert(CLOCK_STEP, [(True,)])
+                self._offset = offset
+            self._offset = max(self._offset, offset)
+
+
 def duration(seconds: float) -> str:
     """Return a time for people: `40 s`, or `8:00:00`."""
     if seconds < HARMFUL:
@@ -82,7 +110,7 @@ def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str]]:
             is_service = bool(status.get("service"))
             leads[role_name(name), is_service].append(clock["agreed"] - clock["time"])
     for (role, is_service), some in leads.items():
-        if (ahead := median_low(some)) > NOTICED:
+        if (ahead := sorted(some)[(len(some) - 1) // 2]) > NOTICED:
             text = (
                 f"the agreed time of {role} is {duration(ahead)} ahead of its clocks, so `now()` "
                 f"is wrong, and deadlines come late\n  help: {_CURES[is_service]}"

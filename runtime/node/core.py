@@ -32,6 +32,7 @@ from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFail
 from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
 from bloomish.runtime.node.checksums import Checksums, Sums
+from bloomish.runtime.node.clocks import ClockSteps
 from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
@@ -107,6 +108,7 @@ class Core:
         self.logs = Logs(program, evaluator)
         self.checksums = Checksums(program, evaluator, has_disk)
         self.stalls = Stalls(program, evaluator, note)
+        self.clock_steps = ClockSteps(evaluator)
         self.rejected_rows = RejectedRows()
         self.suspended = suspended or SuspendedViews()
         self.tick_number = 0

@@ -50,7 +50,7 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
 )
 from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.node.clocks import clock_status
+from bloomish.runtime.node.clocks import clock_status, uptime
 from bloomish.runtime.node.commits import Commits
 from bloomish.runtime.node.core import Core, Ready, Sync
 from bloomish.runtime.node.founding import Founding
@@ -344,7 +344,8 @@ class Node:
 
     def _take_tick(self) -> None:
         self._tick_wanted = self._has_new_rows = False
-        core, now, began = self.core, time.time(), time.monotonic()
+        core, steady, now, began = self.core, uptime(), time.time(), time.monotonic()
+        core.clock_steps.watch(now, steady)
         ready = core.tick(now, self.clients.concerned_by)
         ended = time.monotonic()
         self.latencies.tick.add(ended - began)

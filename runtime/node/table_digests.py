@@ -39,7 +39,7 @@ class TableDigests:
         """Whether commits report all changes.  Otherwise each reading needs a scan."""
         self._commits: list[dict[str, bytes]] = []
         """The changes that are not in the queue yet."""
-        self._queue = deque[Iterator[None]]()
+        self._queue: deque[Iterator[None]] = deque()
         self._written = Counter[str]()
         """What the changes have added to each digest since the start."""
         self._base: dict[str, int] | None = None
@@ -72,7 +72,7 @@ class TableDigests:
 
     def step(self) -> bool:
         """Do a little of the work in the queue.  Return whether more is left."""
-        if self._queue and next(self._queue[0], True):
+        if self._queue and not [*islice(self._queue[0], 1)]:
             self._queue.popleft()
         return bool(self._queue)
 
@@ -111,7 +111,8 @@ class TableDigests:
     def _give(self, take: Callable[[Digests], None]) -> Iterator[None]:
         assert self._base is not None, "the first scan comes earlier in the queue"
         sums = {name: (base + self._written[name]) % DIGESTS for name, base in self._base.items()}
-        yield take({name: f"{total:016x}" for name, total in sums.items()})
+        take({name: f"{total:016x}" for name, total in sums.items()})
+        yield
 
 
 def _in_steps(commits: Sequence[Mapping[str, bytes]]) -> Iterator[Sequence[Mapping[str, bytes]]]:

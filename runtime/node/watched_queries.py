@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.checks.origins import EXACT, Route, accesses, exact, values_at
-from bloomish.ir.service import SERVING, Written
+from bloomish.ir.service import LAPSED, SERVING, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.serving.records import Pending
 from bloomish.runtime.network.context import ClientConnection
@@ -119,7 +119,7 @@ class WatchedQueries:
         service = self._service()
         if query not in service.operations or _reads_clock(service, query):
             return None
-        found: list[tuple[str, int, Route]] = []
+        found: list[tuple[str, int, Route]] = [(LAPSED, 0, ("const", query))]
         for access in accesses(service, query):
             columns = service.collections[access.table].columns
             for place, origins in enumerate(access.columns):

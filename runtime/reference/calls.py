@@ -79,9 +79,15 @@ def amount_of(row: Row) -> int:
 
 
 def answer_of(
-    operation: ir.Operation, schema: CollectionSchema, derived: Iterable[Row]
+    operation: ir.Operation,
+    schema: CollectionSchema,
+    derived: Iterable[Row],
+    after: Row | None = None,
 ) -> list[Row]:
-    """Return the sorted answer.  Rows that are equal in all plain columns merge their lattices."""
+    """Return the sorted answer.  Rows that are equal in all plain columns merge their lattices.
+
+    With `first`, it has the rows that would follow the row `after`.
+    """
     merges, found = dict(schema.merged), dict[object, Row]()
     for row in derived:
         key = order_key(tuple(one for place, one in enumerate(row) if place not in merges))
@@ -90,9 +96,10 @@ def answer_of(
             merges[place](known[place], one) if place in merges else one
             for place, one in enumerate(row)
         )
-    rows = sorted(found.values(), key=order_key)
+    rows = sorted([*found.values(), *([] if after is None else [after])], key=order_key)
     if not operation.first:
         return rows
     place = [column.name for column in schema.collection.columns].index(operation.by)
     rows.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
-    return rows[: operation.first]
+    start = 0 if after is None else max(n for n, row in enumerate(rows) if row is after) + 1
+    return rows[start : start + operation.first]

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.service.tokens import NEW, Token
 
 Row = TypeVar("Row")
+Other = TypeVar("Other")
+
+
+class Page(list[Row]):
+    """The rows of a full page, and what makes the cursor of the next one."""
+
+    def __init__(self, rows: Iterable[Row], cursor: Callable[[], str]) -> None:
+        super().__init__(rows)
+        self.cursor = cursor
 
 
 class Ok(NamedTuple, Generic[Row]):
@@ -17,6 +26,17 @@ class Ok(NamedTuple, Generic[Row]):
     id: str
     rows: list[Row]
     token: Token
+
+    @property
+    def cursor(self) -> str | None:
+        """What asks a query with `first` for its next page; None if this page is not full."""
+        return self.rows.cursor() if isinstance(self.rows, Page) else None
+
+    def with_rows(self, rows: list[Other]) -> Ok[Other]:
+        """Return this answer with its rows in another form."""
+        if isinstance(self.rows, Page):
+            rows = Page(rows, self.rows.cursor)
+        return Ok(self.id, rows, self.token)
 
 
 class Refused(RequestFailed):

@@ -8,14 +8,21 @@ from os import urandom
 from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
-from bloomish.programs.serving.records import OK
+from bloomish.programs.serving.records import OK, OUTDATED
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.session import Dial, Request, Session
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
-from bloomish.runtime.service.wire import DECIDE, Attempts, Signature, callable_inputs, token_of
+from bloomish.runtime.service.wire import (
+    CALLER,
+    DECIDE,
+    Attempts,
+    Signature,
+    callable_inputs,
+    token_of,
+)
 
 if TYPE_CHECKING:
     from bloomish.runtime.service.groups import GroupSessions
@@ -26,7 +33,9 @@ LONGEST = 60.0
 """No call is retried for longer.  The service remembers a made-up key for twice that time."""
 PAUSE = 0.1
 """Seconds between two attempts, and at least between two runs of a watched query."""
-OPTIONS = ("idempotency_key", "latest", "session")
+LAST_CHANCE = 1.0
+"""For how many seconds a query is retried at a replica whose stale tables are too old."""
+OPTIONS = ("idempotency_key", "latest", "session", CALLER)
 _new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 
 
@@ -73,7 +82,7 @@ class Caller:
         signature = self._signatures.get(name)
         if signature is None or self._session.welcomes != self._welcomes:
             signature = self._signature(name)
-        if named or timeout != USUAL or self._groups is not None:
+        if named or timeout != USUAL or self._groups is not None or signature.has_caller:
             return await self._ask_with(signature, values, named, timeout)
         # Most calls have no options, and succeed at once.  For them, each step counts.
         session, token, is_query = self._session, self.token, signature.is_query
@@ -110,13 +119,15 @@ class Caller:
         key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
-        arguments = signature.arguments(values, named)
+        caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        arguments = signature.arguments(values, named, caller)
+        after = None if cursor is None else signature.row_before(cursor)
         _check_options(signature, key, latest, timeout)
         if signature.is_query:
             id_ = ""
         else:
-            id_ = urandom(16).hex() if key is None else signature.id_of(key, arguments)
-        attempts = Attempts(signature, arguments, token, id_, key is not None, latest)
+            id_ = urandom(16).hex() if key is None else signature.id_of(key, arguments, caller)
+        attempts = Attempts(signature, arguments, token, id_, key is not None, latest, after)
         return await self._finish(attempts, timeout or LONGEST, own)
 
     async def _finish(
@@ -155,7 +166,9 @@ class Caller:
                 session = await self._groups.of(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
             session.announce(timeout)
-            request = first or session.question(name, attempts.row(), left, False, read_only)
+            request = first or session.question(
+                attempts.input, attempts.row(), left, False, read_only
+            )
             first = None
             try:
                 _, reply = await session.outcome(request, left)
@@ -167,6 +180,8 @@ class Caller:
                 if (answer := attempts.answer(reply)) is not None:
                     return answer
                 problem = NodeUnavailable(f"{name}: {attempts.problem}")
+                if attempts.problem == OUTDATED:
+                    end = min(end, time() + LAST_CHANCE)
             left = round(end - time() - PAUSE, 2)
             # An attempt without time for its reply would leave the outcome unknown.
             if left < PAUSE or session.closed:
@@ -213,8 +228,11 @@ class Caller:
             return None  # one replica does not learn of all writes at once
         if "connection" not in self._session.welcome:
             return None  # release 0.5.0
-        given = {key: one for key, one in named.items() if key not in OPTIONS}
-        return self._session.changed(name, self._signature(name).arguments(values, given))
+        signature = self._signature(name)
+        options = (*OPTIONS, signature.cursor_option)
+        given = {key: one for key, one in named.items() if key not in options}
+        arguments = signature.arguments(values, given, named.get(CALLER, ""))
+        return self._session.changed(name, arguments)
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""

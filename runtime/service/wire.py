@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
+from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Mapping, Sequence
-from functools import lru_cache
+from contextlib import suppress
+from functools import lru_cache, partial
 from hashlib import blake2b
 from operator import itemgetter
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import bare, order_key
-from bloomish.ir.service import SERVING
-from bloomish.lattices.values import Misfit, Values
+from bloomish.ir.service import SERVING, page_input
+from bloomish.lattices.values import Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.network.framing import pack
-from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.network.framing import Malformed, pack, unpack
+from bloomish.runtime.service.answers import Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 
 DECIDE = f"{SERVING}.decide"
@@ -24,6 +26,8 @@ _SIMPLE = frozenset({str, int, float, bool, bytes})
 _ROW = itemgetter(1)
 OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
+CALLER = "caller()"
+"""The option of a call that names its caller.  No parameter can have this name."""
 
 
 @lru_cache(16)  # the replies of one tick have the same token
@@ -41,6 +45,14 @@ class Signature:
         self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
         self._names = self._input.names[OWN_COLUMNS:]
+        self.has_caller = "caller" in getattr(
+            self._input.columns[OWN_COLUMNS - 1].type, "fields", ()
+        )
+        """Whether its rules read `caller()`.  The caller then follows the arguments."""
+        self._pages = collections.get(page_input(name))
+        self.page_size = self._pages.columns[-2].type.choices[0] if self._pages else 0  # type: ignore[union-attr]
+        self.cursor_option = _unused("cursor", self._names) if self._pages else ""
+        """The name of the option that takes a cursor, if the query has pages."""
         self._forms = [Values().conform(one.type) for one in self.parameters]
         self._returns = collections.get(f"{SERVING}.returns.{name}")
         forms = self._returns.forms if self._returns else ()
@@ -52,7 +64,9 @@ class Signature:
         row = self._returns.columns[0].type if self._returns else None
         return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
 
-    def arguments(self, values: Sequence[object], named: Mapping[str, object]) -> tuple[Any, ...]:
+    def arguments(
+        self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
+    ) -> tuple[Any, ...]:
         """Return the arguments of a call in their one form, or raise RequestFailed."""
         if named or len(values) != len(self._names):
             rest = self._names[len(values) :]
@@ -69,19 +83,48 @@ class Signature:
         except RecursionError:
             name = self._names[len(found)]
             raise RequestFailed(f"{self.name}: `{name}` is nested too deeply") from None
-        return tuple(found)
+        return (*found, caller) if self.has_caller else tuple(found)
 
-    def id_of(self, key: str, arguments: Sequence[object]) -> str:
-        """Return the id of a call: a hash of its idempotency key, operation and named arguments."""
-        named = sorted(zip(self._names, arguments, strict=True))
+    def whole(self, row: Sequence[Any]) -> tuple[Any, ...]:
+        """Return the arguments of a call, given the row that its rules see."""
+        return self.arguments(row[:-1], {}, row[-1]) if self.has_caller else self.arguments(row, {})
+
+    def id_of(self, key: str, arguments: Sequence[Any], caller: str = "") -> str:
+        """Return the id of a call: a hash of its key, operation, named arguments and caller."""
+        named = sorted(zip(self._names, arguments, strict=not self.has_caller))
+        caller = arguments[-1] if self.has_caller else caller
         try:
-            return blake2b(pack([key, self.name, named]), digest_size=16).hexdigest()
+            hashed = pack([key, self.name, named, *[caller] * bool(caller)])
+            return blake2b(hashed, digest_size=16).hexdigest()
         except (TypeError, ValueError) as fault:
             raise RequestFailed(f"{self.name}: {fault}") from None
 
     def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
         """Return the rows of an answer as named tuples."""
-        return [*map(self._row, map(_ROW, ranked))] if self._returns else []
+        rows = [*map(self._row, map(_ROW, ranked))] if self._returns else []
+        if self.page_size and len(rows) == self.page_size:
+            return Page(rows, partial(_cursor, self.name, _ROW(ranked[-1])))
+        return rows
+
+    def row_before(self, cursor: object) -> Any:
+        """Return the last row of the page that has given a cursor, or raise RequestFailed."""
+        assert self._pages is not None
+        with suppress(Malformed, ValueError, TypeError, RecursionError):
+            _, name, row = unpack(urlsafe_b64decode(f"{cursor}=="))
+            if name == self.name:
+                return _plain(Values().conform(self._pages.columns[-1].type)(row))
+        raise RequestFailed(
+            f"{self.name}: {shortened(cursor)} is no cursor of this query\n"
+            "  help: pass the `cursor` of an earlier answer, or none for the first page"
+        )
+
+
+def _cursor(query: str, row: object) -> str:
+    return urlsafe_b64encode(pack([0, query, row])).decode().rstrip("=")
+
+
+def _unused(name: str, taken: Sequence[str]) -> str:
+    return _unused(f"{name}_", taken) if name in taken else name
 
 
 def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
@@ -107,7 +150,8 @@ def _plain(value: Any) -> Any:
 class Attempts:
     """The attempts of one call.  Each attempt is a row for an input, and may get a reply.
 
-    `id` is "" for a query.  `given` says that the caller has chosen the idempotency key.
+    `id` is "" for a query.  `given` says that the caller has chosen the idempotency key.  A query
+    with pages may begin `after` a row.
     """
 
     def __init__(
@@ -118,7 +162,10 @@ class Attempts:
         id: str = "",
         given: bool = False,
         latest: bool = False,
+        after: Sequence[object] | None = None,
     ) -> None:
+        self.input = signature.name if after is None else page_input(signature.name)
+        self._page = () if after is None else (signature.page_size, after)
         self.signature, self.arguments, self.token = signature, arguments, token
         self.id, self._given, self._latest = id, given, latest
         self.unanswered = False
@@ -129,8 +176,12 @@ class Attempts:
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""
         attempt = (self.id, self._given, self.unanswered)
-        option = self._latest if self.signature.is_query else attempt
-        return [request, self.token.parts, option, *self.arguments]
+        option: object = self._latest if self.signature.is_query else attempt
+        arguments = self.arguments
+        if self.signature.has_caller:
+            *arguments, caller = arguments
+            option = (self._latest, caller) if self.signature.is_query else (*attempt, caller)
+        return [request, self.token.parts, option, *arguments, *self._page]
 
     def no_reply(self) -> None:
         """Note that an attempt was sent, and has no reply."""

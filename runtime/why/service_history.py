@@ -39,13 +39,15 @@ class Replica:
                 label = result_input(name) if operation.kind == "task" else name
                 if operation.kind != "query" and label in state.recorded.record.inserts:
                     rows: Iterable[Any] = state.protocol(label)
-                    for _, _, (id_, *_), *args in rows:
+                    for _, _, (id_, *options), *args in rows:
+                        args += options[-1:] * operation.has_caller
                         found.setdefault(id_, Call(state, name, tuple(args), id_))
         return found
 
     def call(self, state: State, name: str, args: Row, id_: str, now: float) -> Call:
         """Return a call that the log ran, with the tick at which a client made it."""
-        call = Call(state, name, self.rules.schemas[name].row(args), id_, now)
+        schema = self.rules.schemas[name]  # a query with pages has two more arguments
+        call = Call(state, name, schema.row(args[: len(schema.types)]), id_, now)
         asked = (one.asked[id_].label for one in self.replicas if id_ in one.asked)
         is_timer = call.operation.kind == "timer"
         call.caller = next((f"called at {label}" for label in asked), "due" if is_timer else "")

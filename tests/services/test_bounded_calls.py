@@ -7,7 +7,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import Failed, NodeUnavailable, compile, join
-from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.analysis.services.compiler.scans import scans
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.service import Written

@@ -24,7 +24,7 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.analysis.services.compiler.scans import scans
 from bloomish.ir.service import Written
 from bloomish.runtime.client.methods import methods
 from bloomish.runtime.plan.planner import plan

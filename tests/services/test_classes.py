@@ -12,11 +12,11 @@ from bloomish.analysis.services.plan import free_operations
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.ir.service import Written
 from tests.services.large import large
-from tests.services.programs import classified
+from tests.services.programs import classified, everyday
 
 KNOWN = {
     name: cls
-    for name, cls in vars(classified).items()
+    for name, cls in (vars(classified) | vars(everyday)).items()
     if isinstance(cls, type) and (cls.__doc__ or "").startswith("free:")
 }
 
@@ -27,7 +27,9 @@ def expected(cls):
     return set(free.split()), set(late.split())
 
 
-@pytest.mark.parametrize("name", KNOWN)
+@pytest.mark.parametrize(
+    "name", [pytest.param(n, marks=[pytest.mark.slow] * (n in vars(everyday))) for n in KNOWN]
+)
 def test_classes(name):
     service = compile(KNOWN[name])
     free, prover = free_operations(service), Prover(Written(service.program))
@@ -64,7 +66,7 @@ def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
 
 
 @pytest.mark.slow(quick=13)
-@pytest.mark.parametrize("name", KNOWN)
+@pytest.mark.parametrize("name", [name for name in KNOWN if name in vars(classified)])
 def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
     monkeypatch.setattr(proving, "MANY", 1)
     prover = Prover(Written(KNOWN[name].ir))

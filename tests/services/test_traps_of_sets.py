@@ -26,7 +26,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.analysis.services.compiler.scans import scans
 from bloomish.ir.service import Written
 from bloomish.notation.printer import program_text
 

@@ -45,10 +45,15 @@ def agrees_with_one_machine(seed, kind):
     @simulate(Cluster(typed=cls * 1), seeds=1, faults="none")
     def in_bursts(run):
         run.go(1)
+        (clients,) = run.world.services
         for _, calls in bursts:
-            made = [run.call(run.nodes[0], one.operation, *one.args) for one in calls]
-            while any(one.outcome is None for one in made):
-                run.go(0.05)
+            asked = [(one, {}) for one in calls]
+            while asked:
+                made = [clients.repeat(None, run.nodes[0], *one) for one in asked]
+                while any(one.outcome is None for one in made):
+                    run.go(0.05)
+                cursors = ((one.exchange.call, getattr(one.outcome, "cursor", "")) for one in made)
+                asked = [(call, {"cursor": cursor}) for call, cursor in cursors if cursor]
 
     try:
         in_bursts()
@@ -82,8 +87,14 @@ def test_composed_lattices_agree_with_one_machine(seed):
     agrees_with_one_machine(seed, "lattices")
 
 
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("seed", range(3))
+def test_callers_pages_and_stale_tables_agree_with_one_machine(seed):
+    agrees_with_one_machine(seed, "callers")
+
+
 @pytest.mark.campaign
-@pytest.mark.parametrize("kind", ["", "groups", "columns", "lattices"])
+@pytest.mark.parametrize("kind", ["", "groups", "columns", "lattices", "callers"])
 @pytest.mark.parametrize("tens", range(10))
 def test_many_services_agree_with_one_machine(tens, kind, many_seeds):
     for seed in many_seeds[10 * tens :][:10]:

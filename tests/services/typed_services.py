@@ -130,6 +130,26 @@ PARTIAL_WRITES = [
     "total.add(x, 1) <+ @ & each(x, ks, position=_)",
 ]
 """The writes of the kind "columns"."""
+CALLERS = [
+    "allowed = table(user=str, k={key}).stale(seconds=1)",
+    "seen = table(user=Key(str), v={value})",
+    "mine = scratch(k={key}); mine(k) <= allowed(caller(), k)",
+    "allow = operation(k={key}); allowed(caller(), k) <+ allow(k)",
+    "forbid = operation(user=str, k={key}); allowed(x, k) <- forbid(x, k)",
+]
+"""What the kind "callers" declares.  Its calls have guards, and its answers have pages."""
+GUARDS = ["notin(mine(k))", "notin(allowed(caller(), _))", "allowed(x, j) & (x != caller())"]
+PERSONAL_WRITES = ["seen(caller(), V) <+- @", "pairs(x, V) <+ @ & mine(x)", "pairs(K, V) <+ @"]
+PAGES = [
+    ("k={key}, v={value}", ["(x, t) <= @ & pairs(x, t)", "(k, t) <= @ & seen(_, t)"]),
+    ("n=int, v={value}", ["(count(), t) <= @ & pairs(_, t)", "(0, t) <= @ & rows(_, t)"]),
+    ("n=int, v={value}", ["(count(), t) <= @ & rows(x, t) & or_zero(pairs(x, _))"] * 2),
+    ("v={value}, m=SetUnion({key})", ["(t, {x}) <= @ & pairs(x, t)", "(t, {k}) <= @ & rows(_, t)"]),
+    (
+        "k={key}, v={value}",
+        ["(x, t) <= @ & both(x, t) & (t >= v)", "(k, PICK(t)) <= @ & pairs(k, t)"],
+    ),
+]
 TESTS = [
     "rows(K, _)",
     "notin(rows(K, _))",
@@ -187,6 +207,8 @@ class Writer:
         self.key = chance.choice(SPLITTING if self.is_split else list(TYPES))
         self.value = chance.choice(list(TYPES))
         self.writes = chance.sample(PARTIAL_WRITES if kind == "columns" else WRITES, 5)
+        self.has_callers = kind == "callers"
+        self.writes[: 3 * self.has_callers] = PERSONAL_WRITES * self.has_callers
         self.referring = ("lines", "marks", "total") if kind == "columns" and seed % 4 > 1 else ()
         self.facts = [f"{name} <= [(KEY, VALUE)]" for name in ("rows", "pairs")] * (seed % 2)
         self.tables, self.tests, self.answers, self.violations = TABLES, TESTS, ANSWERS, VIOLATIONS
@@ -205,6 +227,9 @@ class Writer:
         lines += ["time_limit(seconds=5)"] * (chance.random() < 0.2)
         lines += [f"{name} = {self.typed(text)}" for name, text in self.tables.items()]
         lines += [f'of_{t} = reference({t}, "k", to=rows, cascade=True)' for t in self.referring]
+        if self.has_callers:
+            both = "both = scratch(k={key}, v={value}); both(k, v) <= pairs(k, v) & rows(k, _)"
+            lines += map(self.typed, (*CALLERS, both))
         has_invariant = chance.random() < 0.6
         # With groups, an old violation excuses fewer calls than on one machine.
         lines += [*map(self.typed, VIEWS), *self.facts * (not (self.is_split and has_invariant))]
@@ -238,14 +263,16 @@ class Writer:
             columns_, rule = chance.choice(SCRATCHES)
             rules[:0] = [f"$_own = scratch({self.typed(columns_)})", f"$_own{rule}"]
             rules.append(f'$.refuse("own") <= @ & $_own(K, {chance.choice("_V")}, _) & (k != j)')
+        if self.has_callers and chance.random() < 0.6:
+            rules.append(f'$.refuse("forbidden") <= @ & {chance.choice(GUARDS)}')
         if kind == "operation":
             columns += chance.choice(("", "", ", late=True", ", ordered=True"))
             rules += chance.sample(self.writes, chance.choice((1, 2, 3)))
         declared = f"{name} = {kind}({columns})"
         if kind == "query" or chance.random() < 0.6:
-            returned, answers = chance.choice(self.answers)
+            returned, answers = chance.choice(PAGES if self.has_callers else self.answers)
             declared += f".returns({self.typed(returned)})"
-            if "v=" in returned and chance.random() < 0.3:
+            if "v=" in returned and (chance.random() < 0.3 or self.has_callers):
                 declared += f'.first(2, by="{chance.choice(("v", "-v"))}")'
             rules += [f"$.answer{one}" for one in chance.sample(answers, chance.choice((1, 2, 2)))]
         return [declared, *(self.rule(name, text) for text in rules)]
@@ -273,7 +300,7 @@ def _loaded(text, name):
 
 @cache
 def generated(seed, kind=""):
-    """Return the text and the class of a service.  `kind`: "groups", "columns" or "lattices"."""
+    """Return the text and the class of a service.  `kind` names the features that it stresses."""
     for attempt in range(20):
         writer = Writer(seed + 1_000_003 * attempt, kind)
         head, lines = writer.typed(HEAD), writer.lines()

@@ -23,7 +23,6 @@ from bloomish.analysis.services.compiler.builder import (
     unkeyed,
     unpacked,
 )
-from bloomish.analysis.services.compiler.indexes import for_first
 from bloomish.analysis.services.compiler.invariants import new_violations
 from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
 from bloomish.analysis.services.compiler.states import apply
@@ -126,10 +125,11 @@ class Calls:
         bodies: list[tuple[str, tuple[ir.Literal, ...]]] = []
         if self._operation.kind == "timer":
             bodies.append((NOT_DUE, (call, absent(atom(part(name, DUE), *row)))))
-        for (table, place), minting in service.minted().items():
+        for (table, place), (minting, prefix) in service.minted().items():
             if name in minting:
+                key = ir.Binary("+", ir.Const(prefix), id_) if prefix else id_
                 width = len(service.collections[table].columns)
-                taken = atom(table, *(id_ if other == place else WILD for other in range(width)))
+                taken = atom(table, *(key if other == place else WILD for other in range(width)))
                 bodies.append((REPEATED, (call, atom(part(name, ID), id_), taken)))
         return [ir.Rule("", head, (ir.Const(reason),), "<=", body) for reason, body in bodies]
 
@@ -156,7 +156,6 @@ class Calls:
         rows = out.per_call(f"{path}.answer", unkeyed(declared.columns))
         for rule in self._rules:
             if rule.head == declared.name:
-                rule = for_first(self._service, self._reader.views, operation, rule)
                 out.rule(rows(CALL, *head_of(rule)), *self._body(rule), source=rule)
         row = fresh("v", len(declared.columns))
         whole, found = ir.TupleExpr(row), rows(CALL, *row)

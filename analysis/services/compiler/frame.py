@@ -19,20 +19,38 @@ from bloomish.analysis.services.compiler.builder import (
     test,
     unpacked,
 )
+from bloomish.analysis.services.compiler.pages import LAST, PAGE, has_pages
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
-from bloomish.ir.service import ANSWER, BUDGET, FAILED, SERVING, Written, part, result_input
+from bloomish.ir.service import (
+    ANSWER,
+    BUDGET,
+    FAILED,
+    SERVING,
+    Written,
+    page_input,
+    part,
+    result_input,
+)
 from bloomish.notation.columns import column_type
-from bloomish.notation.elaborate import compiled, source_of
+from bloomish.notation.elaborate import Compiled, compiled, source_of
 from bloomish.programs.serving.assembly import base_tables, replica_with
-from bloomish.programs.serving.records import BARRIER, DECIDED, Attempt, Token
+from bloomish.programs.serving.functions import page_row_follows
+from bloomish.programs.serving.records import (
+    BARRIER,
+    DECIDED,
+    Attempt,
+    CallerAttempt,
+    CallerQuery,
+    Token,
+)
 
-_REQUEST, _ATTEMPT, _TOKEN, _LATEST = map(ir.Var, ("request", "attempt", "token", "latest"))
-_BOOL = ir.Plain("bool")
+_REQUEST, _TOKEN, _OPTIONS = map(ir.Var, ("request", "token", "options"))
 
 
 def protocol_of(service: Written, **more: object) -> type:
@@ -53,8 +71,9 @@ def protocol_of(service: Written, **more: object) -> type:
 def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.Program:
     """Return a protocol, with the tables and consts of a service."""
     source, protocol = service.program, compiled(cls).program
+    paging = [page_row_follows._decl] * any(map(has_pages, service.operations.values()))
     for one in source.functions:
-        if any(one.name == other.name for other in protocol.functions):
+        if any(one.name == other.name for other in (*protocol.functions, *paging)):
             what = f"the protocol of services has a function `{one.name}`, too"
             raise ProgramError(one.span, what, "rename your function", code="FUN12")
     roles = () if role == "replica" else (("replica", role),)
@@ -70,11 +89,18 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
         collections=(*stored, *inner.collections),
         facts=(*source.facts, *inner.facts),
         lattices=source.lattices,
-        functions=(*source.functions, *inner.functions),
+        functions=(*source.functions, *inner.functions, *paging),
         doc=source.doc,
         service=replace(service.service, source=_meaning(source), free=tuple(sorted(free))),
         span=source.span,
     )
+
+
+def externals_of(source: Compiled, protocol: type) -> Externals:
+    """Return the Python that the replicas of a service call."""
+    paging = {page_row_follows._decl.name: page_row_follows.__wrapped__}
+    functions = {**paging, **compiled(protocol).externals.functions, **source.externals.functions}
+    return Externals(functions, source.externals.lattices)
 
 
 def _meaning(source: ir.Program) -> ir.Program:
@@ -83,40 +109,68 @@ def _meaning(source: ir.Program) -> ir.Program:
 
 
 def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
-    """Add an input for each operation, query and task.
+    """Add an input for each operation, query and task, and one for the later pages of a query.
 
-    The names of its first columns are options of a call, so no parameter has them.  With `routed`,
-    that collection gets each request and its call, without the other options.
+    With `routed`, that collection gets each request and its call, without the other options.
     """
-    request, session = ir.Column("request", STR), ir.Column("session", column_type(Token))
-    attempt = ir.Column("idempotency_key", column_type(Attempt))
     for name, operation in service.operations.items():
-        declared = service.collections[name]
-        row, no = fresh("v", len(declared.columns)), ir.Const(False)
-        if operation.kind == "query":
-            columns, second = (request, session, ir.Column("latest", _BOOL)), _LATEST
-            call = ir.TupleExpr((_REQUEST, ir.Const(name), ir.TupleExpr(row), no, no))
-            head = atom(serving("new_query"), _REQUEST, call, _TOKEN, _LATEST)
-        else:
-            columns, second = (request, session, attempt), _ATTEMPT
-            flags = (ir.Field(_ATTEMPT, place, _BOOL) for place in (1, 2))
-            id_ = ir.Field(_ATTEMPT, 0, STR)
-            call = ir.TupleExpr((id_, ir.Const(name), ir.TupleExpr(row), *flags))
-            head = atom(serving("new_request"), _REQUEST, call, _TOKEN)
-        if routed:
-            head = atom(routed, _REQUEST, call)
+        declared, answer = service.collections[name], service.collections.get(part(name, ANSWER))
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
-            # Without a key, all rows with a lattice column would merge, or conflict.
-            inputs = (*columns, *declared.columns)
-            merges = [isinstance(one.type, ir.Lattice) for one in inputs]
-            if any(merges):
-                keys = merges.index(True)
-                inputs = (*(replace(one, key=True) for one in inputs[:keys]), *inputs[keys:])
-            out.declare(replace(declared, name=label, columns=inputs))
-            out.rule(head, atom(label, _REQUEST, _TOKEN, second, *row))
-        if (answer := service.collections.get(part(name, ANSWER))) is not None:
-            out.scratch(serving(f"returns.{name}"), (ir.Column("row", _row_type(answer)),))
+            first_page = (ir.Const(None),) * len(PAGE) * has_pages(operation)
+            _add_input(out, operation, replace(declared, name=label), routed, (), first_page)
+        if answer is None:
+            continue
+        out.scratch(serving(f"returns.{name}"), (ir.Column("row", _row_type(answer)),))
+        if has_pages(operation):
+            size = ir.Column("size__", ir.Plain("int", choices=(operation.first,)))
+            place = [one.name for one in answer.columns].index(operation.by)
+            page = (unpacked(LAST, answer.columns)[place], LAST)
+            more = (size, ir.Column(LAST.name, _row_type(answer)))
+            _add_input(out, operation, replace(declared, name=page_input(name)), routed, more, page)
+
+
+def _add_input(
+    out: Builder,
+    operation: ir.Operation,
+    declared: ir.Collection,
+    routed: str,
+    more: tuple[ir.Column, ...],
+    page: tuple[ir.Expr, ...],
+) -> None:
+    """Add an input whose rows are calls.  It ends with `more` columns, and the calls with `page`.
+
+    Its first columns have the names of options, so no parameter has these.  The caller is among the
+    options.  So a client that does not know callers cannot take it for a parameter.
+    """
+    name, has_caller, no = ir.Const(operation.name), operation.has_caller, ir.Const(False)
+    parameters = declared.columns[: len(declared.columns) - has_caller]
+    row = fresh("v", len(parameters))
+    if operation.kind == "query":
+        options = ir.Column("latest", column_type(CallerQuery if has_caller else bool))
+    else:
+        options = ir.Column(
+            "idempotency_key", column_type(CallerAttempt if has_caller else Attempt)
+        )
+    items = getattr(options.type, "items", ())
+    fields: list[ir.Expr] = [ir.Field(_OPTIONS, place, one) for place, one in enumerate(items)]
+    fields = fields or [_OPTIONS]
+    arguments = ir.TupleExpr((*row, *fields[-1:] * has_caller, *page))
+    if operation.kind == "query":
+        call = ir.TupleExpr((_REQUEST, name, arguments, no, no))
+        head = atom(serving("new_query"), _REQUEST, call, _TOKEN, fields[0])
+    else:
+        call = ir.TupleExpr((fields[0], name, arguments, *fields[1:3]))
+        head = atom(serving("new_request"), _REQUEST, call, _TOKEN)
+    inputs = (ir.Column("request", STR), ir.Column("session", column_type(Token)), options)
+    columns = (*inputs, *parameters, *more)
+    # Without a key, all rows with a lattice column would merge, or conflict.
+    merges = [isinstance(one.type, ir.Lattice) for one in columns]
+    keys = merges.index(True) if any(merges) else 0
+    keyed = (*(replace(one, key=True) for one in columns[:keys]), *columns[keys:])
+    out.declare(replace(declared, columns=keyed))
+    given = atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *(WILD, *page[1:]) * bool(more))
+    out.rule(atom(routed, _REQUEST, call) if routed else head, given)
 
 
 def _row_type(collection: ir.Collection) -> ir.TupleOf:

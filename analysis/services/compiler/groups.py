@@ -28,6 +28,7 @@ from bloomish.analysis.services.compiler.builder import (
     unpacked,
 )
 from bloomish.analysis.services.compiler.calls import Calls
+from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, all_rows
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
@@ -36,10 +37,9 @@ from bloomish.analysis.services.compiler.views import Views
 from bloomish.checks.origins import ARGUMENTS, Origin
 from bloomish.checks.partition import Partitioning, Reach, Rows
 from bloomish.ir import transform
-from bloomish.ir.externals import Externals
 from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.lattices.values import Values
-from bloomish.notation.elaborate import Compiled, compiled
+from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.programs.serving.partitions.records import COMMIT, READING
 from bloomish.programs.serving.records import BARRIER
@@ -56,8 +56,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     assert partition is not None
     stem = role or source.program.name.lower()
     roles = tuple(f"{stem}{number}" for number in range(partition.groups))
-    functions = {**compiled(protocol).externals.functions, **source.externals.functions}
-    externals = Externals(functions, source.externals.lattices)
+    externals = frame.externals_of(source, protocol)
     start = frame.start(service, protocol, frozenset(), "replica")
     out = Builder(start, Values(start.lattices, externals.lattices))
     keys = Partitioning(service)
@@ -124,12 +123,13 @@ class _Copies(State):
 class _Compiler:
     def __init__(self, out: Builder, service: Written, keys: Partitioning) -> None:
         self.out, self.service, self.keys, self.views = out, service, keys, Views(service)
+        self.indexed = with_indexes(service)
         self.base = State(out, service, self.views, {})
         self.shipped: dict[str, set[Write]] = {}
 
     def reader(self, path: str, evaluation: str) -> Reader:
         clock = f"{evaluation}.now"
-        return Reader(self.out, self.service, self.views, self.base, serving(path), clock)
+        return Reader(self.out, self.indexed, Views(self.indexed), self.base, serving(path), clock)
 
     def run(self) -> None:
         out, service = self.out, self.service

@@ -21,7 +21,7 @@ from bloomish.analysis.services.compiler.builder import (
     fresh,
     unkeyed,
 )
-from bloomish.analysis.services.compiler.indexes import for_due
+from bloomish.analysis.services.compiler.indexes import for_call, for_due
 from bloomish.analysis.services.compiler.states import Changes, State
 from bloomish.analysis.services.compiler.views import Views, computes
 from bloomish.ir import transform
@@ -185,6 +185,7 @@ class Reader:
                 if not places and name.endswith(f".{DUE}"):
                     rule = for_due(self.service, rule)
                 demand = wanted(CALL, *(rule.args[place] for place in places))
+                rule = for_call(self.service, self.views, rule, variables_of(demand) - {CALL.name})
                 body = self.body(rule, demand, own=own)
                 self.out.rule(rows(CALL, *head_of(rule)), *body, source=rule)
         return copies[view]

@@ -18,15 +18,16 @@ from bloomish.analysis.services.compiler.builder import (
 )
 from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
+from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
-from bloomish.ir.externals import Externals
+from bloomish.analysis.services.stale import stale_reads
 from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
-from bloomish.notation.elaborate import Compiled, compiled
+from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.records import AUDIT
 
 LOGGED, LOCAL = serving("logged"), serving("local")
@@ -43,15 +44,19 @@ def compile_service(
     """
     free = free | escrow
     service = Written(source.program)
-    protocol = frame.protocol_of(service, FreeCalls=free, Escrow=escrow)
-    functions = {**compiled(protocol).externals.functions, **source.externals.functions}
-    externals = Externals(functions, source.externals.lattices)
+    early = (
+        name for name, one in service.operations.items() if name in free or one.kind == "query"
+    )
+    bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
+    protocol = frame.protocol_of(service, FreeCalls=free, Escrow=escrow, StaleReads=bounds)
+    externals = frame.externals_of(source, protocol)
     start = frame.start(service, protocol, free, role or source.program.name.lower())
     start = with_escrow(start, escrow)
     out = Builder(start, Values(start.lattices, externals.lattices))
     _Compiler(out, service, free, escrowed(service, escrow)).run()
     frame.add_inputs(out, service)
     frame.add_facts(out, service, free)
+    out.state("stale_bound", *bounds)
     frame.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)
 
@@ -61,7 +66,7 @@ class _Compiler:
         self, out: Builder, service: Written, free: AbstractSet[str], escrowed: AbstractSet[str]
     ) -> None:
         self.out, self.service, self.free, self.escrowed = out, service, free, escrowed
-        self.views = Views(service)
+        self.views, self.indexed = Views(service), with_indexes(service)
         self.pending: dict[str, set[Write]] = {}
         for name in sorted(free):
             for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
@@ -70,7 +75,9 @@ class _Compiler:
         self.view = State(out, service, self.views, self.pending, self.base)
 
     def reader(self, state: State, path: str, evaluation: str) -> Reader:
-        return Reader(self.out, self.service, self.views, state, serving(path), f"{evaluation}.now")
+        return Reader(
+            self.out, self.indexed, Views(self.indexed), state, serving(path), f"{evaluation}.now"
+        )
 
     def run(self) -> None:
         out, service = self.out, self.service

@@ -4,7 +4,7 @@ A query with `latest=True` sees all calls that were answered before it began. So
 command that does nothing, a *barrier*, through the log. `free/polls.py` adds the free calls.
 """
 
-from bloomish import Program, _, now, scratch, table, variables
+from bloomish import Program, _, notin, now, scratch, table, variables
 from bloomish.programs.serving.core.local_runs import LocalRuns
 from bloomish.programs.serving.core.replies import Replies
 from bloomish.programs.serving.core.requests import Requests
@@ -28,7 +28,7 @@ class Queries(Program):
 class QueryRules(LocalRuns, Queries, Replies, Requests, Sessions):
     Requests.new_request(request, call, token) <= Queries.new_query(request, call, token, False)
     LocalRuns.local_run(request, call.operation, call.arguments) <= (
-        Requests.ready_query(request, call)
+        Requests.ready_query(request, call) & notin(Requests.outdated_operation(call.operation))
     )
     Replies.local_result(request, result) <= (
         Requests.ready_query(request, _) & LocalRuns.local.result(request, result)

@@ -43,6 +43,8 @@ class Requests(Program):
     new_request = scratch(request=str, call=Call, token=Token)      # it arrives in this tick
     # A client waits until the free calls of its session are final.
     decision_request = known_as("decide", input(request=str, session=Token, latest=bool))
+    # Its stale tables are older than their bound, so no call of it may run outside the log.
+    outdated_operation = scratch(name=str)
     known_result = scratch(request=str, result=Result)      # an earlier call had the same id
 
 

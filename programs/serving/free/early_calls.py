@@ -57,7 +57,7 @@ class EarlyCallRules(
         Requests.fresh_request(_, call) & Catalog.operation(call.operation, _, True)
         & EarlyCalls.early_permit(_) & either(call.given == True, call.retry == False)
         & notin(Submissions.queued_call(id=call.id)) & notin(Submissions.submitted_call(call.id, _))
-        & notin(full_backlog(_))
+        & notin(full_backlog(_)) & notin(Requests.outdated_operation(call.operation))
     )
     LocalRuns.local_run(id_, call.operation, call.arguments) <= LocalRuns.early_call(id_, call)
 

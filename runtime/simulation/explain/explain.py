@@ -8,12 +8,14 @@ from itertools import islice
 
 from bloomish import ir
 from bloomish.analysis.services.bounds import asked_for
-from bloomish.analysis.services.compiler.indexes import scans
+from bloomish.analysis.services.causes import cause_of
+from bloomish.analysis.services.compiler.scans import scans
 from bloomish.analysis.services.explanation import Explained, Explanation, Witness
 from bloomish.analysis.services.fixes import COST, Fixes
 from bloomish.analysis.services.partitioned import explained
 from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
 from bloomish.analysis.services.prover import Prover, Question
+from bloomish.analysis.services.stale import stale_writes
 from bloomish.checks.lattice_elements import Elements
 from bloomish.ir.service import Written
 from bloomish.ir.walk import mentions
@@ -70,15 +72,17 @@ class _Explainer:
         fixes = Fixes(prover, self.plan.free)
         proposed = (*fixes.of(operation), *fixes.escrow(operation))
         found = replace(plain, fixes=proposed, notes=tuple(fixes.notes(name)))
-        if operation.ordered:
+        if operation.ordered or stale_writes(prover.written, name):
             return found
-        for question, _ in islice(prover.obstacles(name), QUESTIONS):
+        questions = [one.question for one in islice(prover.obstacles(name), QUESTIONS)]
+        for question in questions:
             if witness := self._witness(prover, question.canonical()):
                 reason = BREAKS[question.condition].format(other=question.other)
                 witness = replace(witness, condition=question.condition)
-                return replace(found, reason=reason, witness=witness)
-        rules = (rule for rule, _, _ in self.prover.stamps.faults(name))
-        return replace(found, rule=next(rules, None))
+                return _with_cause(replace(found, reason=reason, witness=witness), prover, question)
+        for rule, _, _ in self.prover.stamps.faults(name):
+            return replace(found, rule=rule)
+        return _with_cause(found, prover, questions[0]) if questions else found
 
     def _sought(self, prover: Prover, question: Question) -> Witness | None:
         replay = Replay(self.machine, question.condition, self.timed)
@@ -89,6 +93,15 @@ class _Explainer:
         return Witness(
             question.condition,
             tuple(replay.rows(self.machine.state(found.state))),
-            (replay.call_text(found.g), replay.call_text(found.f)),
+            (replay.call_text(found, found.g), replay.call_text(found, found.f)),
             replay.story(found),
+            replay.refusal(found),
         )
+
+
+def _with_cause(one: Explanation, prover: Prover, question: Question) -> Explanation:
+    cause = cause_of(prover.footprints, question, one.witness.refusal if one.witness else None)
+    unknown = () if one.witness else cause.unknown
+    return replace(
+        one, other=question.other, rules=cause.rules, invariants=cause.invariants, unknown=unknown
+    )

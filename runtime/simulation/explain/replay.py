@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.services.examples import Example, Invocation, Row
 from bloomish.analysis.services.prover import Condition
 from bloomish.ir.text import value_text
+from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.reference.relation import Conflict
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
@@ -32,9 +34,19 @@ class Replay:
         other = machine.run(start, g)
         if other.kind != "ok" or f.id == g.id:
             return ""
-        alone, later = machine.run(start, f), machine.run(other.state, f)
+        alone, later = machine.run(start, f), machine.run(other.state, f, start)
         story = self._story(example, alone, later, g)
         return "" if not story or machine.violated(start) else story
+
+    def refusal(self, example: Example) -> str:
+        """Return the reason for which the first call is refused, alone or after the second one."""
+        machine, f = self.machine, self._call(example.f)
+        start = machine.state(example.state)
+        outcomes = (
+            machine.run(one, f, start)
+            for one in (start, machine.run(start, self._call(example.g)).state)
+        )
+        return next((one.reason for one in outcomes if one.kind == "refused"), "")
 
     def _call(self, one: Invocation) -> Call:
         return Call(
@@ -42,7 +54,7 @@ class Replay:
         )
 
     def _story(self, example: Example, alone: Outcome, later: Outcome, other: Call) -> str:
-        f, g = self.call_text(example.f), self.call_text(example.g)
+        f, g = (self.call_text(example, one) for one in (example.f, example.g))
         if self.condition == "independent" and (alone.kind, later.kind) != ("ok", "ok"):
             enabled = later.kind == "ok"
             return f"{f} {_no(alone)}, but succeeds after the late {g}" if enabled else ""
@@ -92,9 +104,21 @@ class Replay:
         """Return the rows of a state as text."""
         return [self._row(name, row) for name, one in state.tables.items() for row in one.ordered()]
 
-    def call_text(self, call: Invocation) -> str:
-        """Return a call as a user writes it."""
-        text = self._row(call.operation, self._call(call).args)
+    def call_text(self, example: Example, call: Invocation) -> str:
+        """Return a call as a user writes it, with its id if the example has that elsewhere."""
+        args, operation = self._call(call).args, self.machine.operations[call.operation]
+        if operation.has_caller:
+            cells = map(_cell, args[:-1], self.machine.schemas[call.operation].types)
+            text = f"{call.operation}({', '.join(cells)}) by {value_text(args[-1])}"
+        else:
+            text = self._row(call.operation, args)
+        rows = (*chain.from_iterable(example.state.values()), example.f.args, example.g.args)
+        own = (self.machine.rules[name].rule for name in operation.rules)
+        reads_id = any(
+            one.collection == f"{operation.name}.id" for rule in own for one in atoms_of(rule)
+        )
+        if reads_id and any(call.id in row for row in rows):
+            text += f" with the id {value_text(call.id)}"
         return f"{text} at time {call.now:g}" if call.operation in self.timed else text
 
     def _row(self, collection: str, row: Row, name: str | None = None) -> str:

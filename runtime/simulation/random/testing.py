@@ -21,6 +21,7 @@ import functools
 import inspect
 import traceback
 from collections.abc import Callable, Sequence
+from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.load import load_coordinated
@@ -77,6 +78,7 @@ class SimulatedRun:
         self._ticks = ticks
         self._limit = None if world.services else ticks  # the heartbeats of a service never end
         self._healed = False
+        self._caller: dict[str, str] = {}
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -94,7 +96,15 @@ class SimulatedRun:
 
         The call may go on at other replicas.  Its `result()` lets time pass until it has ended.
         """
-        return self.world.clients_of(node).call(session, node, name, values, named)
+        return self.world.clients_of(node).call(session, node, name, values, named | self._caller)
+
+    def acting_as(self, caller: str) -> SimulatedRun:
+        """Return this run with an `ask` and a `call` that act as this user: see `caller()`."""
+        from bloomish.runtime.service.acting import caller_option  # most tests never need it
+
+        acting = copy(self)
+        acting._caller = caller_option(caller)
+        return acting
 
     def ask(self, node: str, name: str, /, *values: object, **named: Any) -> Ok[Any]:
         """Call a service, and return or raise what a real client would."""

@@ -19,7 +19,7 @@ from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
-from bloomish.runtime.service.wire import Attempts, Signature, callable_inputs
+from bloomish.runtime.service.wire import CALLER, Attempts, Signature, callable_inputs
 from bloomish.runtime.simulation.services.history import Answer, Exchange, Finding
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine
@@ -145,9 +145,11 @@ class Clients:
             raise RequestFailed(f"{name!r} is no operation or query; clients can call: {known}")
         signature = self._signature(name)
         key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
-        arguments = signature.arguments(values, named)
+        caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        arguments = signature.arguments(values, named, caller)
+        after = None if cursor is None else signature.row_before(cursor)
         made_up = f"made up {next(self._numbers)}"
-        id = made_up if signature.is_query else signature.id_of(key or made_up, arguments)
+        id = made_up if signature.is_query else signature.id_of(key or made_up, arguments, caller)
         session = session or f"caller {next(self._numbers)}"
         if session in self._busy:
             raise RequestFailed(
@@ -155,8 +157,8 @@ class Clients:
             )
         token = self._tokens.get(session, NEW)
         sent = "" if signature.is_query else id
-        attempts = Attempts(signature, arguments, token, sent, key is not None, latest)
-        call = Call(name, self._machine.schemas[name].row(arguments), id)
+        attempts = Attempts(signature, arguments, token, sent, key is not None, latest, after)
+        call = self._machine.call_of(name, (*arguments, after), id, 0.0)
         self.under_way, self.last_call = self.under_way + 1, self._world.now
 
         self._busy.add(session)
@@ -167,6 +169,20 @@ class Clients:
             ended()
 
         return self._begin(Exchange(session, call, 0, node, latest), attempts, end)
+
+    def repeat(
+        self,
+        session: str | None,
+        node: str,
+        call: Call,
+        named: dict[str, Any],
+        ended: Callable[[], None] = lambda: None,
+    ) -> SimulatedCall:
+        """Begin a call with the arguments and the caller of a model's call."""
+        values = call.args
+        if self._signature(call.operation).has_caller:
+            values, named = values[:-1], named | {CALLER: values[-1]}
+        return self.call(session, node, call.operation, values, named, ended)
 
     def _begin(self, asked: Exchange, attempts: Attempts, end: Callable[[], None]) -> SimulatedCall:
         asked.begin, asked.lost_session = self.replicas.event(), asked.session in self._has_lost
@@ -192,7 +208,7 @@ class Clients:
             self._waiting[call.request] = call
             self._owed[call.request] = node, world.nodes[node].incarnation, exchange.call
             row = tuple(call.attempts.row(call.request))
-            world.insert(node, call.attempts.signature.name, [row])
+            world.insert(node, call.attempts.input, [row])
             world.at(world.now + self._chance.choice(self._patience), self._no_reply, call.request)
 
     def _no_reply(self, request: str) -> None:
@@ -290,7 +306,7 @@ class Clients:
         """Make each call that has timed out anew, and wait patiently for its answer."""
         timed_out, self.timed_out, self._patience = self.timed_out, [], PATIENCE[-1:]
         for one in timed_out:
-            self.call(None, one.node, one.call.operation, one.call.args, {"latest": one.latest})
+            self.repeat(None, one.node, one.call, {"latest": one.latest})
 
     # ---------------------------------------------------------------- invented calls
 
@@ -337,6 +353,8 @@ class Clients:
 
         def ended() -> None:
             self._think(session, node, left - 1, pause)
+            if isinstance(made.outcome, Ok):
+                self._turn_page(call, node, made.outcome)
             may_rush = self._rushes and call.operation in self._escrow
             if may_rush and self._inventor.is_small(replicas.view(node), call, len(replicas.nodes)):
                 self._rushes -= 1
@@ -344,7 +362,14 @@ class Clients:
                     self.under_way += 1
                     self._rush(call, place, RUSH)
 
-        self.call(session, node, call.operation, call.args, named, ended)
+        made = self.repeat(session, node, call, named, ended)
+
+    def _turn_page(self, query: Call, node: str, page: Ok[Any]) -> None:
+        """Ask for the page after a full one."""
+        if page.cursor is not None:
+            self.repeat(
+                None, node, query, {self._signature(query.operation).cursor_option: page.cursor}
+            )
 
     def _rush(self, call: Call, node: str, left: int) -> None:
         """Repeat a call while it succeeds, so that rights are granted, used up and recalled."""
@@ -356,4 +381,4 @@ class Clients:
             else:
                 self.under_way -= 1
 
-        made = self.call(None, node, call.operation, call.args, {}, ended)
+        made = self.repeat(None, node, call, {}, ended)

@@ -26,7 +26,7 @@ def call_of(machine: Machine, row: Sequence[Any], time: float) -> Call | None:
     name = name.removesuffix(COMMIT)
     if name not in machine.operations:
         return None
-    return Call(name, machine.schemas[name].row(arguments), id, time)
+    return machine.call_of(name, arguments, id, time)
 
 
 def united(parts: Iterable[Tables]) -> Tables:

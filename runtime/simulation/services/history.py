@@ -33,6 +33,8 @@ class Sight:
     pending: tuple[Call, ...]
     time: float
     """What `now()` returned."""
+    moment: float = 0.0
+    """The true time of the answer, if it is known."""
 
 
 @dataclass(frozen=True)
@@ -107,6 +109,8 @@ class ServiceHistory:
     """The calls at each position."""
     reached: dict[int, int] = field(default_factory=dict)
     """The event at which the first replica ran each position."""
+    moments: dict[int, float] = field(default_factory=dict)
+    """The true time of that event, if it is known."""
     bases: list[tuple[str, int, Tables]] = field(default_factory=list)
     """The tables that replicas had after some positions."""
     lost: dict[str, Call] = field(default_factory=dict)

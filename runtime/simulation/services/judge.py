@@ -3,18 +3,19 @@
 - The log, replayed call by call, gives each answer and the tables of each replica.
 - A query equals the replay up to its replica's position, followed by the pending calls there.
 - A session sees all that it has done or seen.  A `latest` query sees all that was answered.
+- No answer rests on old rows of a stale table for longer than its bound.
 - The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
 
-The log of a partitioned service has the calls of all groups.  For the last three points, it must be
-strictly serializable: see `serializable.py`.
+The log of a partitioned service has the calls of all groups.  For all points but the first, it must
+be strictly serializable: see `serializable.py`.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from itertools import zip_longest
+from itertools import chain, zip_longest
 from typing import NamedTuple
 
 from bloomish.runtime.reference.relation import Conflict
@@ -67,14 +68,14 @@ class _Run(NamedTuple):
 def judge(machine: Machine, history: ServiceHistory) -> Verdict:
     """Judge a history that has come to rest: only lost calls are still missing from the log."""
     replay = _Replay(machine, history)
-    findings = [*replay.findings, *replay.bases(), *replay.answers()]
+    findings = [*replay.findings, *replay.bases(), *replay.answers(), *replay.stale_rows()]
     findings += () if history.is_partitioned else replay.sessions()
     decided = True
     if history.is_partitioned:
         unexplained, decided = serializable(machine, history)
         findings += unexplained
     elif not findings:
-        search = OrderSearch(list(replay.successes()), service_model(machine))
+        search = OrderSearch(list(replay.successes()), service_model(machine, replay.early))
         verdict = search.run(machine.first, SearchBudget(STATES, float("inf")))
         decided = verdict != "unknown"
         if verdict == "no":
@@ -98,7 +99,9 @@ def verdict_of(
     return Verdict(tuple(findings), tuple(machine.operations), succeeded, decided, calls)
 
 
-def service_model(machine: Machine) -> ObjectModel:
+def service_model(
+    machine: Machine, run: Callable[[State, Call], Outcome] | None = None
+) -> ObjectModel:
     """Return a service as one object.  An operation has a call, and its rows if they are known."""
     outcomes: dict[tuple[State, Call], Outcome] = {}
 
@@ -107,7 +110,7 @@ def service_model(machine: Machine) -> ObjectModel:
 
         def after(state: State) -> State | None:
             if (state, call) not in outcomes:
-                outcomes[state, call] = machine.run(state, call)
+                outcomes[state, call] = (run or machine.run)(state, call)
             outcome = outcomes[state, call]
             fits = outcome.kind == "ok" and (rows is None or same_rows(rows, outcome.rows))
             return outcome.state if fits else None
@@ -134,6 +137,9 @@ class _Replay:
             self.by_id.setdefault(exchange.call.id, []).append(exchange)
         self._positions = sorted(history.log)
         self._states = [machine.first]
+        self._versions = [machine.first]
+        """The states in which the log has changed a stale table."""
+        self._stale = {name for one in machine.operations for name in machine.stale_tables(one)}
         self._agreed: dict[object, float] = {}
         """The time of the log.  With partitions, each key has a time of its own."""
         for position in self._positions:
@@ -145,9 +151,19 @@ class _Replay:
     def _found(self, promise: str, text: str) -> None:
         self.findings.append(Finding(promise, text))
 
+    def early(self, state: State, call: Call) -> Outcome:
+        """Return the outcome of a call that a replica may have answered by older stale rows."""
+        outcome = self.machine.run(state, call)
+        if call.operation in self.history.free and self.machine.stale_tables(call.operation):
+            others = (self.machine.run(state, call, seen) for seen in reversed(self._versions))
+            return next((one for one in chain([outcome], others) if one.kind == "ok"), outcome)
+        return outcome
+
     def _run(self, position: int, entry: Entry) -> None:
         call, before = entry.call, self._states[-1]
-        outcome = self.machine.run(before, call)
+        outcome = (self.early if entry.bundled else self.machine.run)(before, call)
+        if any(table in self._stale for table, _ in outcome.writes):
+            self._versions.append(outcome.state)
         if entry.failed and outcome.may_fail:
             outcome = Outcome("failed", before)
         keys = outcome.writes if self.history.is_partitioned else ["all"]
@@ -216,6 +232,20 @@ class _Replay:
             elif not is_query:
                 yield from self._final(exchange, answer)
 
+    def stale_rows(self) -> Iterator[Finding]:
+        """Check that no replica has answered by old rows of a stale table beyond its bound."""
+        for exchange in (one for one in self.history.exchanges if one.answer):
+            if (sight := exchange.sight) is None:
+                continue
+            due = self.history.moments.items()
+            for table, seconds in self.machine.stale_tables(exchange.call.operation).items():
+                last = max((p for p, moment in due if moment + seconds < sight.moment), default=0)
+                states = (self._state(position) for position in (sight.position, last))
+                seen, wanted = (one.tables[table].ordered() for one in states)
+                if last > sight.position and seen != wanted:
+                    text = f"{exchange} read {table} as it was over {seconds:g} s before"
+                    yield Finding("stale rows were too old", text)
+
     def _final(self, exchange: Exchange, answer: Answer) -> Iterator[Finding]:
         """Check that an answer is the last word on its call."""
         id = exchange.call.id
@@ -233,7 +263,7 @@ class _Replay:
         state, logged = self._state(sight.position), self._logged(sight.position)
         for pending in sight.pending:
             if pending.id not in logged or len(self.done[pending.id]) > 1:
-                state = self.machine.run(state, pending).state
+                state = self.early(state, pending).state
         return self.machine.run(state, replace(call, time=sight.time))
 
     # ---------------------------------------------------------------- what clients see

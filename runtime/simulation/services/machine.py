@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import product
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
@@ -35,6 +36,8 @@ class Call:
     args: Row
     id: str = ""
     time: float = 0.0
+    after: Row | None = None
+    """For a query with `first`: the last row of the page before."""
 
     def __str__(self) -> str:
         return row_text(self.operation, self.args)
@@ -180,14 +183,24 @@ class Machine:
         schemas = (self.schemas[name] for name in self.of_kind("table"))
         return State({s.name: Relation(s, map(s.row, rows.get(s.name, ()))) for s in schemas})
 
+    def call_of(self, name: str, arguments: Row, id: str, time: float) -> Call:
+        """Return a call as a replica holds it.  Two more arguments may say where a page begins."""
+        size = len(self.schemas[name].types)
+        last = arguments[-1] if arguments[size:] else None
+        after = self.schemas[f"{name}.answer"].row(last) if isinstance(last, tuple) else None
+        return Call(name, self.schemas[name].row(arguments[:size]), id, time, after)
+
     def view(self, state: State, name: str, time: float = 0.0) -> list[Row]:
         """Return the rows of a table, or of a collection that reads only state."""
         return _Reading(self, state, time).relation(name).ordered()
 
     def tables_read(self, operation: str) -> set[str]:
         """Return the tables on which the rules of an operation depend."""
-        atoms = (x for rule in self._below[operation] for x in rule.body if isinstance(x, ir.Atom))
-        return {one.collection for one in atoms}.intersection(self.first.tables)
+        return set(self._tables_below(self._below[operation]))
+
+    def _tables_below(self, rules: list[ir.Rule]) -> list[str]:
+        atoms = (x for rule in rules for x in rule.body if isinstance(x, ir.Atom))
+        return [one.collection for one in atoms if one.collection in self.first.tables]
 
     def reads_clock(self, operation: str) -> bool:
         """Return whether the rules of an operation depend on `now()`."""
@@ -195,8 +208,12 @@ class Machine:
 
     def _rules_below(self, operation: str) -> list[ir.Rule]:
         """Return the rules of an operation, and those of the views that they read."""
-        rules = [self.rules[name].rule for name in self.operations[operation].rules]
-        read: set[str] = set()
+        return self._with_views(
+            [self.rules[name].rule for name in self.operations[operation].rules]
+        )
+
+    def _with_views(self, some: list[ir.Rule]) -> list[ir.Rule]:
+        rules, read = list(some), set[str]()
         for rule in rules:
             new = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - read
             read |= new
@@ -208,9 +225,21 @@ class Machine:
         reading = _Reading(self, state, 0.0)
         return [name for name in self.of_kind("invariant") if reading.relation(name)]
 
-    def run(self, state: State, call: Call) -> Outcome:
-        """Run one call."""
-        reading = _Reading(self, state, call.time)
+    def stale_tables(self, operation: str) -> dict[str, float]:
+        """Return the stale tables that decide only the refusals of a call, with their bounds."""
+        assert self.program.service is not None
+        stale, declared = dict(self.program.service.stale), self.operations[operation]
+        rules = [self.rules[name].rule for name in declared.rules]
+        results = [one for one in rules if one.op != "<=" or one.head == f"{operation}.answer"]
+        if not stale or any(self._table_of(one) in stale for one in results):
+            return {}
+        fresh = self._tables_below(self._with_views(results)) * (declared.kind != "query")
+        return {one: stale[one] for one in self.tables_read(operation) & stale.keys() - {*fresh}}
+
+    def run(self, state: State, call: Call, seen: State | None = None) -> Outcome:
+        """Run one call.  With `seen`, it reads its stale tables in that state."""
+        old = {} if seen is None else {n: seen.tables[n] for n in self.stale_tables(call.operation)}
+        reading = _Reading(self, State({**state.tables, **old}) if old else state, call.time)
         try:
             outcome = self._run(state, call, reading)
         except (TickFailed, Conflict, Misfit) as failure:
@@ -222,7 +251,8 @@ class Machine:
         reading.give(name, call.args)
         if operation.kind != "query":
             reading.give(f"{name}.id", (call.id,))
-            if any(row[place] == call.id for t, place in self._minted for row in state.tables[t]):
+            keys = ((state.tables[t], place, text + call.id) for t, place, text in self._minted)
+            if any(row[place] == key for table, place, key in keys for row in table):
                 return Outcome("refused", state, reason=REPEATED)
         if operation.kind == "timer" and call.args not in reading.relation(f"{name}.due"):
             return Outcome("refused", state, reason=NOT_DUE)
@@ -243,15 +273,17 @@ class Machine:
         if conflicts:
             return Outcome("refused", state, reason=min(conflicts))
         later = _Reading(self, after, call.time)
+        before = _Reading(self, state, call.time)
         broken = [
             name
             for name in self.of_kind("invariant")
-            if writes and any(row not in reading.relation(name) for row in later.relation(name))
+            if writes and any(row not in before.relation(name) for row in later.relation(name))
         ]
+        may_fail = before.may_fail or later.may_fail
         if broken:
-            return Outcome("refused", state, reason=min(broken), may_fail=later.may_fail)
-        rows = answer and answer_of(operation, self.schemas[f"{name}.answer"], answer)
-        return Outcome("ok", after, tuple(rows), "", later.may_fail, writes)
+            return Outcome("refused", state, reason=min(broken), may_fail=may_fail)
+        rows = answer and answer_of(operation, self.schemas[f"{name}.answer"], answer, call.after)
+        return Outcome("ok", after, tuple(rows), "", may_fail, writes)
 
     # ---------------------------------------------------------------- writes
 
@@ -297,24 +329,47 @@ class Machine:
             return keys
         return None if rest else rule
 
-    def _minted_columns(self) -> Iterator[tuple[str, int]]:
-        """Yield the key columns that every put fills from an id, or from that same column."""
-        ids = {(f"{name}.id", 0) for name in self.operations}
+    def _minted_columns(self) -> Iterator[tuple[str, int, str]]:
+        """Yield the minted key columns, each with the text before its ids."""
         for table in self.of_kind("table"):
             puts = [r for r in self.program.rules if self._table_of(r) == table and r.op != "<-"]
             for place in self.schemas[table].key_places:
-                sources = [
-                    {
-                        (atom.collection, column)
-                        for atom in rule.body
-                        if isinstance(atom, ir.Atom) and not atom.negated
-                        for column, arg in enumerate(atom.args)
-                        if arg == rule.args[place]
-                    }
-                    for rule in puts
-                ]
-                if puts and all(found & {*ids, (table, place)} for found in sources):
-                    yield table, place
+                prefixes = {
+                    self._prefix(rule, place) for rule in puts if not self._keeps(rule, place)
+                }
+                if len(prefixes) == 1 and (prefix := prefixes.pop()) is not None:
+                    yield table, place, prefix
+
+    def _prefix(self, rule: ir.Rule, place: int) -> str | None:
+        """Return the text before the id with which a rule fills a column; None without an id."""
+        ids = [x.args[0] for n in self.operations for x in _atoms(rule, f"{n}.id", negated=False)]
+        match rule.args[place]:
+            case ir.Binary("+", ir.Const(str(text)), id_) if id_ in ids:
+                return text
+        return "" if rule.args[place] in ids else None
+
+    def _keeps(self, rule: ir.Rule, place: int) -> bool:
+        """Return whether a rule fills a column only with a value that the column has."""
+        table, value = self._table_of(rule), rule.args[place]
+        if self._prefix(rule, place) is not None:
+            return False
+        (name,) = (one.name for one in self.operations.values() if rule.name in one.rules)
+        given = {
+            n for x in _atoms(rule, name, negated=False) for n, v in enumerate(x.args) if v == value
+        }
+        for guard in (r for r in self.program.rules if r.head == f"{name}.refuse"):
+            for call, row in product(_atoms(guard, name, False), _atoms(guard, table, True)):
+                named = [one for one in call.args if one != ir.Wild()]
+                always = len(guard.body) == 2 and isinstance(guard.args[0], ir.Const)
+                always &= len({one for one in named if isinstance(one, ir.Var)}) == len(named)
+                if always and any(call.args[n] == row.args[place] != ir.Wild() for n in given):
+                    return True
+        return any(one.args[place] == value for one in _atoms(rule, table, negated=False))
+
+
+def _atoms(rule: ir.Rule, collection: str, negated: bool) -> list[ir.Atom]:
+    atoms = (one for one in rule.body if isinstance(one, ir.Atom))
+    return [one for one in atoms if (one.collection, one.negated) == (collection, negated)]
 
 
 class _Reading:

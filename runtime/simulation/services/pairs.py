@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 
@@ -17,7 +17,7 @@ class Pairs:
 
     def refutation(self, state: State, free: Call, other: Call) -> str:
         """Return what goes wrong if `free` is answered while `other` is under way; or ""."""
-        operations, run = self._machine.operations, self.run
+        operations, run = self._machine.operations, partial(self._run, state)
         first, second = run(state, free), run(state, other)
         if second.kind != "ok":
             return ""
@@ -28,17 +28,22 @@ class Pairs:
         later = run(state, replace(free, time=free.time + 1000))
         if (later.kind, later.rows) != (first.kind, first.rows):
             return f"the answer of {free} depends on the time"
-        if not self._stays(first, second.state, free):
+        if not self._stays(first, state, second.state, free):
             return f"{other} changes the outcome of {free}"
         if operations[free.operation].late:
             return ""
-        if not self._stays(second, first.state, other):
+        if not self._stays(second, state, first.state, other):
             return f"{free} changes the outcome of {other}"
         commute = run(first.state, other).state == after.state
         return "" if commute else f"the order of {free} and {other} changes the tables"
 
-    def _stays(self, alone: Outcome, state: State, call: Call) -> bool:
+    def _run(self, start: State, state: State, call: Call) -> Outcome:
+        """Run a call that has read its stale tables at the start."""
+        reads_stale = start != state and self._machine.stale_tables(call.operation)
+        return self.run(state, call, start) if reads_stale else self.run(state, call)
+
+    def _stays(self, alone: Outcome, start: State, state: State, call: Call) -> bool:
         """Return whether the answer and the writes of a call are still right in another state."""
-        then = self.run(state, call)
+        then = self._run(start, state, call)
         written = self._machine.written(state, alone.writes)
         return then.kind == "ok" and then.rows == alone.rows and written == (then.state, ())

@@ -135,7 +135,7 @@ class RealService:
     async def _ask(self, exchange: Exchange, token: Token, patience: float) -> object:
         node, call = self._nodes[exchange.node], exchange.call
         signature, key = Signature(call.operation, node.collections), f"call {exchange.begin}"
-        arguments = signature.arguments(call.args, {})
+        arguments = signature.whole(call.args)
         id = "" if signature.is_query else signature.id_of(key, arguments)
         call = exchange.call = self._asked[id or key] = replace(call, id=id or key)
         self._history.exchanges.append(exchange)

@@ -14,6 +14,7 @@ from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.programs.serving import records
 from bloomish.runtime.simulation.services.history import Entry, Finding, ServiceHistory, Sight
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
 LOG = "order.log"
@@ -40,7 +41,7 @@ def entries_of(
     for row in (*ran, *skipped):
         id, name, arguments, *_ = records.Call(*row)
         if name in machine.operations and id not in postponed:
-            call = Call(name, machine.schemas[name].row(arguments), id, agreed)
+            call = machine.call_of(name, arguments, id, agreed)
             entries.append(Entry(call, agreed, failed=row in skipped))
     return tuple(entries)
 
@@ -97,7 +98,8 @@ class Replicas:
 
     def sight(self, node: str) -> Sight | None:
         """Return what the last tick of a node has read outside the log."""
-        return Sight(self._position(node), self._pending(node), self._value(node, "local.now", 0.0))
+        time, moment = self._value(node, "local.now", 0.0), self.world.now / SECOND
+        return Sight(self._position(node), self._pending(node), time, moment)
 
     def view(self, node: str) -> State:
         """Return the state in which a node would run a query."""
@@ -135,6 +137,7 @@ class Replicas:
                 text = " and ".join(str([str(entry.call) for entry in one]) for one in both)
                 self.findings.append(Finding("logs differ", f"position {position} has {text}"))
             self.history.reached.setdefault(position, self.event())
+            self.history.moments.setdefault(position, self.world.now / SECOND)
             tables = self._tables(node)
             self.history.bases.append((node, position - 1, tables))
             if self.machine.escrow:

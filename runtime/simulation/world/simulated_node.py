@@ -98,6 +98,7 @@ class SimulatedNode:
         `resend` adds all standing sends.  Raise `UnrecoverableTick` if the tick fails without any
         rows.
         """
+        self._core.clock_steps.watch(self.clock(now), now / SECOND)
         ready = self._core.tick(self.clock(now), lambda done: True)
         done = ready.done
         if resend:

@@ -1,4 +1,4 @@
-"""Everyday forms of operations.  The docstring of each service names those that are safe to free."""
+"""Everyday forms of operations.  The docstring of each service names those that are free."""
 
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -157,7 +157,10 @@ class ZeroSum(Service):
 
 
 class History(Service):
-    """free: deposit"""
+    """free:
+
+    `deposit` is safe, but the solver finds no proof.
+    """
 
     balance = counter(account=str)
     history = table(id=Key(str), account=str, cents=int)

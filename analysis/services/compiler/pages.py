@@ -1,0 +1,157 @@
+"""Rewrites the rules of the calls, so that each reads only the rows that its answer needs.
+
+The result is a service that gives the same answers.  In it, a query with `first` has two more
+parameters: the value of `by` at which its page begins, and the last row of the page before.  Both
+are None for the first page.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import ANY, WILD, atom, fresh, unkeyed, unpacked
+from bloomish.analysis.services.compiler.indexes import for_call, for_first, is_advised
+from bloomish.analysis.services.compiler.views import Views, aggregates_of
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import ANSWER, Written, part
+from bloomish.ir.walk import atoms_of
+from bloomish.programs.serving.functions import page_row_follows
+
+START, LAST = ir.Var("start__"), ir.Var("last__")
+PAGE = (ir.Column(START.name, ANY), ir.Column(LAST.name, ANY))
+"""The parameters that a query with pages gets."""
+
+
+def has_pages(operation: ir.Operation) -> bool:
+    """Return whether a call can ask for the rows after those of an earlier answer."""
+    return operation.kind == "query" and bool(operation.first)
+
+
+def with_indexes(service: Written) -> Written:
+    """Return a service whose rules use ordered indexes, and whose queries have pages."""
+    views, rules = Views(service), [r for some in service.views.values() for r in some]
+    collections, operations = dict(service.collections), []
+    for operation in service.operations.values():
+        own = indexed_rules(service, views, operation)
+        for rule in own:
+            if rule.head not in collections:
+                collections[rule.head] = ir.Collection(rule.head, "scratch", PAGE[:1])
+        if has_pages(operation):
+            own = _with_pages(operation, own, collections)
+        rules += own
+        operations.append(replace(operation, rules=tuple(rule.name for rule in own)))
+    declared = replace(service.service, operations=tuple(operations))
+    program = replace(service.program, collections=tuple(collections.values()), rules=tuple(rules))
+    return Written(replace(program, service=declared))
+
+
+def indexed_rules(service: Written, views: Views, operation: ir.Operation) -> list[ir.Rule]:
+    """Return the rules of an operation, with those of the windows that they need."""
+    rules = {rule.name: rule for rule in service.rules_of(operation.name)}
+    answers = [rule for rule in rules.values() if rule.head == part(operation.name, ANSWER)]
+    for rule in answers if operation.first else ():
+        if rules[rule.name] is rule:
+            rules |= {one.name: one for one in _limited(service, views, operation, rule)}
+    return [
+        for_call(service, views, rule, given_by(operation.name, rule)) for rule in rules.values()
+    ]
+
+
+def given_by(operation: str, rule: ir.Rule) -> frozenset[str]:
+    """Return the variables of a rule that hold arguments of the call."""
+    calls = (one for one in filter(is_positive, rule.body) if one.collection == operation)
+    return frozenset(arg.name for one in calls for arg in one.args if isinstance(arg, ir.Var))
+
+
+# --- the first rows
+
+
+def _limited(
+    service: Written, views: Views, operation: ir.Operation, rule: ir.Rule
+) -> Iterator[ir.Rule]:
+    """Yield the rules with which an `answer` rule stops after its first rows, if it can.
+
+    A rule that aggregates cannot stop.  So a *window* first finds the first values of `by`.
+    """
+    if operation.kind != "query" and views.can_fail(rule):
+        return  # only the engine stops early, and in the log all replicas must fail alike
+    columns = [one.name for one in service.collections[rule.head].columns]
+    by, start = rule.args[columns.index(operation.by)], START.name * has_pages(operation)
+    if not isinstance(by, ir.Var):
+        return
+    if not aggregates_of(rule) and not service.merges(rule.head):
+        yield for_first(service, operation, rule, by, start)
+        return
+    reads_lattices = any(service.merges(one.collection) for one in filter(is_positive, rule.body))
+    if aggregates_of(rule) - {"count", "sum", "collect"} or reads_lattices:
+        return  # a group with matches may then have no row
+    family, groups = _with_zeros(service, operation, rule, by)
+    name = f"{rule.name}.window"
+    window = for_first(
+        service, operation, replace(groups, name=name, head=name, args=(by,)), by, start
+    )
+    if is_advised(window):
+        yield window
+        yield from (replace(one, body=(atom(name, by), *one.body)) for one in family)
+
+
+def _with_zeros(
+    service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var
+) -> tuple[list[ir.Rule], ir.Rule]:
+    """Return a rule with those of its `or_zero`, and a rule whose matches are all their groups."""
+    own = service.rules_of(operation.name)
+    for zeros in own:
+        *groups, last = zeros.body
+        if zeros.head == rule.head and isinstance(last, ir.Atom) and last.negated:
+            name = last.collection
+            matched = [one for one in own if one.head == name]
+            if (
+                [(one.args, one.body) for one in matched] == [(last.args, rule.body)]
+                and sum(one.collection == name for other in own for one in atoms_of(other)) == 1
+                and {*groups} <= {*rule.body}
+                and by in last.args
+                and zeros.args[rule.args.index(by)] == by
+            ):
+                return [rule, *matched, zeros], replace(zeros, body=tuple(groups))
+    return [rule], rule
+
+
+# --- later pages
+
+
+def _with_pages(
+    query: ir.Operation, rules: list[ir.Rule], collections: dict[str, ir.Collection]
+) -> list[ir.Rule]:
+    """Return the rules of a query that answers only with rows after a given one.
+
+    The new and the changed declarations go into `collections`.
+    """
+    call, answer = collections[query.name], collections[part(query.name, ANSWER)]
+    found = replace(answer, name=part(query.name, "found"), columns=unkeyed(answer.columns))
+    collections |= {found.name: found, call.name: replace(call, columns=(*call.columns, *PAGE))}
+
+    def widened(rule: ir.Rule) -> ir.Rule:
+        more = (START if is_advised(rule) else WILD, WILD)
+        body = (
+            replace(one, args=(*one.args, *more))
+            if isinstance(one, ir.Atom) and one.collection == query.name
+            else one
+            for one in rule.body
+        )
+        head = found.name if rule.head == answer.name else rule.head
+        return replace(rule, head=head, body=tuple(body))
+
+    row, place = fresh("v", len(answer.columns)), [c.name for c in answer.columns].index(query.by)
+    rows = (ir.TupleExpr(row), ir.TupleExpr(unpacked(LAST, answer.columns)))
+    follows = ir.Call(
+        page_row_follows._decl.name, (*rows, ir.Const(place), ir.Const(query.descending))
+    )
+    is_wanted = ir.Binary("or", ir.Binary("==", LAST, ir.Const(None)), follows)
+    body = (
+        atom(query.name, *(WILD for _ in call.columns), WILD, LAST),
+        atom(found.name, *row),
+        ir.Condition(is_wanted),
+    )
+    return [*map(widened, rules), ir.Rule(f"{answer.name}.page", answer.name, row, "<=", body)]

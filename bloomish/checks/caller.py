@@ -1,0 +1,133 @@
+"""`caller()`: who makes the current call of a service.
+
+The program as data has no such word.  An operation that reads it gets a last parameter, which only
+a client's connection fills.  A first rule refuses the call if that parameter is "".  So the prover,
+the compiler and the model treat the caller as they treat any argument.
+
+Until then, `caller()` is a variable that an input binds, so that all other checks know its type.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.service import callers
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.walk import atoms_of, walk
+
+NO_CALLER = "no caller"
+"""The reason for which a call without a caller is refused."""
+CALLER = ir.Var("caller__")
+CALLERS = ir.Collection(CALLER.name, "input", (ir.Column("caller", ir.Plain("str")),))
+READS_CALLER = ir.Atom(CALLER.name, (CALLER,))
+
+
+def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
+    """Return a program in which each rule that depends on the caller reads an operation.
+
+    A scratch that depends on the caller gets a copy of its rules for each operation that reads it.
+    """
+    if all(one.name != CALLER.name for one in program.collections):
+        return program
+    collections = {one.name: one for one in program.collections if one.name != CALLER.name}
+    names = [one.name for one in service.operations]
+    direct = {n: one for one in names for n in (one, *(part(one, p) for p in (ID, REFUSE, ANSWER)))}
+    of_calls = callers(program, service)
+    personal = _personal(program, {*direct, *of_calls})
+    readers: dict[str, set[str]] = {name: set(of_calls.get(name, ())) for name in collections}
+
+    def operations(rule: ir.Rule) -> set[str]:
+        read = [one.collection for one in atoms_of(rule)]
+        named = {direct[name] for name in (rule.head, *read) if name in direct}
+        return named or {one for n in read for one in of_calls.get(n, ())} or readers[rule.head]
+
+    for _ in personal:  # each round goes one scratch further down
+        for rule in program.rules:
+            for name in personal.intersection(one.collection for one in atoms_of(rule)):
+                readers.setdefault(name, set()).update(operations(rule))
+
+    def tied(rule: ir.Rule) -> Iterator[ir.Rule]:
+        read = {one.collection for one in atoms_of(rule)}
+        if personal.isdisjoint({rule.head, *read}):
+            yield rule
+            return
+        if collections[rule.head].kind == "invariant" or rule.head.endswith(f".{DUE}"):
+            what = f"`{rule.head}` describes the state, so it cannot depend on `caller()`"
+            fix = "store the caller in a column, or test it in a `refuse` rule"
+            raise ProgramError(rule.span, what, fix, code="SRV18")
+        body = tuple(one for one in rule.body if one != READS_CALLER)
+        owners = sorted(operations(rule))
+        if not direct.keys().isdisjoint({rule.head, *read}) or (
+            not owners and rule.head not in personal
+        ):
+            yield replace(rule, body=body)
+            return
+        for owner in owners:
+            call = ir.Atom(owner, tuple(ir.Wild() for _ in collections[owner].columns))
+            name = f"{rule.name}_for_{owner}" if owners[1:] else rule.name
+            yield replace(rule, name=name, body=(call, *body))
+
+    rules = tuple(copy for rule in program.rules for copy in tied(rule))
+    return replace(program, collections=tuple(collections.values()), rules=rules)
+
+
+def _personal(program: ir.Program, of_calls: set[str]) -> set[str]:
+    """Return the input of the caller, and the scratches that depend on it, but on no operation."""
+    scratches = {one.name for one in program.collections if one.kind == "scratch"}
+    scratches = {name for name in scratches - of_calls if "." not in name}
+    found = [CALLER.name]
+    for name in found:
+        reading = (r for r in program.rules if any(a.collection == name for a in atoms_of(r)))
+        found += sorted({rule.head for rule in reading}.intersection(scratches).difference(found))
+    return set(found)
+
+
+def with_caller_parameters(program: ir.Program) -> ir.Program:
+    """Return a checked service in which the caller is a parameter of the calls that read it."""
+    assert program.service is not None
+    for operation in program.service.operations:
+        own = (rule for rule in program.rules if rule.name in operation.rules)
+        if reader := next((rule for rule in own if CALLER in walk(rule)), None):
+            if operation.kind in ("timer", "task"):
+                what = f"the service calls `{operation.name}` itself, so it has no `caller()`"
+                fix = "store the user in the row that becomes due"
+                raise ProgramError(reader.span, what, fix, code="SRV18")
+            program = _with_parameter(program, operation, reader.span)
+    return program
+
+
+def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span) -> ir.Program:
+    assert program.service is not None
+    name = operation.name
+    (declared,) = (one for one in program.collections if one.name == name)
+    column = CALLERS.columns[0]
+    while any(one.name == column.name for one in declared.columns):
+        column = replace(column, name=f"{column.name}_")
+
+    def widened(rule: ir.Rule) -> ir.Rule:
+        last = CALLER if CALLER in walk(rule) else ir.Wild()
+        body = (
+            replace(one, args=(*one.args, last))
+            if isinstance(one, ir.Atom) and one.collection == name
+            else one
+            for one in rule.body
+        )
+        return replace(rule, body=tuple(body))
+
+    nobody = ir.Atom(name, (*(ir.Wild() for _ in declared.columns), ir.Const("")))
+    reason = (ir.Const(NO_CALLER),)
+    refusal = ir.Rule(f"{name}.caller", part(name, REFUSE), reason, "<=", (nobody,), "caller", span)
+    changed = replace(operation, rules=(refusal.name, *operation.rules), has_caller=True)
+    operations = tuple(changed if one.name == name else one for one in program.service.operations)
+    return replace(
+        program,
+        collections=tuple(
+            replace(one, columns=(*one.columns, column)) if one is declared else one
+            for one in program.collections
+        ),
+        rules=(refusal, *map(widened, program.rules)),
+        service=replace(program.service, operations=operations),
+    )

@@ -1,0 +1,109 @@
+"""Bounds the age of the stale tables that calls read outside the log.
+
+A replica is *current* as of the moment at which it has sent a barrier that the log has applied here
+since. It then has every change that was answered before that moment. A heartbeat would not show
+that. So the replica sends a new barrier three times within the shortest bound. Beyond its bound, a
+call goes to the log, and a query is turned away.
+"""
+
+from bloomish import (
+    Key, Program, _, const, input, max_, min_, notin, now, scratch, table, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.core.sessions import Sessions
+from bloomish.programs.serving.functions import key_of
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import BARRIER, NO_TOKEN, OK, OUTDATED, RETRY, Call, Result
+
+call, me, name, request, result, seconds, time = variables(
+    "call me name request result seconds time"
+)
+
+MARGIN = 0.05
+"""By how many seconds a bound is cut short. The runtime overlooks smaller steps of the clock."""
+PATIENCE = 1.0
+"""After how many seconds without its result a barrier is followed by another one."""
+NOT_CURRENT = "this replica has not yet learnt whether its stale tables are current"
+
+
+class StaleReads(Program):
+    # --- provides
+
+    # At the last beat, this operation was outdated. The table is on disk, so watches see it change.
+    lapsed_operation = known_as("lapsed", table(name=str, durable=True))
+
+    # --- accepts
+
+    stale_bound = const(operation=Key(str), seconds=float)  # the shortest one of its stale tables
+    # The clock has gone back against one that counts suspends and never steps.
+    backward_step = input(yes=bool)
+
+
+class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
+    # --- send barriers
+
+    open_barrier = table(request=str, time=float)       # it was sent then, and has no result yet
+    current_time = table(one=Key(int), time=float)      # this replica is current as of then
+    shortest_bound = scratch(seconds=float)             # of all operations
+    recent_barrier = scratch(yes=bool)                  # at a beat: no new one is needed
+    new_barrier = scratch(request=str)                  # it is sent in this tick
+
+    shortest_bound(min_(seconds)) <= StaleReads.stale_bound(_, seconds)
+    recent_barrier(True) <= LogPort.beat(_) & open_barrier(_, time) & (now() - time < PATIENCE)
+    recent_barrier(True) <= (
+        LogPort.beat(_) & current_time(_, time) & shortest_bound(seconds)
+        & (now() - time < seconds / 3)
+    )
+    new_barrier(key_of((BARRIER, me, now()))) <= (
+        LogPort.beat(_) & LogPort.serving_epoch(_) & LogPort.sender(me) & notin(recent_barrier(_))
+    )
+    Requests.new_request(request, Call(request, BARRIER, (), False, False), NO_TOKEN) <= (
+        new_barrier(request)
+    )
+    open_barrier(request, now()) <+ (
+        new_barrier(request) & notin(Replies.ending_request(request, _, _, _))
+    )
+    Replies.internal_request(request) <= new_barrier(request)
+    Replies.internal_request(request) <= open_barrier(request, _)
+    open_barrier(request, time) <- (
+        open_barrier(request, time) & Replies.ending_request(request, _, _, _)
+    )
+
+    # --- their results. After a step of the clock, no earlier time counts
+
+    void_barrier = table(request=str)       # it is open, and the clock has stepped since
+
+    current_time(0, max_(time)) <+- (
+        Replies.logged_result(request, result) & (result.outcome == OK)
+        & open_barrier(request, time) & notin(void_barrier(request))
+    )
+    void_barrier(request) <= StaleReads.backward_step(_) & open_barrier(request, _)
+    void_barrier(request) <- void_barrier(request) & Replies.ending_request(request, _, _, _)
+    current_time(0, time) <- StaleReads.backward_step(_) & current_time(0, time)
+
+    # --- turn calls away
+
+    tested_operation = scratch(name=str, seconds=float)     # this tick needs to know its age
+    current_operation = scratch(name=str)                   # it is tested, and within its bound
+
+    tested_operation(name, seconds) <= LogPort.beat(_) & StaleReads.stale_bound(name, seconds)
+    tested_operation(call.operation, seconds) <= (
+        Sessions.ready_request(_, call) & StaleReads.stale_bound(call.operation, seconds)
+    )
+    current_operation(name) <= (
+        tested_operation(name, seconds) & current_time(_, time) & notin(StaleReads.backward_step(_))
+        & (now() - time < seconds - MARGIN)
+    )
+    Requests.outdated_operation(name) <= tested_operation(name, _) & notin(current_operation(name))
+    Replies.local_result(request, Result(RETRY, OUTDATED, ())) <= (
+        Requests.ready_query(request, call) & Requests.outdated_operation(call.operation)
+        & current_time(_, _)
+    )
+    Replies.local_result(request, Result(RETRY, NOT_CURRENT, ())) <= (
+        Requests.ready_query(request, call) & Requests.outdated_operation(call.operation)
+        & notin(current_time(_, _))
+    )
+    StaleReads.lapsed_operation(name) <+ LogPort.beat(_) & Requests.outdated_operation(name)
+    StaleReads.lapsed_operation(name) <- current_operation(name) & StaleReads.lapsed_operation(name)
