@@ -162,7 +162,7 @@ impl<'a> Exec<'a, '_> {
             Mode::Between if job.driver.is_some_and(|driver| atom.literal < driver) => Seen::Alive,
             Mode::Between => Seen::AtStart,
         };
-        if self.env.timed && atom.access == Access::Scan {
+        if atom.access == Access::Scan {
             self.env.stopwatch.add(relation.live() * batch.lanes.size());
         }
         let cap = job.caps.get(at).copied().unwrap_or(ALL);

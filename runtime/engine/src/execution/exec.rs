@@ -16,6 +16,7 @@ use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::values::lattice::Type;
 use crate::values::word::{Value, Word, NONE};
+use pyo3::prelude::*;
 
 /// A failure leaves out rows with deeper values: their text can double with each level.
 const SHOWN_DEPTH: u8 = 16;
@@ -155,11 +156,13 @@ impl Exec<'_, '_> {
     /// Run the steps from this one on. Return true if the run is over.
     pub fn go(&mut self, from: usize, mut batch: Batch) -> Run<bool> {
         let job = self.job;
+        self.env.stopwatch.add(batch.lanes.size());
         if self.env.timed {
-            self.env.stopwatch.add(batch.lanes.size());
             if let Some(lane) = batch.lanes.into_iter().next() {
                 self.keep_time(&batch, lane)?;
             }
+        } else if let Some(seconds) = self.env.stopwatch.long_run() {
+            self.may_go_on(seconds)?;
         }
         for (step, at) in job.steps[from..].iter().zip(from..) {
             if !self.unknown.is_empty() && self.lacks_value(step) {
@@ -409,6 +412,17 @@ impl Exec<'_, '_> {
         let of_call = rows.iter().find(|(literal, ..)| self.job.calls.contains(literal));
         let call = of_call.map(|&(_, relation, id)| self.relations[relation].row(id)[0]);
         in_time(call.and_then(|call| self.env.charge(call, self.job.rule)))
+    }
+
+    /// Ask Python whether a long run may go on. A replica interrupts a command that hangs.
+    #[cold]
+    fn may_go_on(&self, seconds: f64) -> Run<()> {
+        let stopwatch = self.env.externals.stopwatch.bind(self.env.py);
+        let answer = stopwatch.call_method1("why_to_end", (self.job.rule, seconds));
+        match answer.map_or_else(|error| error.to_string(), |why| why.to_string()) {
+            why if why.is_empty() => Ok(()),
+            why => Err(Fail::beyond(self.job.rule, &why)),
+        }
     }
 
     /// Fail at once for a call that has taken too long before. The node probes a failed tick often.

@@ -9,12 +9,15 @@ use std::time::Instant;
 
 /// After this many matches or scanned rows, a run looks at the clock.
 const WORK: usize = 1 << 12;
+/// The same for a run that belongs to no call. Few runs have that many.
+const LONG_WORK: usize = 1 << 22;
 /// Python is asked for the limit of a call when the call has taken this many seconds.
 const BRIEF: f64 = 0.01;
 
 #[derive(Default)]
 pub struct Stopwatch {
     work: usize,
+    run_work: usize,
     last: Option<Instant>,
     /// The seconds that each call has taken, and its limit if that is known.
     calls: HashMap<Word, (f64, Option<f64>)>,
@@ -24,11 +27,22 @@ impl Stopwatch {
     /// Begin a run. The time between two runs belongs to no call.
     pub fn begin(&mut self) {
         self.last = None;
+        self.run_work = 0;
+    }
+
+    /// Return how many seconds this run has taken since its first look, if it is time to look.
+    #[inline(always)]
+    pub fn long_run(&mut self) -> Option<f64> {
+        (self.run_work >= LONG_WORK).then(|| {
+            self.run_work = 0;
+            self.last.get_or_insert_with(Instant::now).elapsed().as_secs_f64()
+        })
     }
 
     #[inline(always)]
     pub fn add(&mut self, work: usize) {
         self.work += work;
+        self.run_work += work;
     }
 
     /// Note that a Python function is about to run. That may take any time.

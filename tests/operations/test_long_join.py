@@ -1,0 +1,29 @@
+"""A replica stalls in a join that hangs, as it does in a function."""
+
+from __future__ import annotations
+
+import pytest
+
+from bloomish.programs.log.interface import GIVE_UP
+from bloomish.runtime.node import stalls
+from tests.operations.machines import Software
+from tests.operations.runs import Run
+from tests.operations.workloads import HERE, Workload, Write, _version
+
+
+@pytest.mark.slow
+def test_the_operator_gives_up_a_join_that_hangs(monkeypatch) -> None:
+    monkeypatch.setattr(stalls, "FIRST_TRY", 0.1)
+    monkeypatch.setattr(stalls, "BEAT_SECONDS", 0.0001)  # no pause ends
+    write = Write("take", lambda word: (word, word), "lengths", 0)
+    workload = Workload(_version(f"{HERE}/endless.py", True), (write,))
+    run = Run(workload, Software(workload.version), seed=1)
+    run.faulty = run.writing = False
+    run.world.happened["failing function"] += 1
+    run.found()
+    first = run._machines()[0]
+    first.insert("take", ("1", "join"))
+    run._wait("stall", lambda: "'join')" in " ".join(run._problems()))
+    first.insert(run.software.log + GIVE_UP, (1,))
+    run._judge()
+    assert "join" not in run._words(first, write)
