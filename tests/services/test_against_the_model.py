@@ -1,0 +1,110 @@
+"""`why` and the analysis of keys agree with the model, on generated services of all features."""
+
+import pytest
+
+from bloomish import compile
+from bloomish.analysis.services.footprints import Footprints
+from bloomish.checks.origins import accesses, checked_rows, values_at
+from bloomish.ir.service import Written
+from bloomish.runtime.why.calls import After, Call
+from bloomish.runtime.why.matching import Rules
+from tests.services.random_services import machine_of
+from tests.services.test_typed_services import bursts_of
+from tests.services.test_why import state_of
+from tests.services.typed_services import generated
+
+KINDS = ("", "columns", "lattices")
+
+
+def steps(machine, seed):
+    """Yield states, each with a call and its outcome on one machine."""
+    for state, calls in bursts_of(machine, seed):
+        for call in calls:
+            outcome = machine.run(state, call)
+            if not outcome.may_fail:  # then both answers are right
+                yield state, call, outcome
+            state = outcome.state
+
+
+def why_agrees(seed, kind):
+    text, cls = generated(seed, kind)
+    made, machine = compile(cls), machine_of(cls)
+    rules = Rules(made.program, made.externals)
+    for state, call, outcome in steps(machine, seed):
+        told = Call(state_of(rules, state), call.operation, call.args, call.id)
+        where = f"{call} with {state}\n{text}"
+        if outcome.kind != "ok":
+            reason = outcome.reason if outcome.kind == "refused" else "fails in"
+            assert told.verdict is not None and reason in told.verdict.text, where
+            continue
+        assert told.verdict is None, where
+        if f"{call.operation}.answer" in machine.schemas:
+            assert set(told.answers()) == set(outcome.rows), where
+        after = After(told)
+        tables = {name: after.rows(name, rules.anything(name)) for name in state.tables}
+        assert machine.state(tables) == outcome.state, where
+
+
+def covers(access, call, row):
+    """Return whether an access of a call names a row."""
+    return all(
+        origins is None or any(value in values_at(o.route, call.id, call.args) for o in origins)
+        for origins, value in zip(access.columns, row, strict=True)
+    )
+
+
+def ends_alike(machine, state, call, outcome, is_kept):
+    """Return whether a call does the same in a state that has only some of the rows."""
+    rows = {name: [r for r in one if is_kept(name, r)] for name, one in state.tables.items()}
+    other = machine.run(machine.state(rows), call)
+    if (other.kind, other.rows) != (outcome.kind, outcome.rows):
+        return False
+    return other.kind != "ok" or machine.written(state, other.writes)[0] == outcome.state
+
+
+def keys_suffice(seed, kind):
+    """Return how many rows the analysis has rightly left out."""
+    text, cls = generated(seed, kind)
+    machine, service, left_out = machine_of(cls), Written(compile(cls).program), 0
+    footprints = Footprints(service)
+    for state, call, outcome in steps(machine, seed):
+        if machine.violated(state):
+            continue
+        touched = [*accesses(service, call.operation), *checked_rows(service, call.operation)]
+
+        def is_named(table, row, touched=touched, call=call):
+            return any(one.table == table and covers(one, call, row) for one in touched)
+
+        def is_in_footprint(table, row, of=footprints.of(call.operation)):
+            return table in of.reads or table in of.changes
+
+        where = f"{call} with {state}\n{text}"
+        assert ends_alike(machine, state, call, outcome, is_named), where
+        assert ends_alike(machine, state, call, outcome, is_in_footprint), where
+        for (table, _), (row, _) in outcome.writes.items():
+            written = [one for one in touched if one.writes and one.table == table]
+            whole = (*row, *[None] * (len(machine.schemas[table].types) - len(row)))
+            assert any(covers(one, call, whole) for one in written), where
+        left_out += sum(not is_named(t, row) for t, one in state.tables.items() for row in one)
+    return left_out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", KINDS)
+def test_why_ends_a_call_as_the_model_does(kind):
+    for seed in range(3):
+        why_agrees(seed, kind)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_call_depends_only_on_the_rows_that_its_keys_name(kind):
+    assert sum(keys_suffice(seed, kind) for seed in range(3))
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("kind", KINDS)
+def test_many_services(kind, many_seeds):
+    for seed in many_seeds:
+        why_agrees(seed, kind)
+        keys_suffice(seed, kind)
