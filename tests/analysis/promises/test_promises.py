@@ -61,6 +61,7 @@ def test_a_protocol_answers_for_the_rules_of_its_own_class(server):
     assert "protocols" not in to_json(program, spans=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("server", "name"),
     [("(Registry, Keeper): pass", "owners"), ("(Program): s = use(Registry, Keeper)", "s.owners")],
