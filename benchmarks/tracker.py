@@ -35,7 +35,7 @@ async def _member(node: RemoteNode) -> Acting:
 
 
 async def _distant(calls: int) -> Row:
-    """Time writes of which nine in ten comment, close, reopen or label.  The tenth opens an issue."""
+    """Time writes.  Nine in ten comment, close, reopen or label, and the tenth opens an issue."""
     took = {}
     for name in ("planned", "all_ordered"):
         log.info("replicas at a distance, %s", name.replace("_", " "))

@@ -52,6 +52,7 @@ EXCEPTIONS = {
     ("bloomish/__init__.py", "bloomish.runtime.cluster.cluster"),
     ("bloomish/__init__.py", "bloomish.runtime.cluster.launcher"),
     ("bloomish/__init__.py", "bloomish.runtime.node.join"),
+    ("bloomish/__init__.py", "bloomish.runtime.service.acting"),
     ("bloomish/__init__.py", "bloomish.runtime.service.answers"),
     ("bloomish/__init__.py", "bloomish.runtime.service.tokens"),
     ("bloomish/__init__.py", "bloomish.runtime.simulation.explore.checking"),
@@ -68,8 +69,8 @@ EXCEPTIONS = {
     # It takes sets apart in the order of a message, and keeps 1 and True apart in them.
     *(("programs/log/packing.py", f"bloomish.ir.{name}") for name in ("order", "sets")),
     ("programs/serving/names.py", "bloomish.notation.collections"),
-    # It recognises the messages of limits.
-    ("programs/serving/functions.py", "bloomish.ir.limits"),
+    # It recognises the messages of limits, and compares rows with a cursor in the order of `first`.
+    *(("programs/serving/functions.py", f"bloomish.ir.{name}") for name in ("limits", "order")),
     # It writes the rules of a program from those of a service.
     *(
         ("programs/state/replication.py", f"bloomish.{name}")

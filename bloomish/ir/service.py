@@ -34,10 +34,10 @@ FEATURE_TABLES = frozenset(
     f"{SERVING}.{name}"
     for name in (
         *("legal", "numbers", "bundle", "pending", "lost", "floors"),
-        *("rights", "recalled", "yielded", "failure_count"),
+        *("rights", "recalled", "yielded", "failure_count", "lapsed"),
     )
 )
-"""The durable tables that a service has only with free calls, escrow, or a number of attempts.
+"""The durable tables that come with free calls, escrow, a number of attempts, or stale tables.
 
 A version without the feature has no use for their rows.  An upgrade waits until no call is pending.
 """

@@ -75,7 +75,8 @@ def keys_suffice(seed, kind):
         def is_named(table, row, touched=touched, call=call):
             return any(one.table == table and covers(one, call, row) for one in touched)
 
-        def is_in_footprint(table, row, of=footprints.of(call.operation)):
+        def is_in_footprint(table, row, call=call):
+            of = footprints.of(call.operation)
             return table in of.reads or table in of.changes
 
         where = f"{call} with {state}\n{text}"

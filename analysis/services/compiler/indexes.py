@@ -79,7 +79,7 @@ def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -
     """Prefer a lower bound: the rows of the past grow, and those of the future do not."""
     ranges = [
         (is_upper, value, bound)
-        for low, high in comparisons(rule)
+        for low, high, _ in comparisons(rule)
         for is_upper, value, bound in ((False, high, low), (True, low, high))
         if isinstance(value, ir.Var) and value.name not in given
         if (variables_of(bound) or mentions(bound, ir.Now)) and variables_of(bound) <= given
@@ -93,17 +93,17 @@ def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -
 
 def comparisons(
     rule: ir.Rule, ops: Container[str] = ("<", "<=", ">", ">=")
-) -> Iterator[tuple[ir.Expr, ir.Expr]]:
-    """Yield the lesser and the greater side of each comparison that a rule requires."""
+) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
+    """Yield each comparison that a rule requires: its lesser side, its greater side, and itself."""
     tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
     for one in (one for whole in tests for one in conjuncts(whole)):
         if isinstance(one, ir.Binary) and one.op in ops:
-            yield (one.left, one.right) if "<" in one.op else (one.right, one.left)
+            yield (one.left, one.right, one) if "<" in one.op else (one.right, one.left, one)
 
 
 def for_due(service: Written, rule: ir.Rule) -> ir.Rule:
     """Return a `due` rule that reads only the rows whose time has come, if it can."""
-    for low, high in comparisons(rule):
+    for low, high, _ in comparisons(rule):
         for time, implied in _deadlines(low, high):
             found = _advised(service, rule, time, ir.InOrder(0, (CALL.name, NOW.name)))
             if found is not None:

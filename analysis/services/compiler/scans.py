@@ -12,6 +12,7 @@ from bloomish.analysis.services.compiler.views import Views
 from bloomish.analysis.services.keys import one_row_per_key
 from bloomish.ir.binding import assigned, is_positive, ranged
 from bloomish.ir.service import ANSWER, DUE, Written, part
+from bloomish.ir.text import expr_text
 from bloomish.ir.walk import atoms_of, mentions, variables_of
 
 
@@ -39,10 +40,10 @@ def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
             )
     yield from warnings.values()
     for rule in service.rules_of(operation.name) if operation.first else ():
-        if rule.head == answer and _skips_ties(service, operation, rule):
+        if rule.head == answer and (test := _skipping_ties(service, operation, rule)):
             yield (
-                f"pages by the comparison of `{operation.by}` in line {rule.span.line} skip the "
-                "rows that tie with the last row of a page; pass the `cursor` of that page instead"
+                f"pages by `{expr_text(test)}` in line {rule.span.line} skip the rows that tie "
+                "with the last row of a page; pass the `cursor` of that page instead"
             )
     for rule in views.rules(part(operation.name, DUE)):
         if mentions(rule, ir.Now) and for_due(service, rule) is rule:
@@ -99,11 +100,14 @@ def _scanned_view(
         yield from _scanned(service, views, for_call(service, views, rule, given), given)
 
 
-def _skips_ties(service: Written, operation: ir.Operation, rule: ir.Rule) -> bool:
-    """Return whether an `answer` rule begins after a value that several rows may have."""
+def _skipping_ties(service: Written, operation: ir.Operation, rule: ir.Rule) -> ir.Expr | None:
+    """Return the test by which an `answer` rule begins after a value that several rows may have."""
     by = rule.args[[one.name for one in service.collections[rule.head].columns].index(operation.by)]
     if one_row_per_key(service, replace(rule, args=(by, *rule.args)), 1):
-        return False
+        return None
     given = {ir.Var(name) for name in given_by(operation.name, rule)}
-    pairs = (pair[:: 1 if operation.descending else -1] for pair in comparisons(rule, ("<", ">")))
-    return any(later == by and bound in given for later, bound in pairs)
+    for low, high, test in comparisons(rule, ("<", ">")):
+        later, bound = (low, high) if operation.descending else (high, low)
+        if later == by and bound in given:
+            return test
+    return None

@@ -112,12 +112,14 @@ class Replay:
             text = f"{call.operation}({', '.join(cells)}) by {value_text(args[-1])}"
         else:
             text = self._row(call.operation, args)
-        rows = (*chain.from_iterable(example.state.values()), example.f.args, example.g.args)
         own = (self.machine.rules[name].rule for name in operation.rules)
-        reads_id = any(
-            one.collection == f"{operation.name}.id" for rule in own for one in atoms_of(rule)
-        )
-        if reads_id and any(call.id in row for row in rows):
+        heads = {
+            rule.head.partition(".")[0]
+            for rule in own
+            if any(one.collection == f"{operation.name}.id" for one in atoms_of(rule))
+        }
+        stored = chain.from_iterable(example.state.get(head, ()) for head in heads)
+        if heads and any(call.id in row for row in (*stored, example.f.args, example.g.args)):
             text += f" with the id {value_text(call.id)}"
         return f"{text} at time {call.now:g}" if call.operation in self.timed else text
 
