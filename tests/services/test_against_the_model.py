@@ -13,7 +13,7 @@ from tests.services.test_typed_services import bursts_of
 from tests.services.test_why import state_of
 from tests.services.typed_services import generated
 
-KINDS = ("", "columns", "lattices")
+KINDS = ("", "columns", "lattices", "callers")
 
 
 def steps(machine, seed):
@@ -77,7 +77,7 @@ def keys_suffice(seed, kind):
 
         def is_in_footprint(table, row, call=call):
             of = footprints.of(call.operation)
-            return table in of.reads or table in of.changes
+            return table in (*of.reads, *of.changes, *of.stale)
 
         where = f"{call} with {state}\n{text}"
         assert ends_alike(machine, state, call, outcome, is_named), where
@@ -100,7 +100,7 @@ def test_why_ends_a_call_as_the_model_does(kind):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_call_depends_only_on_the_rows_that_its_keys_name(kind):
-    assert sum(keys_suffice(seed, kind) for seed in range(3))
+    assert sum(keys_suffice(seed, kind) for seed in range(5))
 
 
 @pytest.mark.campaign

@@ -10,6 +10,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import (
+    Cluster,
     Failed,
     NodeUnavailable,
     Refused,
@@ -17,9 +18,14 @@ from bloomish import (
     Service,
     SessionLost,
     Token,
+    _,
+    index,
     join,
+    notin,
     now,
     query,
+    scratch,
+    simulate,
     table,
     timer,
     variables,
@@ -139,7 +145,7 @@ def test_the_refusal_of_an_ordered_call_is_remembered(desk):
 
 def test_first_rows_are_those_of_a_full_sort(desk):
     chance, notes, hidden = random.Random(1), set(), set()
-    for _ in range(60):
+    for _round in range(60):
         author, times = chance.choice("ab"), {chance.randrange(90) for _ in range(9)}
         note = desk.ask("note", author, times).id
         notes |= {(note, at, author) for at in times}
@@ -285,3 +291,24 @@ def test_given_keys_are_limited(tmp_path):
                 desk.ask("replace", "full", number, idempotency_key=f"{number}")
         desk.ask("replace", "full", 0, idempotency_key="0")
         desk.ask("replace", "full", -1)
+
+
+def test_a_test_guards_the_value_that_selects_rows_of_a_scratch():
+    k, v = variables("k v")
+
+    class Guarded(Service):
+        pairs = table(k=int, v=int)
+        pairs <= [(0, 1)]
+        ranked = scratch(k=int, n=int)
+        ranked(k, index(v, per=k)) <= pairs(k, v)
+        by_test, by_scratch = (query(k=int).returns(n=int) for _ in range(2))
+        by_test.answer(v) <= by_test(k) & (k * k > 0) & ranked(10 // k, v)
+        by_scratch.answer(v) <= by_scratch(k) & notin(ranked(k, _)) & ranked(10 // k, v)
+
+    @simulate(Cluster(guarded=Guarded * 1), seeds=1, faults="none")
+    def ask(run):
+        for name in ("by_test", "by_scratch"):
+            assert run.ask(run.nodes[0], name, 0).rows == []
+            assert run.ask(run.nodes[0], name, 11).rows == [(0,)]
+
+    ask()

@@ -158,6 +158,7 @@ TESTS = [
     "notin(pairs(K, _))",
     "known(K)",
     "ranked(K, 1, _)",
+    "(size(vs) > 0) & ranked(when(1 // size(vs) > 0, K, j), 1, _)",
     "picked(K, V)",
     "total(K, n) & (n < 0)",
     "marks(K, m) & m.contains(V)",
@@ -254,6 +255,7 @@ class Writer:
     def call(self, name, kind):
         chance = self.chance
         keys = chance.choice(("list[{}]", "tuple[{}, ...]")).format(self.like(self.key))
+        keys = keys.replace("tuple[Any, ...]", "list[Any]")  # that tuple would take any value
         columns = (
             f"k={self.like(self.key)}, j={self.key}, v={self.like(self.value)}, "
             f"ks={keys}, vs=list[{self.value}], r=Both"

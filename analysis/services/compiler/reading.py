@@ -96,6 +96,7 @@ class Reader:
         done = [*start, *([atom(self.clock, NOW)] if mentions(rule, ir.Now) else [])]
         recursive: list[ir.Literal] = []
         waiting: list[ir.Atom] = []
+        written_before: dict[ir.Atom, list[ir.Literal]] = {}
         for literal in (transform.literal(one, _timed) for one in rule.body):
             if not isinstance(literal, ir.Atom):
                 done.append(literal)
@@ -104,27 +105,37 @@ class Reader:
                 (recursive if in_cycle else done).extend(replaced)
             elif self.views.is_view(literal.collection) or self.is_changed(literal.collection):
                 waiting.append(literal)
+                written_before.setdefault(literal, list(done))
             else:
                 done.append(replace(literal, collection=self.state.name(literal.collection)))
         while waiting:
             before, known = self._binding(done)
             places = {one: self._given(one, before, known) for one in waiting}
             best = max(waiting, key=lambda one: (not one.negated, len(places[one])))
+            if any(map(computes, (best, *before))):  # the literals to its left guard the arguments
+                earlier = waiting[: waiting.index(best)]
+                best = next((one for one in earlier if variables_of(one) <= known), best)
+                before, _ = self._binding(done, guards=written_before[best])
             waiting.remove(best)
             done.append(self._read(best, places[best], before, rule))
+            for guards in written_before.values():
+                guards.append(done[-1])
         return done + recursive
 
-    def _binding(self, body: Sequence[ir.Literal]) -> tuple[list[ir.Literal], set[str]]:
+    def _binding(
+        self, body: Sequence[ir.Literal], guards: Sequence[ir.Literal] = ()
+    ) -> tuple[list[ir.Literal], set[str]]:
         """Return the literals that give values to variables for a call, and these variables.
 
         That leaves out scans of whole tables, and tests that might fail for a row that the rest of
-        the body excludes.
+        the body excludes, unless they are among the `guards`.
         """
         known, found, rest = {CALL.name}, [], list(body)
         while True:
             for place, literal in enumerate(_with_known(one, known) for one in rest):
                 ways = [way for way in bindings(literal) if way.needs <= known]
-                if ways and self._narrows(literal, known, bool(ways[0].binds - known)):
+                binds = bool(ways and ways[0].binds - known)
+                if ways and (literal in guards or self._narrows(literal, known, binds)):
                     known |= ways[0].binds
                     found.append(literal)
                     del rest[place]
