@@ -122,11 +122,13 @@ async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again
     async with AsyncExitStack() as stack:
         _, (first, *_) = await three_replicas(stack, tmp_path)
         written = await first.watch("write_ok")
+        assert first._node is not None and first._node._store is not None
+        unwritten = []  # the store gets them at the next commit, which a beat may cause
         for number in range(5):
             await first.insert("write", [("me", number, "key", number)])
             await written.take(1)
-        assert first._node is not None and first._node._store is not None
-        assert first._node.core._writes  # the store gets them at the next commit
+            unwritten += first._node.core._writes
+        assert unwritten
         (log,) = (await first.status())["logs"]
         assert log["version"] == log["newest"] != ""  # the runtime has told the log
 
