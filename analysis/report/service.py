@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -65,6 +66,7 @@ def _details(one: Explanation) -> Iterator[tuple[str, str]]:
         yield "keeps", f"the invariant {', '.join(one.invariants)}"
     for rule in (one.rule,) if one.rule else one.rules:
         stated = " ".join((rule.span.text or rule_text(rule)).split())
+        stated = re.sub(r"(?<=\() | (?=\)$)", "", stated)  # a rule of several lines
         yield "rule", f"line {rule.span.line}: {stated}" if rule.span.line else stated
     yield from (("fix", fix) for fix in one.fixes)
     yield from (("note", note) for note in one.notes)

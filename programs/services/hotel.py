@@ -52,7 +52,9 @@ class Hotel(Service):
     available = query(kind=str, arrive=date, leave=date).returns(room=int, rate=Decimal).first(
         20, by="rate"
     )
-    my_bookings = query().returns(id=str, room=int, arrive=date, leave=date, status=Status)
+    my_bookings = query().returns(
+        id=str, room=int, arrive=date, leave=date, total=Decimal, status=Status
+    )
     arrivals = query(day=date).returns(room=int, name=str)
     revenue = query(start=date, end=date).returns(bookings=int, total=Decimal)
 
@@ -64,7 +66,7 @@ class Hotel(Service):
         & (a < b) & (arrive < end) & (start < leave)
     )
 
-    rooms(room, kind, rate) <+ add_room(room, kind, rate)
+    rooms <+ add_room
     rooms(room).set(rate=rate) <+ set_rate(room, rate)
     guests(caller(), name, email) <+- register(name, email)
 
@@ -95,8 +97,8 @@ class Hotel(Service):
     available.answer(room, rate) <= (
         available(kind, _, _) & rooms(room, kind, rate) & notin(taken(room))
     )
-    my_bookings.answer(a, room, arrive, leave, status) <= (
-        bookings(a, caller(), room, arrive, leave, status=status)
+    my_bookings.answer(a, room, arrive, leave, total, status) <= (
+        bookings(a, caller(), room, arrive, leave, total, _, status)
     )
     arrivals.answer(room, name) <= (
         arrivals(arrive) & bookings(_, guest, room, arrive, status=Status.CONFIRMED)
