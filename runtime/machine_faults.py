@@ -58,6 +58,8 @@ class FunctionWatch:
         """How long one call may take."""
         self.longest = 0.0
         """How long the last interrupted call has taken."""
+        self.has_called = False
+        """Whether a function or a long join has run since `end_ticks`."""
         self.faults: list[Fault] = []
         """They are repeated without a call, because the search for a command tries many ticks."""
         self.interrupts = True
@@ -69,6 +71,7 @@ class FunctionWatch:
 
     def run(self, name: str, function: Callable[..., Any], *args: Any) -> Any:
         """Call a function.  Raise Unfinished if it is interrupted, or is known as a fault."""
+        self.has_called = True
         for fault in self.faults:
             if (fault.name, fault.args) == (name, args):
                 raise Unfinished(fault.message)
@@ -92,7 +95,7 @@ class FunctionWatch:
         """Return why the engine must end a join that has run for so long, or ""."""
         if WATCH.get() is not self:
             return ""
-        name = f"join {rule}"
+        name, self.has_called = f"join {rule}", True
         mark = self._note[_RUNNING] = _mark(name, ())
         known = next((one for one in self.faults if one.name == name), None)
         share = AGAIN if known or mark == self._suspect else 1.0
@@ -107,8 +110,8 @@ class FunctionWatch:
         return known.message
 
     def end_ticks(self) -> None:
-        """Note that no join runs any more."""
-        self._note[_RUNNING] = 0
+        """Note that no join runs any more, and begin `has_called` anew."""
+        self.has_called, self._note[_RUNNING] = False, 0
 
     def note(self, name: str, args: tuple[Any, ...], cause: Cause, how: str) -> Unfinished:
         """Keep a fault, and return the exception for it."""

@@ -476,6 +476,8 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     stalled_entry = scratch(session=Address, number=int, command=Any)
     void_entry = scratch(session=Address, number=int)   # a repetition, or of an expired session
     ranked_command = scratch(rank=int, command=Any)
+    # These rows come from the log, and all members give up the same commands.
+    protocol(by="the log", regained=(stalled_entry, InRounds.abandoned_rank))
 
     InRounds.abandoned_rank(rank, reason) <= log.left_out(rank, reason)
     stalled_entry(entry.session, entry.number, entry.command) <= (

@@ -9,8 +9,6 @@ nothing, and asks the others at each beat whether they are past that round.
   has renounced it, the command is *given up*, and the round is applied without it.
 - A replica that has renounced a command applies the round only when that one is given up. So all
   that finish a round leave out the same commands.
-- A replica must not answer a command, forget it in a crash, and then renounce it. So each round
-  must write a table that is synced before an answer, as `seen` in `ordering.py` is.
 - A command that may only be slow is tried again after a pause, unless the operator gives it up.
 - The log cannot remove a member while it stalls. So the others *waive* a silent member that the
   operator removes: they promise not to take its state. When all have, they do not wait for it.

@@ -188,7 +188,6 @@ class Core:
             self._keep(done)
         finally:
             WATCH.reset(watching)
-            self.stalls.watch.end_ticks()
         if recovery or (self.stalls.watch.faults and not done.again):
             self.stalls.end_search()
         self.tick_number = done.number
@@ -333,6 +332,9 @@ class Core:
         self._send_early(frames)
 
     def _write(self, done: Series) -> None:
+        has_called = self.stalls.watch.has_called
+        if has_called:
+            self.stalls.watch.end_ticks()
         # The first write marks a disk as used, even if it is empty.
         if self._has_disk and (done.packed or not self.tick_number):
             self._writes.append(done.packed)
@@ -343,6 +345,8 @@ class Core:
             if not self._recoverable.issuperset(done.packed):
                 self.must_sync = True
                 self._has_voted |= not self._votes.isdisjoint(done.packed)
+            # A replica that has answered a command must not forget that, and then renounce it.
+            self.must_sync |= has_called
 
     # -- following the logs
 

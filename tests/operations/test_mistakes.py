@@ -9,8 +9,8 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
+from bloomish.runtime.machine_faults import FunctionWatch
 from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.node import core
 from bloomish.runtime.node.checksums import Checksums
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.service_status import service_status
@@ -154,6 +154,12 @@ TAKEN_OUT = {
     "identities": (Origin, "is_foreign_to", "coordinated", "report of the foreign disk"),
     "checksums": (Checksums, "compare", "coordinated", "report of the difference"),
     "stalls": (Stalls, "is_fault", "coordinated_with_function", f"{LOST}|other rows"),
+    "the sync after a function": (
+        FunctionWatch,
+        "has_called",
+        "coordinated_with_function",
+        "no acknowledged write",
+    ),
 }
 
 
@@ -161,20 +167,12 @@ TAKEN_OUT = {
 @pytest.mark.parametrize("repair", TAKEN_OUT)
 def test_a_mistake_does_harm_without_each_part_of_the_node(repair: str, monkeypatch) -> None:
     owner, name, workload, symptom = TAKEN_OUT[repair]
-    monkeypatch.setattr(owner, name, lambda *given: False)
+    never = property(lambda self: False, lambda self, value: None)
+    nothing = never if name == "has_called" else lambda *given: False
+    monkeypatch.setattr(owner, name, nothing, raising=False)
     with pytest.raises(AssertionError, match=symptom):
         for seed in range(SEEDS):
             play(workload, seed)
-
-
-@pytest.mark.campaign
-def test_a_replica_that_forgets_what_it_has_answered_gives_it_up(monkeypatch) -> None:
-    regained = core.regained_tables
-    unsynced = {"order.seen", "order.lows"}
-    monkeypatch.setattr(core, "regained_tables", lambda program: regained(program) | unsynced)
-    with pytest.raises(AssertionError, match="no acknowledged write"):
-        for seed in range(SEEDS):
-            play("coordinated_with_function", seed, ["failing_function"])
 
 
 @pytest.mark.slow

@@ -10,7 +10,8 @@ import pytest
 
 from bloomish import Program, compile, ir
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.ir.service import FEATURE_TABLES
+from bloomish.checks.regained import regained_tables
+from bloomish.ir.service import FEATURE_TABLES, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import scope_of
@@ -173,6 +174,12 @@ def test_an_upgrade_may_drop_exactly_the_tables_of_optional_features():
 
     optional = assembly.modules(assembly.FEATURES.keys() - {"Partitions"})
     assert durable(optional) - durable(assembly.modules(())) == FEATURE_TABLES
+
+
+def test_an_ordered_call_waits_for_no_sync_but_that_of_the_votes():
+    program = compile_service(compile(Stock), set()).program
+    written = {*Written(Stock.ir).tables, "serving.answers", "serving.order.seen"}
+    assert written - regained_tables(program) == set()
 
 
 def test_channels_keep_the_names_that_other_releases_know():
