@@ -40,6 +40,8 @@ TASKS = {
     "Operate": {
         "status": "Show whether a running cluster is healthy.",
         "members": "Show or change which nodes are the replicas of a log.",
+        "load": "Put the rows of files into the tables of a running service.",
+        "exec": "Change rows of a running service, with SQL or with a rule.",
         "backup": "Write the state of a running cluster to a file.",
         "restore": "Make the data folders of a new cluster from a backup.",
         "reset-time": "Set the agreed time of a service back to the clocks.",

@@ -33,7 +33,7 @@ _STORE = click.option(
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="The file of a stopped node, in the folder of `--data`.",
 )
-_PROGRAM = click.option(
+PROGRAM = click.option(
     "--program",
     metavar="TARGET",
     help="Where the program's Python functions are. By default the cluster file says it.",
@@ -81,8 +81,8 @@ class Place:
         return connect(self.node, cluster=file.directory, tls=file.tls, wait=False)
 
     @asynccontextmanager
-    async def open(self) -> AsyncIterator[Source]:
-        """Connect to the node, or read the store."""
+    async def open(self, any_group: bool = False) -> AsyncIterator[Source]:
+        """Connect to the node, or read the store.  Without `any_group`, a group must be named."""
         if self.store is None:
             if not self.given:
                 raise BloomishError(
@@ -91,7 +91,7 @@ class Place:
                 )
             roles = declared_roles(self._file.nodes if self._file else ())
             groups = roles.get(self.node or min(roles, default=""), [])
-            if len(groups) > 1 and (self.node or len(roles) == 1):
+            if len(groups) > 1 and not any_group and (self.node or len(roles) == 1):
                 raise BloomishError(
                     f"each of these roles has other rows: {', '.join(groups)}\n"
                     f"  help: name one, as in `--node {groups[0]}`; `bloomish call` finds the "
@@ -139,4 +139,4 @@ def placed(command: Callable[..., Any]) -> Callable[..., Any]:
     ) -> Any:
         return command(place=Place(cluster_file, node, store, program), **options)
 
-    return CLUSTER(NODE(_STORE(_PROGRAM(with_place))))
+    return CLUSTER(NODE(_STORE(PROGRAM(with_place))))

@@ -30,10 +30,14 @@ MAY_TAKE_LONG = f"{SERVING}.may_take_long"
 """The const with the operations and queries that have a function, or an unbounded join."""
 REPLY = f"{SERVING}.reply"
 """The output of a compiled service that answers every request."""
+VERSION = f"{SERVING}.version"
+"""The const with a hash of the service's rules, and of which ones are free."""
+EDITED = f"{SERVING}.edited"
+"""The output that says who has changed rows with `load` or `exec`."""
 FEATURE_TABLES = frozenset(
     f"{SERVING}.{name}"
     for name in (
-        *("legal", "numbers", "bundle", "pending", "lost", "floors"),
+        *("legal", "numbers", "bundle", "pending", "lost", "overtaken", "last_edit", "floors"),
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
     )
 )

@@ -23,6 +23,7 @@ CORE = (
     "core.submissions:SubmissionRules",
     "core.replies:ReplyRules",
     "core.draining:DrainingRules",
+    "core.edits:EditRules",
 )
 FEATURES = {
     "Trials": ("core.trials:TrialRules",),
@@ -35,6 +36,7 @@ FEATURES = {
         "free.admissions:AdmissionRules",
         "free.pins:PinRules",
         "free.polls:PollRules",
+        "free.generations:GenerationRules",
     ),
     "Escrow": ("free.rights:RightRules", "free.escrow:EscrowRules"),        # needs FreeCalls
     "Timers": ("scheduled.scans:ScanRules", "scheduled.timers:TimerRules"),

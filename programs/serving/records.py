@@ -29,6 +29,14 @@ SPEND = "serving.spend"
 """Begins the write of a pending call that says which escrow rights it spends."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
 """The operations of the protocol itself."""
+EDIT = "serving.edit"
+"""The operation with which an operator changes rows."""
+WRITE, TRIAL, PART = "write", "trial", "part"
+"""An edit takes effect, only asks whether it would, or sends rows ahead for a later one."""
+PASSED = "the trial has passed"
+"""Why an edit is refused that only asks whether it would succeed."""
+CHANGED = "(changed) "
+"""With the name of a table: why an edit is refused if an old row is not there. It sorts first."""
 PATIENCE = 60.0
 """After this many seconds, no client waits for an answer any more."""
 
@@ -108,6 +116,40 @@ class Ordered(NamedTuple):
 
     call: Call
     looked: int
+
+
+class TableChange(NamedTuple):
+    """Rows that an edit removes from a table, and rows that it adds."""
+
+    table: str
+    old: Any
+    new: Any
+
+
+class Note(NamedTuple):
+    """Who has made an edit, as the command reports it, and what it does. Only `text` has values."""
+
+    user: str
+    host: str
+    summary: str
+    text: str
+
+
+class Edit(NamedTuple):
+    """A `TableChange` for each table, made for this version, and the ids of the parts with more."""
+
+    kind: str
+    version: str
+    note: Note
+    changes: Any
+    parts: Any
+
+
+class DatedEdit(NamedTuple):
+    """An edit, and the epoch in which all members have drained for it; 0 if they need not."""
+
+    epoch: int
+    edit: Edit
 
 
 class Setback(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 
 from bloomish.ir.errors import counted
@@ -13,6 +13,9 @@ from bloomish.runtime.input.records import Dialect, Line, Record
 
 _SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
+
+ABSENT = -1
+"""The place of an optional column that is missing."""
 
 Fits = Callable[[Sequence[str], Dialect], bool]
 """Returns whether cells are a row without a header."""
@@ -33,10 +36,13 @@ def folded(name: str) -> str:
 
 
 class Names:
-    """The names of a collection's columns, as a header or a JSON object may spell them."""
+    """The names of a collection's columns, as a header or a JSON object may spell them.
 
-    def __init__(self, names: Sequence[str]) -> None:
-        self.names = names
+    The `optional` ones may be missing, unless an unknown name may be a misspelling of theirs.
+    """
+
+    def __init__(self, names: Sequence[str], optional: Container[str] = ()) -> None:
+        self.names, self._optional = names, optional
         self.folded = {folded(name) for name in names}
         self.telling = any(len(name) > 2 for name in names)
         """Whether a cell with such a name is a sign of a header.  `a` and `x` are common values."""
@@ -53,17 +59,22 @@ class Names:
         """Return how many columns the cells name."""
         return sum(map(bool, self.places(cells).values()))
 
+    def suffice(self, cells: Sequence[str]) -> bool:
+        """Return whether the cells name all columns that are not optional."""
+        return all(found or name in self._optional for name, found in self.places(cells).items())
+
     def order(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
         """Return the place of each column, and the cells that name none.  Or raise ValueError."""
         places = self.places(cells)
         used = {place for found in places.values() for place in found}
         extra = [cell for place, cell in enumerate(cells) if place not in used]
-        if missing := sorted(name for name, found in places.items() if not found):
+        missing = sorted(name for name, found in places.items() if not found)
+        if missing and (any(extra) or not self.suffice(cells)):
             unknown = f"; no such column: {listed(extra)}" if any(extra) else ""
             raise ValueError(f"missing: {listed(missing)}{unknown}")
         if twice := [name for name, found in places.items() if len(found) > 1]:
             raise ValueError(f"named twice: {listed(twice)}")
-        return [found[0] for found in places.values()], extra
+        return [found[0] if found else ABSENT for found in places.values()], extra
 
 
 def listed(names: Sequence[str]) -> str:
@@ -105,7 +116,7 @@ def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> La
     )
     above = [record for record in tables[dialect] if record.line < header.line]
     rows = [one for one in above if all(one.value) and fits(one.value, dialect)]
-    if hits == len(names.names):
+    if hits == len(names.names) or (hits > 1 and names.suffice(header.value)):
         if not rows:
             return Layout(dialect, header.line, True, above[0].line if above else 0)
         if names.telling and (hits > 1 or not dict(head).get(header.line - 1, "").strip()):

@@ -24,7 +24,15 @@ from bloomish.lattices.values import Conform, Values, shortened
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.cells import Ambiguous, Numbers, cell_parser, holds_numbers, typed_json
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.input.layout import Layout, Names, Unclear, find_layout, folded, listed
+from bloomish.runtime.input.layout import (
+    ABSENT,
+    Layout,
+    Names,
+    Unclear,
+    find_layout,
+    folded,
+    listed,
+)
 from bloomish.runtime.input.records import Dialect, Line, Record, json_records
 
 Format = Literal["csv", "tsv", "json", "jsonl", ""]
@@ -48,15 +56,27 @@ class BadRow(BloomishError):
 
 
 class RowReader:
-    """Reads the lines of one source as rows of one collection."""
+    """Reads the lines of one source as rows of one collection.
+
+    The source `for_table` may have no rows, and may leave out columns that have a default.
+    """
 
     def __init__(
-        self, source: str, name: str, columns: Sequence[ir.Column], values: Values
+        self,
+        source: str,
+        name: str,
+        columns: Sequence[ir.Column],
+        values: Values,
+        for_table: bool = False,
     ) -> None:
+        self.line = 0
+        """Where the last row begins."""
+        self._for_table = for_table
         self._source = source
         self._name = name
         self.columns = columns
-        self.names = Names([column.name for column in columns])
+        optional = {column.name for column in columns if column.default and for_table}
+        self.names = Names([column.name for column in columns], optional)
         self._conform = [_conforming(column, values) for column in columns]
         self._from_json = [partial(typed_json, type_=one.nullable or one.type) for one in columns]
         self._noted: set[str] = set()
@@ -89,7 +109,7 @@ class RowReader:
                 raise row
             else:
                 report(row)
-        if empty:
+        if empty and not self._for_table:
             raise BadRow(f"{self._source}: there are no rows\n  help: leave out its `--feed`")
 
     def bad(self, line: int, what: object) -> BadRow:
@@ -136,6 +156,7 @@ class RowReader:
 
     def _json(self, records: Iterable[Record], form: Format) -> Iterator[Row | BadRow]:
         for line, value, fault in records:
+            self.line = line
             if fault:
                 yield self.bad(line, fault)
                 continue
@@ -184,7 +205,10 @@ class RowReader:
         order, extra = self.names.order(list(data))
         if extra:
             self.note(line, f"{self._name} has no such column, so it is ignored: {listed(extra)}")
-        return [values[place] for place in order]
+        return [
+            json_value(column.default[0], column.type) if place == ABSENT else values[place]
+            for column, place in zip(self.columns, order, strict=True)
+        ]
 
 
 class _Table:
@@ -218,6 +242,7 @@ class _Table:
                 for at in self._sums:
                     self._numbers.learn(record.value[self._order[at]])
         for record in records:
+            reader.line = record.line
             try:
                 if record.fault:
                     raise ValueError(record.fault)
@@ -243,6 +268,11 @@ class _Table:
         except ValueError as fault:
             fix = "name each column once in the first line; if this line is a row, add a header"
             raise self._reader.bad(record.line, f"in the header, {fault}\n  help: {fix}") from None
+        for at, (column, place) in enumerate(zip(self._reader.columns, self._order, strict=True)):
+            self._parsers[at] = cell_parser(column, self._numbers)
+            if place == ABSENT:
+                self._parsers[at] = partial(_default, column)
+                self._sums.pop(at, None)
         self._least = max(place for place, cell in enumerate(cells, 1) if cell)
         if extra := extra[: len(extra) - (len(cells) - self._least)]:
             self._reader.note(record.line, f"these columns are ignored: {listed(extra)}")
@@ -255,9 +285,9 @@ class _Table:
         names = self._reader.names
         if len(names.names) == 1 or not names.telling or len(cells) < self._least:
             return False
-        return folded(cells[self._order[0]]) in names.folded and names.hits(cells) == len(
-            self._order
-        )
+        if folded(cells[self._order[0]]) not in names.folded:
+            return False
+        return names.hits(cells) >= sum(place != ABSENT for place in self._order)
 
     def row(self, cells: Sequence[str]) -> Row:
         """Return the row of a line's cells, or raise ValueError."""
@@ -290,6 +320,10 @@ class _Table:
                     self._sums[at] = above + number
             self._count += 1
         return row
+
+
+def _default(column: ir.Column, cell: str) -> object:
+    return column.default[0]
 
 
 def _head(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:

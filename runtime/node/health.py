@@ -161,9 +161,11 @@ def _of_node(status: Status | str) -> Iterator[str]:
         yield f"{view} is suspended, because a rule fails on the stored rows; see the node's log"
     if lost := (status.get("service") or {}).get("lost"):
         yield (
-            f"has answered {counted(len(lost), 'free call')} that the log cannot take, because the "
-            f"version or the members have changed: {', '.join(lost)}\n"
-            f"  help: repeat them; the table {SERVING}.lost of this replica has their writes"
+            f"has answered {counted(len(lost), 'free call')} that the log cannot take, because an "
+            "operator has written, or because the version or the "
+            f"members have changed: {', '.join(lost)}\n"
+            f"  help: repeat them; the table {SERVING}.lost of this replica has their writes. "
+            "Then empty its folder, and run `bloomish members replace`"
         )
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield f"none of its commands has got through the log for {waited:.0f} s"

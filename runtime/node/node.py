@@ -28,8 +28,9 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral import has_standing_sends
 from bloomish.ir.errors import counted
-from bloomish.ir.service import SCANNING, TIMED
+from bloomish.ir.service import EDITED, SCANNING, TIMED
 from bloomish.ir.text import row_text
+from bloomish.ir.visible import visible
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import STALL, SWITCH
 from bloomish.runtime.evaluator import (
@@ -141,7 +142,8 @@ class Node:
         self._log_rows = context.log_rows
         self._switches = membership_inputs(program, SWITCH)
         outputs = {c.name for c in program.collections if c.kind == "output" and trace is None}
-        self.clients = ClientRequests(program, self, outputs.difference(self._switches))
+        self._has_edits = any(one.name == EDITED for one in program.collections)
+        self.clients = ClientRequests(program, self, outputs.difference(self._switches, [EDITED]))
         self._incarnation = context.incarnation
         self._store = store
         self._commits = Commits(
@@ -374,6 +376,10 @@ class Node:
                 self._repeat.sent_something()
             if self._resend is not None:
                 self._resend.sent_something()
+        if self._has_edits:
+            for tick in done.shown:
+                if EDITED in tick.events:
+                    self._report_edits(tick.events[EDITED])
         if self._invariants:
             for tick in done.shown:
                 self._report_violations(tick)
@@ -480,6 +486,12 @@ class Node:
                 "this replica applies no commands, because the others run another version of the "
                 f"program ({version})\n  help: install the same version here",
             )
+
+    def _report_edits(self, rows: Sequence[Any]) -> None:
+        for _, (user, host, summary, text) in rows:
+            statement = f", with: {text}" if text and self._log_rows else ""
+            line = " ".join(f"the operator {user}@{host} has {summary}{statement}".split())
+            self.log.warning("%s", visible(line))
 
     def _report_violations(self, tick: Tick) -> None:
         for name in self._invariants:

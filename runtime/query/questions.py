@@ -32,7 +32,7 @@ SECONDS = 30.0
 """How long the process that asks may compute one answer."""
 PAUSE = 0.2
 """The least number of seconds between two looks at an answer that is followed."""
-_SQL = re.compile(
+SQL = re.compile(
     r"(\s|--.*|/\*(?s:.*?)\*/)*+(select|with|insert|update|delete|drop|create|alter)[\s*]", re.I
 )
 _FILTER = re.compile(r"\s*(\w+)\s*(==|!=|<>|<=|>=|=|<|>)\s*(.*?)\s*", re.DOTALL)
@@ -94,7 +94,7 @@ class Question:
                 "`--where` filters a collection\n  help: write the condition into the query"
             )
         else:
-            self._ask = self._of_sql(text) if _SQL.match(text) else self._of_rule(text)
+            self._ask = self._of_sql(text) if SQL.match(text) else self._of_rule(text)
 
     def _check_holds_rows(self, name: str) -> None:
         kind, service = self._source.collection(name).kind, self._source.program.service

@@ -200,13 +200,14 @@ class Source:
         if len(unlogged) > spare and any(one.limit is not None for one in asked):
             return await self._held_rows(wanted, 2 * len(unlogged))
         return [
-            one.of(with_pending(service, one.collection, rows, unlogged, self._values))
+            one.of(with_pending(service, one.collection, rows, unlogged, self.values))
             if one.collection in pending
             else rows
             for one, rows in zip(asked, found, strict=True)
         ]
 
-    def _values(self) -> Values:
+    def values(self) -> Values:
+        """Return the values of the program's types, with its own lattices."""
         lattices = self._externals_of(replace(self.program, functions=())).lattices
         return Values(self.program.lattices, lattices)
 

@@ -184,7 +184,7 @@ def _parsed(text: str) -> exp.Query:
         what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
         raise BloomishError(f"the query cannot be read: {what}\n  {_HELP}") from None
     if len(trees) != 1 or not isinstance(trees[0], exp.Query):
-        raise BloomishError("a query is one SELECT\n  help: `bloomish call` changes rows")
+        raise BloomishError("a query is one SELECT\n  help: `bloomish exec` changes rows")
     return trees[0]
 
 

@@ -19,6 +19,7 @@ from bloomish.runtime.why.patterns import OPEN, Pattern
 from bloomish.runtime.why.state import Loss, State, Writer
 
 _ADMITTED = part(SERVING, "admitted_call")
+_EDITING = part(SERVING, "running_change")
 _MARKS = (part(SERVING, "agreed"), part(SERVING, "answers"))
 """A turn of the log changes one of these tables, or a table of the service."""
 
@@ -130,9 +131,16 @@ class ServiceTick(State):
         if self.recorded.starts:
             return "read from the disk"
         before = self.before(name)
+        if before is not None and before._edited(name):
+            return "written by an operator, with `bloomish load` or `bloomish exec`"
         if before is not None and before._ran_another_version():
             return "written by another version; give `--program` the target that the run had"
         return "copied from another replica"
+
+    def _edited(self, table: str) -> bool:
+        """Return whether this tick ran an edit of a table."""
+        rows = self.protocol(_EDITING) if _EDITING in self.recorded.rules.schemas else []
+        return any(row[1] == table for row in rows)
 
     def _ran_another_version(self) -> bool:
         """Return whether this tick applied commands of rules that differ from the loaded ones."""

@@ -9,6 +9,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 | `calls.py` | the rules that run an operation, on the base or on the view |
 | `reading.py`, `views.py`, `states.py` | how these rules read tables and scratches |
 | `writes.py`, `invariants.py` | what a call changes, and whether it may |
+| `edits.py` | what an operator changes, and whether that is allowed |
 | `escrow.py` | which escrow rights a call needs |
 | `indexes.py` | which rules read a table in the order of a column |
 | `trials.py` | which calls a replica tries before it logs them |

@@ -28,6 +28,7 @@ from bloomish.analysis.services.compiler.builder import (
     unpacked,
 )
 from bloomish.analysis.services.compiler.calls import Calls
+from bloomish.analysis.services.compiler.edits import add_edit_keys, add_edits
 from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, all_rows
@@ -42,7 +43,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.programs.serving.partitions.records import COMMIT, READING
-from bloomish.programs.serving.records import BARRIER
+from bloomish.programs.serving.records import BARRIER, EDIT
 
 _TAG, _ROW, _NODE = map(ir.Var, ("tag", "row", "node"))
 _GROUP, _GROUPS = ir.Var("group"), ir.Var("groups")
@@ -135,6 +136,8 @@ class _Compiler:
         out, service = self.out, self.service
         out.state("split_table", *((table,) for table in self.keys.split))
         touch(out, BARRIER, ())
+        add_edits(self.reader(f"ordered.{EDIT}", LOGGED))
+        add_edit_keys(out, service)
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
             self.find_keys(name, reach, "route")

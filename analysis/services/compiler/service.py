@@ -17,6 +17,7 @@ from bloomish.analysis.services.compiler.builder import (
     serving,
 )
 from bloomish.analysis.services.compiler.calls import Calls
+from bloomish.analysis.services.compiler.edits import add_edits, early_tables
 from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
 from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
@@ -28,7 +29,7 @@ from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
-from bloomish.programs.serving.records import AUDIT
+from bloomish.programs.serving.records import AUDIT, EDIT
 
 LOGGED, LOCAL = serving("logged"), serving("local")
 
@@ -99,6 +100,8 @@ class _Compiler:
             if is_scheduled(operation):
                 self.scan(name)
         add_keys(out, service)
+        add_edits(self.reader(self.base, f"ordered.{EDIT}", LOGGED))
+        out.state("early_table", *((table,) for table in early_tables(service, self.free)))
         for table, kinds in self.pending.items():
             path = serving(f"admitting.{table}")
             changes = folded(out, service, table, kinds, serving("admitted_write"), path)

@@ -43,7 +43,8 @@ _EXCLUSIVE = (
 """The writes that a call cannot both do to one key."""
 
 
-def _beyond(value: ir.Expr, limit: int) -> ir.Condition:
+def beyond(value: ir.Expr, limit: int) -> ir.Condition:
+    """Return the test that a number is further from 0 than a limit."""
     above, below = ir.Binary(">", value, ir.Const(limit)), ir.Binary("<", value, ir.Const(-limit))
     return ir.Condition(ir.Binary("or", above, below))
 
@@ -237,8 +238,8 @@ class Writes:
         added, total = self._made["add"](CALL, *self._row), ir.Var("total")
         sums, amount = self._made["sum"](CALL, *self.key, total), self._row[-1]
         if early:
-            yield [added, _beyond(amount, LARGEST_EARLY_ADD)]
-            yield [sums, _beyond(total, LARGEST)]
+            yield [added, beyond(amount, LARGEST_EARLY_ADD)]
+            yield [sums, beyond(total, LARGEST)]
         else:
             zero = ir.Const(0)
             yield [added, sums, test(">", total, ir.Const(LARGEST)), test(">", amount, zero)]

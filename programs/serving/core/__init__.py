@@ -16,5 +16,6 @@
 | `evaluation.py` | makes one result of the rows that the rules of an operation derive |
 | `answers.py` | remembers results by id, and forgets them |
 | `replies.py` | adds a token to a result, and gives both to the client |
-| `draining.py` | ends early answers before an upgrade or a removal |
+| `draining.py` | ends early answers before an upgrade, a removal or an edit |
+| `edits.py` | lets an operator load and repair rows |
 """

@@ -1,4 +1,4 @@
-"""Ends early answers before an upgrade or a removal.
+"""Ends early answers before an upgrade, a removal, or an edit of an operator.
 
 The proof that a call is free holds for one version. So before the version changes, or the replica
 leaves, the replica *drains*: it stops answering early, and waits until the log has all its calls.
@@ -28,9 +28,11 @@ class Draining(Program):
 
     open_epoch = scratch(epoch=int)     # this replica serves in it, and has not begun to drain
     leave_permit = known_as("may_leave", output(request=str))   # the log has all its free calls
+    undrained_member = scratch(replica=Address)     # it may still answer early in this epoch
 
     # --- accepts
 
+    expected_change = scratch(yes=bool)     # a removal, an upgrade or an edit is near
     leave_request = known_as("leave", input(request=str))   # an operator is about to remove it
     # A replica asks the leader to end an epoch in which it has drained for nothing.
     reopen_request = sent_as("Draining.reopen", channel(to=Address, epoch=int))
@@ -39,19 +41,19 @@ class Draining(Program):
 class DrainingRules(Draining, Progress, LogPort):
     # Until this time, the replica expects to be removed.
     expected_removal = known_as("leaving", table(request=str, until=float, durable=True))
-    expected_change = scratch(yes=bool)     # a removal of this replica, or an upgrade, is near
     closed_epoch = known_as("closed", table(epoch=int, durable=True))   # no early answers in it
 
     expected_removal(request, now() + LEAVING_SECONDS) <+ Draining.leave_request(request)
     expected_removal(request, until) <- (
         LogPort.beat(_) & expected_removal(request, until) & (until < now())
     )
-    expected_change(True) <= expected_removal(_, _)
-    expected_change(True) <= LogPort.next_version(_)
-    closed_epoch(epoch) <+ expected_change(_) & LogPort.voting_epoch(epoch)
+    Draining.expected_change(True) <= expected_removal(_, _)
+    Draining.expected_change(True) <= LogPort.next_version(_)
+    closed_epoch(epoch) <+ Draining.expected_change(_) & LogPort.voting_epoch(epoch)
     closed_epoch(epoch) <- closed_epoch(epoch) & LogPort.voting_epoch(other) & (other > epoch)
     Draining.open_epoch(epoch) <= (
-        LogPort.serving_epoch(epoch) & notin(closed_epoch(epoch)) & notin(expected_change(_))
+        LogPort.serving_epoch(epoch) & notin(closed_epoch(epoch))
+        & notin(Draining.expected_change(_))
     )
 
     # --- tell the operator and the members
@@ -62,8 +64,8 @@ class DrainingRules(Draining, Progress, LogPort):
     drained_member = table(replica=Address, epoch=int)      # its notice has arrived here
 
     drained_epoch(epoch) <= (
-        LogPort.beat(_) & expected_change(_) & closed_epoch(epoch) & LogPort.voting_epoch(epoch)
-        & notin(Progress.own_backlog(_))
+        LogPort.beat(_) & Draining.expected_change(_) & closed_epoch(epoch)
+        & LogPort.voting_epoch(epoch) & notin(Progress.own_backlog(_))
     )
     Draining.leave_permit(request) <= drained_epoch(_) & expected_removal(request, _)
     Draining.leave_permit(request) <= (
@@ -78,15 +80,16 @@ class DrainingRules(Draining, Progress, LogPort):
     drained_member(replica, epoch) <- (
         drained_member(replica, epoch) & LogPort.voting_epoch(other) & (other > epoch)
     )
-    LogPort.upgrade_blocker(member.replica) <= (
+    Draining.undrained_member(member.replica) <= (
         LogPort.member(member) & LogPort.quorum(epoch, _)
         & notin(drained_member(member.replica, epoch))
     )
+    LogPort.upgrade_blocker <= Draining.undrained_member
 
     # --- the change is called off
 
     Draining.reopen_request(leader, epoch) <~ (
         LogPort.beat(_) & closed_epoch(epoch) & LogPort.voting_epoch(epoch)
-        & notin(expected_change(_)) & LogPort.leader(leader)
+        & notin(Draining.expected_change(_)) & LogPort.leader(leader)
     )
     LogPort.epoch_wish(epoch) <= Draining.reopen_request(_, epoch)

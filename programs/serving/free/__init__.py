@@ -9,6 +9,7 @@
 | `admissions.py` | applies a bundle to the base, which makes its calls final |
 | `pins.py` | keeps an id while a replica may have another copy of its call |
 | `polls.py` | lets a query with `latest=True` wait for the free calls of all replicas |
+| `generations.py` | keeps the edits of an operator apart from free calls |
 
 Only a service with escrow has these two:
 

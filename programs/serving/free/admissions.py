@@ -1,15 +1,16 @@
 """Applies a bundle to the base, at every replica. From then on, its calls are final.
 
 A bundle has a round of its own. It runs no rule of the service, so it cannot fail. A call whose id
-is remembered is left out: another replica has answered a copy, and that one came first.
+is remembered is left out: another replica has answered a copy, and that one came first. The calls
+of another generation are all left out, and do not count as admitted.
 """
 
 from bloomish import Address, Any, Program, _, as_record, each, notin, scratch, variables
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
-from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.free.generations import Generations
 from bloomish.programs.serving.records import BUNDLE, OK, Bundle, Pending, Result
 
 bundle, call, command, entry, last, name, sender, write = variables(
@@ -27,7 +28,7 @@ class Admissions(Program):
     admitted_write = scratch(number=int, write=Any)
 
 
-class AdmissionRules(Admissions, Answers, Catalog, Progress, Rounds, LogPort):
+class AdmissionRules(Admissions, Answers, Generations, Progress, Rounds, LogPort):
     repeated_bundle = scratch(sender=Address)   # the base has the bundle of this round already
 
     repeated_bundle(sender) <= (
@@ -39,11 +40,14 @@ class AdmissionRules(Admissions, Answers, Catalog, Progress, Rounds, LogPort):
         Rounds.round_command(command, True) & (command.kind == BUNDLE) & notin(repeated_bundle(_))
         & (bundle == as_record(command.body, Bundle)) & LogPort.member(bundle.member)
     )
-    Progress.sender_progress(sender, bundle.sequence, bundle.covered) <+ (
+    Progress.sender_progress(sender, bundle.sequence, 0) <+ (
         Admissions.admitted_bundle(sender, _, bundle)
     )
+    Progress.sender_progress(sender, 0, bundle.covered) <+ (
+        Admissions.admitted_bundle(sender, name, bundle) & Generations.generation(name)
+    )
     Admissions.admitted_call(call) <= (
-        Admissions.admitted_bundle(_, name, bundle) & Catalog.version(name)
+        Admissions.admitted_bundle(_, name, bundle) & Generations.generation(name)
         & each(entry, bundle.calls) & (call == as_record(entry, Pending))
         & notin(Answers.stored_answer(id=call.id))
     )

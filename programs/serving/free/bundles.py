@@ -8,9 +8,9 @@ from bloomish import (
     Address, Any, Key, Program, _, collect, min_, notin, now, scratch, table, variables,
 )
 from bloomish.programs.log.port import LogPort
-from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.clocks import Clocks
 from bloomish.programs.serving.core.progress import Progress
+from bloomish.programs.serving.free.generations import Generations
 from bloomish.programs.serving.free.pending import PendingCalls
 from bloomish.programs.serving.functions import fitting
 from bloomish.programs.serving.names import known_as
@@ -30,7 +30,7 @@ class Bundles(Program):
     bundle_wish = scratch(yes=bool)     # this replica shall send a bundle, even one without calls
 
 
-class BundleRules(Bundles, Catalog, Clocks, PendingCalls, Progress, LogPort):
+class BundleRules(Bundles, Clocks, Generations, PendingCalls, Progress, LogPort):
     # The last bundle that a sender has made.
     stored_bundle = known_as("bundle", table(
         sender=Key(Address), sequence=int, command=Command, durable=True
@@ -81,7 +81,7 @@ class BundleRules(Bundles, Catalog, Clocks, PendingCalls, Progress, LogPort):
 
     stored_bundle(me, sequence + 1, Command(BUNDLE, name, me, time, body)) <+ (
         bundle_time(time) & bundle_end(covered) & bundle_content(calls) & bundle_floor(floor)
-        & LogPort.sender(me) & Progress.own_progress(sequence, _) & Catalog.version(name)
+        & LogPort.sender(me) & Progress.own_progress(sequence, _) & Generations.generation(name)
         & LogPort.own_member(member)
         & (body == Bundle(sequence + 1, member, covered, floor, calls))
     )

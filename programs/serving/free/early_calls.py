@@ -15,6 +15,7 @@ from bloomish.programs.serving.core.replies import Replies
 from bloomish.programs.serving.core.requests import Requests
 from bloomish.programs.serving.core.submissions import Submissions
 from bloomish.programs.serving.free.audits import Audits
+from bloomish.programs.serving.free.generations import Generations
 from bloomish.programs.serving.free.pending import PendingCalls
 from bloomish.programs.serving.functions import LARGEST, exceeds_a_limit, weight
 from bloomish.programs.serving.names import known_as
@@ -38,8 +39,8 @@ class EarlyCalls(Program):
 
 
 class EarlyCallRules(
-    Audits, Catalog, Draining, EarlyCalls, LocalRuns, PendingCalls, Replies, Requests, Submissions,
-    LogPort,
+    Audits, Catalog, Draining, EarlyCalls, Generations, LocalRuns, PendingCalls, Replies, Requests,
+    Submissions, LogPort,
 ):
     # --- which calls run. Another replica may have answered the first attempt with a made-up id,
     # --- and such an id is not pinned. So only the log may run its retry
@@ -95,7 +96,7 @@ class EarlyCallRules(
     ) <+ (
         ranked_call(rank, id_) & EarlyCalls.accepted_call(id_, size_, rows, writes)
         & LocalRuns.early_call(id_, call) & PendingCalls.used_number(last)
-        & (number == last + rank + 1) & LogPort.sender(me) & Catalog.version(name)
+        & (number == last + rank + 1) & LogPort.sender(me) & Generations.generation(name)
         & LogPort.position(saw) & LocalRuns.local.now(time)
     )
     Replies.newest_free_call(max_(last + rank + 1)) <= (

@@ -9,8 +9,8 @@ from bloomish import (
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
-from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.progress import Progress
+from bloomish.programs.serving.free.generations import Generations
 from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.records import Pending
 
@@ -32,7 +32,8 @@ class PendingCalls(Program):
 
     # --- accepts
 
-    # A call that a sender has answered early, when it had applied the log up to `saw`.
+    # A call that a sender has answered early, when it had applied the log up to `saw`. The column
+    # `version` has its generation.
     stored_call = known_as("pending", table(
         sender=Key(Address), number=Key(int), id=str, version=str, saw=int, size=int, call=Pending,
         durable=True,
@@ -41,18 +42,18 @@ class PendingCalls(Program):
     last_number = known_as("numbers", table(sender=Key(Address), last=Max(int), durable=True))
 
 
-class PendingCallRules(Answers, Catalog, PendingCalls, Progress, LogPort):
+class PendingCallRules(Answers, Generations, PendingCalls, Progress, LogPort):
     Progress.last_free_call(number) <= LogPort.sender(me) & PendingCalls.last_number(me, number)
     PendingCalls.used_number(number) <= Progress.last_free_call(number)
     PendingCalls.used_number(number) <= LogPort.start_time(number, False)
 
     # --- a call is pending until the base has it, or a copy that another replica has answered. The
-    # --- calls of another disk, of another version or of a removed replica are lost
+    # --- calls of another disk, of another generation or of a removed replica are lost
 
     PendingCalls.expulsion(True) <= LogPort.configuration(_) & notin(LogPort.voting_epoch(_))
     PendingCalls.pending_call(number, id_, saw, size_, call) <= (
         PendingCalls.stored_call(me, number, id_, name, saw, size_, call) & LogPort.sender(me)
-        & Catalog.version(name) & Progress.own_progress(_, last) & (number > last)
+        & Generations.generation(name) & Progress.own_progress(_, last) & (number > last)
         & notin(Answers.stored_answer(id=id_)) & notin(PendingCalls.expulsion(_))
     )
     PendingCalls.stored_call(sender, number, id_, name, saw, size_, call) <- (
@@ -66,22 +67,26 @@ class PendingCallRules(Answers, Catalog, PendingCalls, Progress, LogPort):
 
     # --- an older copy of a disk may answer calls before it learns of such a change
 
-    # A stored call that the base lacks, on a disk that the members have not confirmed.
-    doubtful_call = scratch(sender=Address, number=int, version=str, call=Pending)
-    # The log can never take this doubtful call. `status` names it.
+    # A stored call that the base lacks, and that is of another generation or of a removed replica.
+    stranded_call = scratch(generation=str, call=Pending)
+    # It belongs to an earlier generation, so no confirmation of the disk can bring it back.
+    overtaken_call = known_as("overtaken", table(id=str, durable=True))
+    # The log can never take this call. `status` names it.
     lost_call = known_as("lost", table(sender=Address, id=str, writes=Any, durable=True))
 
-    doubtful_call(me, number, name, call) <= (
-        LogPort.abstention(_) & PendingCalls.stored_call(me, number, id_, name, _, _, call)
-        & LogPort.sender(me) & notin(Answers.stored_answer(id=id_))
+    stranded_call(name, call) <= (
+        PendingCalls.stored_call(me, number, id_, name, _, _, call) & LogPort.sender(me)
+        & notin(PendingCalls.pending_call(number, id_, _, _, _))
+        & Progress.own_progress(_, last) & (number > last) & notin(Answers.stored_answer(id=id_))
+    )
+    overtaken_call(call.id) <+ stranded_call(name, call) & notin(Generations.generation(name))
+    lost_call(me, call.id, call.writes) <+ (
+        stranded_call(name, call) & notin(Generations.generation(name)) & LogPort.sender(me)
     )
     lost_call(me, call.id, call.writes) <+ (
-        doubtful_call(me, _, name, call) & notin(Catalog.version(name))
-    )
-    lost_call(me, call.id, call.writes) <+ (
-        doubtful_call(me, number, _, call) & PendingCalls.expulsion(_)
-        & Progress.own_progress(_, last) & (number > last)
+        stranded_call(_, call) & LogPort.abstention(_) & LogPort.sender(me)
     )
     lost_call(sender, id_, writes) <- (
         lost_call(sender, id_, writes) & LogPort.voting_epoch(_) & notin(LogPort.abstention(_))
+        & notin(overtaken_call(id_))
     )

@@ -7,7 +7,8 @@ begins with the name of the counter.
 - If the value suffices and the spare part does not, the call is postponed, and its client retries.
   The log *recalls* the key, and grants no rights to it for a while.
 
-Rights move only through the log, and never time out. They end with their member or their version.
+Rights move only through the log, and never time out. They end with their member or their
+generation.
 
 Source: O'Neil, "The Escrow Transactional Method" (TODS 1986).
 """
@@ -19,10 +20,10 @@ from bloomish import (
 from bloomish.programs.log.functions import node_of
 from bloomish.programs.log.interface import Member
 from bloomish.programs.log.port import LogPort
-from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.logged_calls import LoggedCalls
 from bloomish.programs.serving.core.rounds import Rounds
 from bloomish.programs.serving.free.admissions import Admissions
+from bloomish.programs.serving.free.generations import Generations
 from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.records import RETRY, RETURN, SPEND, Grant, Spending
 
@@ -57,8 +58,8 @@ class Rights(Program):
     lowered_value = scratch(id=str, key=Any, left=int)  # a logged call lowers a key to `left`
 
 
-class RightRules(Admissions, Catalog, LoggedCalls, Rights, Rounds, LogPort):
-    # A right that a version has granted. It may have ended with its member or that version.
+class RightRules(Admissions, Generations, LoggedCalls, Rights, Rounds, LogPort):
+    # A right, and as `version` its generation. It may have ended with that, or with its member.
     stored_right = known_as("rights", table(
         key=Key(Any), member=Key(Member), version=str, grant=int, amount=int, durable=True
     ))
@@ -66,7 +67,7 @@ class RightRules(Admissions, Catalog, LoggedCalls, Rights, Rounds, LogPort):
     BASE = (stored_right, Rights.recalled_key)
 
     Rights.valid_right(key, member, grant, amount) <= (
-        stored_right(key, member, name, grant, amount) & Catalog.version(name)
+        stored_right(key, member, name, grant, amount) & Generations.generation(name)
         & LogPort.member(member)
     )
     stored_right(key, member, name, grant, amount) <- (
@@ -121,7 +122,7 @@ class RightRules(Admissions, Catalog, LoggedCalls, Rights, Rounds, LogPort):
         & member_count(number) & (share == (left + amount) // (2 * number)) & (share > amount)
     )
     stored_right(key, member, name, grant, amount) <+- (
-        Rights.new_right(key, member, grant, amount) & Catalog.version(name)
+        Rights.new_right(key, member, grant, amount) & Generations.generation(name)
     )
 
     # --- a bundle spends rights, and a command of their holder ends them

@@ -51,6 +51,8 @@ class SimulationSettings:
     """Is it a violation if a node rejects a row?"""
     first: SimulationSettings | None = None
     """The settings of seed 0, if it plays a story."""
+    edits: int = 0
+    """How often an operator changes the rows of each service."""
 
     def of(self, seed: int) -> SimulationSettings:
         """Return the settings of one run."""
@@ -153,7 +155,7 @@ def _played(
     for insert in inserts_of_seed(settings, seed):
         world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)
     if world.services:  # their clients set the limits, because heartbeats never end
-        world.invent(settings.rows, FAULTY_TIME / SECOND * 0.8)
+        world.invent(settings.rows, FAULTY_TIME / SECOND * 0.8, settings.edits)
         world.run(FAULTY_TIME)
         return world, True, world.verdicts()
     world.run(settings.faulty_time, settings.ticks)

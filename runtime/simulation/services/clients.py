@@ -13,8 +13,9 @@ from itertools import count
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import REPLY, SERVING, result_input
+from bloomish.ir.service import REPLY, SERVING, VERSION, result_input
 from bloomish.lattices.values import Misfit
+from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
@@ -184,6 +185,27 @@ class Clients:
             values, named = values[:-1], named | {CALLER: values[-1]}
         return self.call(session, node, call.operation, values, named, ended)
 
+    def edit(self, node: str, changes: Sequence[Any]) -> SimulatedCall:
+        """Begin an edit of an operator: triples of a table, its old rows and its new rows."""
+        facts = self._world.cluster.member(node).program.facts
+        version = next(str(one.rows[0][0]) for one in facts if one.collection == VERSION)
+        edit = Edit(WRITE, version, Note("", "", "", ""), tuple(changes), ())
+        id = f"edit {next(self._numbers)}"
+        call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)
+        self.under_way, self.last_call = self.under_way + 1, self._world.now
+
+        def end() -> None:
+            self.under_way -= 1
+
+        attempts = Attempts(self._signature(EDIT), (edit,), NEW, id)
+        return self._begin(Exchange(id, call, 0, node), attempts, end)
+
+    def _another_node(self, exchange: Exchange) -> str:
+        """Return where a call is tried next.  No node forwards an edit to another group."""
+        if exchange.call.operation != EDIT:
+            return self._chance.choice(self.replicas.nodes)
+        return self._chance.choice(next(g for g in self.replicas.groups if exchange.node in g))
+
     def _begin(self, asked: Exchange, attempts: Attempts, end: Callable[[], None]) -> SimulatedCall:
         asked.begin, asked.lost_session = self.replicas.event(), asked.session in self._has_lost
         self._has_lost.discard(asked.session)
@@ -200,9 +222,7 @@ class Clients:
             self.timed_out += [exchange] * (exchange.call.operation in self.names)
             self._end(call, error(f"{exchange.call} has no answer"))
         elif not world.nodes[node].up:
-            world.at(
-                world.now + PAUSE, self._attempt, call, self._chance.choice(self.replicas.nodes)
-            )
+            world.at(world.now + PAUSE, self._attempt, call, self._another_node(exchange))
         else:
             exchange.node, call.request = node, f"request {next(self._numbers)}"
             self._waiting[call.request] = call
@@ -214,7 +234,7 @@ class Clients:
     def _no_reply(self, request: str) -> None:
         if (call := self._waiting.pop(request, None)) is not None:
             call.attempts.no_reply()
-            self._attempt(call, self._chance.choice(self.replicas.nodes))
+            self._attempt(call, self._another_node(call.exchange))
 
     def _end(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
         exchange, call.outcome = call.exchange, outcome

@@ -24,7 +24,7 @@ def call_of(machine: Machine, row: Sequence[Any], time: float) -> Call | None:
     """Return the call in a row of an evaluation; None for one of the protocol."""
     id, name, arguments = row
     name = name.removesuffix(COMMIT)
-    if name not in machine.operations:
+    if name not in machine.declared:
         return None
     return machine.call_of(name, arguments, id, time)
 
@@ -82,7 +82,7 @@ class Groups(Replicas):
 
     def _ran(self, node: str, place: tuple[int, int, str], call: Call) -> None:
         history, (group, position, _) = self.history, place
-        if self.machine.operations[call.operation].kind == "query":
+        if self.machine.declared[call.operation].kind == "query":
             return history.note_time(call)
         entries = (Entry(call, call.time),)
         if place not in self._merged and position >= self._furthest[group]:

@@ -117,7 +117,7 @@ def service_model(
 
         return Effect(after)
 
-    operations = dict.fromkeys(machine.operations, effect)
+    operations = dict.fromkeys(machine.declared, effect)
     return ObjectModel("service", lambda _: machine.first, operations, str)
 
 
@@ -217,7 +217,7 @@ class _Replay:
             answer, id = exchange.answer, exchange.call.id
             if answer is None:
                 continue
-            is_query = self.machine.operations[exchange.call.operation].kind == "query"
+            is_query = self.machine.declared[exchange.call.operation].kind == "query"
             if self.history.is_partitioned and (is_query or exchange.has_failed):
                 continue  # it has no place in the log, so `serializable` looks for one
             runs = self.runs.get(id, [])
@@ -301,7 +301,7 @@ class _Replay:
                 yield from self._latest(exchange, seen, writes)
 
     def _is_write(self, exchange: Exchange) -> bool:
-        kind = self.machine.operations[exchange.call.operation].kind
+        kind = self.machine.declared[exchange.call.operation].kind
         return kind != "query" and exchange.answer is not None and exchange.answer.kind == "ok"
 
     def _latest(self, query: Exchange, seen: set[str], writes: list[Exchange]) -> Iterator[Finding]:
@@ -334,7 +334,7 @@ class _Replay:
                 rows = None
                 if first and first.answer and len(done) == 1:
                     rows, end = first.answer.rows, 2 * (first.end or 0)
-                    if self.machine.operations[call.operation].late:  # until it is in the log
+                    if self.machine.declared[call.operation].late:  # until it is in the log
                         end = max(end, 2 * self.history.reached.get(done[0].position, NEVER))
                 outcome: OperationOutcome = "open" if end is None else "ok"
                 yield ClientOperation(

@@ -11,18 +11,27 @@ from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import product
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, cast
 
 from bloomish import ir
 from bloomish.checks.drops import derives_keys
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.externals import Externals
+from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
+from bloomish.programs.serving.records import CHANGED, EDIT, DatedEdit, Edit
 from bloomish.runtime.evaluator import Row, TickFailed
-from bloomish.runtime.reference.calls import NOT_DUE, REPEATED, KeyWrites, amount_of, answer_of
+from bloomish.runtime.reference.calls import (
+    COUNTER_LIMIT,
+    NOT_DUE,
+    REPEATED,
+    KeyWrites,
+    amount_of,
+    answer_of,
+)
 from bloomish.runtime.reference.expressions import Expressions, Moment
 from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation
 from bloomish.runtime.reference.rules import LenientRule, RuleEvaluator
@@ -30,7 +39,10 @@ from bloomish.runtime.reference.rules import LenientRule, RuleEvaluator
 
 @dataclass(frozen=True)
 class Call:
-    """A call of an operation, a query, a timer or a task, with the time that `now()` returns."""
+    """A call of an operation, a query, a timer or a task, with the time that `now()` returns.
+
+    The arguments of an operator's edit are triples of a table, its old rows and its new rows.
+    """
 
     operation: str
     args: Row
@@ -105,6 +117,8 @@ class Machine:
         self.program = program = program.service.source or program
         assert program.service is not None
         self.operations = {one.name: one for one in program.service.operations}
+        self.declared = self.operations | {EDIT: ir.Operation(EDIT, "operation")}
+        """The operations, and the edit of an operator."""
         self.values = Values(program.lattices, externals.lattices)
         self.schemas = {c.name: CollectionSchema(c, self.values) for c in program.collections}
         self._counters = {one.name for one in program.service.counters}
@@ -185,6 +199,13 @@ class Machine:
 
     def call_of(self, name: str, arguments: Row, id: str, time: float) -> Call:
         """Return a call as a replica holds it.  Two more arguments may say where a page begins."""
+        if name == EDIT:
+            changes = Edit(*DatedEdit(*cast("Any", arguments)).edit).changes
+            typed = (
+                (table, *(tuple(map(self.schemas[table].row, rows)) for rows in sides))
+                for table, *sides in changes
+            )
+            return Call(name, tuple(typed), id, time)
         size = len(self.schemas[name].types)
         last = arguments[-1] if arguments[size:] else None
         after = self.schemas[f"{name}.answer"].row(last) if isinstance(last, tuple) else None
@@ -241,7 +262,8 @@ class Machine:
         old = {} if seen is None else {n: seen.tables[n] for n in self.stale_tables(call.operation)}
         reading = _Reading(self, State({**state.tables, **old}) if old else state, call.time)
         try:
-            outcome = self._run(state, call, reading)
+            is_edit = call.operation == EDIT
+            outcome = self._edit(state, call) if is_edit else self._run(state, call, reading)
         except (TickFailed, Conflict, Misfit) as failure:
             return Outcome("failed", state, reason=str(failure))
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
@@ -272,8 +294,39 @@ class Machine:
         after, conflicts = self.written(state, writes)
         if conflicts:
             return Outcome("refused", state, reason=min(conflicts))
-        later = _Reading(self, after, call.time)
-        before = _Reading(self, state, call.time)
+        outcome = self._checked(state, after, writes, call.time)
+        if outcome.kind != "ok" or not answer:
+            return outcome
+        rows = answer_of(operation, self.schemas[f"{name}.answer"], answer, call.after)
+        return replace(outcome, rows=tuple(rows))
+
+    def _edit(self, state: State, call: Call) -> Outcome:
+        """Remove the old rows of an edit, which must be there, and add its new ones."""
+        tables = {name: table.copy() for name, table in state.tables.items()}
+        reasons, writes = [], Writes()
+        for name, old, new in cast("Any", call.args):
+            table, schema = tables[name], self.schemas[name]
+            for row in old:
+                if order_key(state.tables[name].rows.get(schema.key(row))) == order_key(row):
+                    table.remove_key(row)
+                else:
+                    reasons.append(CHANGED + name)
+            for row in new:
+                if name in self._counters and abs(amount_of(row)) > COUNTER_LIMIT:
+                    raise Misfit(f"the counter {name} would go beyond 2**62")
+                if order_key(table.rows.get(schema.key(row), row)) == order_key(row):
+                    table.insert(row)
+                else:
+                    reasons.append(name)
+            writes |= {(name, schema.key(row)): (row, KeyWrites()) for row in (*old, *new)}
+        if reasons:
+            return Outcome("refused", state, reason=min(reasons))
+        return self._checked(state, State(tables), writes, call.time)
+
+    def _checked(self, state: State, after: State, writes: Writes, time: float) -> Outcome:
+        """Return the outcome of writes without a conflict: they must add no row to an invariant."""
+        later = _Reading(self, after, time)
+        before = _Reading(self, state, time)
         broken = [
             name
             for name in self.of_kind("invariant")
@@ -282,8 +335,7 @@ class Machine:
         may_fail = before.may_fail or later.may_fail
         if broken:
             return Outcome("refused", state, reason=min(broken), may_fail=may_fail)
-        rows = answer and answer_of(operation, self.schemas[f"{name}.answer"], answer, call.after)
-        return Outcome("ok", after, tuple(rows), "", may_fail, writes)
+        return Outcome("ok", after, (), "", may_fail, writes)
 
     # ---------------------------------------------------------------- writes
 

@@ -36,11 +36,11 @@ def entries_of(
     results: Sequence[Any] = (),
 ) -> tuple[Entry, ...]:
     """Return the entries of a turn, from the records of its calls and their ids with results."""
-    postponed = {id for id, result in results if result[0] == records.RETRY}  # they lack rights
+    postponed = {id for id, result in results if result[0] == records.RETRY}
     entries = [Entry(pending_call(asked, row), agreed, bundled=True) for row in bundled]
     for row in (*ran, *skipped):
         id, name, arguments, *_ = records.Call(*row)
-        if name in machine.operations and id not in postponed:
+        if name in machine.declared and id not in postponed:
             call = machine.call_of(name, arguments, id, agreed)
             entries.append(Entry(call, agreed, failed=row in skipped))
     return tuple(entries)
@@ -130,7 +130,7 @@ class Replicas:
                 [row[0] for row in self._free_rows(node, "admitted_call")],
                 [row[0] for row in self.rows(node, "running_call")],
                 [row[2] for row in self.rows(node, "delivered_call") if not row[-1]],
-                self.rows(node, "logged.result") if self.machine.escrow else (),
+                self.rows(node, "logged.result") if self.history.free else (),
             )
             if self.history.log.setdefault(position, entries) != entries:
                 both = (self.history.log[position], entries)

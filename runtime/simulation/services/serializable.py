@@ -78,7 +78,7 @@ class _Steps:
     ) -> Iterator[ClientOperation]:
         """Yield the steps of the calls with one id."""
         call, begin = exchanges[0].call, min(one.begin for one in exchanges)
-        is_query = self._machine.operations[call.operation].kind == "query"
+        is_query = self._machine.declared[call.operation].kind == "query"
         told = sorted((one for one in exchanges if one.answer), key=lambda one: one.end or 0)
         for one in told:
             if is_query or one.has_failed:

@@ -61,10 +61,16 @@ class ServiceWorld(World):
             self._clients |= dict.fromkeys(clients.replicas.nodes, clients)
             self.at(STEP, self._operate, clients.replicas)
 
-    def invent(self, each: int, seconds: float) -> None:
-        """Let clients call for about this long: on average `each` times for each operation."""
+    def invent(self, each: int, seconds: float, edits: int = 0) -> None:
+        """Let clients call for about this long: on average `each` times for each operation.
+
+        Meanwhile, an operator makes so many `edits`.
+        """
         for clients in self.services:
+            from bloomish.runtime.simulation.services.edits import Operator  # as above
+
             clients.invent(each * max(len(clients.names), FEWEST), seconds)
+            Operator(clients).invent(edits, seconds)
 
     def clients_of(self, node: str) -> Clients:
         """Return the clients of the service that a node runs."""

@@ -1,0 +1,29 @@
+"""What `bloomish load` and `bloomish exec` share."""
+
+from __future__ import annotations
+
+import click
+
+from bloomish.programs.serving.records import EDIT
+from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
+from bloomish.runtime.service.answers import Failed
+from bloomish.runtime.service.caller import LONGEST
+
+PATIENCE = click.option(
+    "--patience",
+    type=click.FloatRange(1, LONGEST),
+    default=20,
+    show_default=True,
+    metavar="SECONDS",
+    help="Give up if the log has not taken a change within this time.",
+)
+
+
+def why_not_done(fault: RequestFailed) -> str:
+    """Return why the log has not answered an edit, or why that has failed."""
+    text = str(fault).replace(f"{EDIT}: ", "")
+    if isinstance(fault, OutcomeUnknown):
+        text = f"the last change may or may not take effect: {text}"
+    if "help:" in text or isinstance(fault, Failed):
+        return text
+    return f"{text}\n  help: see `bloomish status`; start or remove a member that is away"

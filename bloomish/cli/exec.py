@@ -1,0 +1,124 @@
+"""`bloomish exec`: shows the rows that a statement would change, and then changes them."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sys
+from collections.abc import Sequence
+
+import click
+
+from bloomish.cli.answers import Table
+from bloomish.cli.editing import PATIENCE, why_not_done
+from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
+from bloomish.runtime.edits.draft import Draft, Pair, summary
+from bloomish.runtime.edits.editor import Editor, note_of
+from bloomish.runtime.query.questions import SECONDS, SQL, Answer
+from bloomish.runtime.service.answers import Refused
+
+
+@click.command("exec")
+@click.argument("texts", metavar="STATEMENT...", nargs=-1, required=True)
+@CLUSTER
+@NODE
+@PROGRAM
+@click.option("--yes", is_flag=True, help="Change the rows. Without it, they are only shown.")
+@click.option(
+    "--expect",
+    default="",
+    metavar="FINGERPRINT",
+    help="Change nothing unless the rows are those of the earlier run that has printed this.",
+)
+@PATIENCE
+def exec(
+    texts: Sequence[str],
+    cluster_file: str | None,
+    node: str,
+    program: str | None,
+    yes: bool,
+    expect: str,
+    patience: float,
+) -> int:
+    """Change rows of a running service, with SQL or with a rule.
+
+    \b
+    Examples:
+        bloomish exec "UPDATE rooms SET rate = 90 WHERE room = 12" --cluster cluster.toml
+        bloomish exec 'guests(g) <- guests(g, _, "")' --cluster cluster.toml --yes
+
+    STATEMENT is an INSERT, UPDATE or DELETE in the SQL of SQLite, or a rule that writes a table.
+    The command shows the rows that would change, and whether keys and invariants allow that. With
+    --yes, exactly the rows that it has shown change, or none. Several statements take effect
+    together. With groups, --node names the group.
+
+    Exit status: 0 if the change is made or would be, 1 if it is refused or the log was not reached.
+    """
+    place = Place(cluster_file, node, None, program)
+
+    async def run() -> int:
+        async with place.open() as source:
+            editor = await Editor.of(source, patience)
+            try:
+                return await _run(editor, texts, yes, expect)
+            except Refused as refusal:
+                problem = f"nothing is changed: {editor.explained(refusal)}"
+            except OutcomeUnknown as fault:
+                problem = why_not_done(fault)
+            except RequestFailed as fault:
+                problem = f"nothing is changed: {why_not_done(fault)}"
+        click.echo(f"bloomish: {problem}", err=True)
+        return 1
+
+    return asyncio.run(run())
+
+
+async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> int:
+    await editor.attempt()
+    draft = await _drafted(editor, texts)
+    pairs, fingerprint = draft.pairs(), draft.fingerprint()
+    for table, some in pairs.items():
+        click.echo(f"{table}:")
+        _show(editor, table, some)
+    if expect and expect != fingerprint:
+        raise Refused(f"these are other rows than those with the fingerprint {expect}")
+    if not pairs:
+        click.echo("no row changes")
+        return 0
+    done = "; ".join(summary(table, some) for table, some in pairs.items())
+    if yes:
+        await editor.write(draft.changes(), note_of(f"changed {done}", "; ".join(texts)))
+        click.echo(f"done: {done}")
+    else:
+        await editor.attempt(draft.changes())
+        click.echo(f"nothing is changed yet; with `--yes --expect {fingerprint}`: {done}")
+    return 0
+
+
+async def _drafted(editor: Editor, texts: Sequence[str]) -> Draft:
+    draft = Draft(editor, SECONDS)
+    in_sql = [bool(SQL.match(text) or re.match(r"(?i)\s*replace\s+into", text)) for text in texts]
+    if all(in_sql):
+        from bloomish.runtime.edits.statements import run_statements  # sqlglot is slow to import
+
+        for text in texts:
+            await run_statements(draft, text)
+    elif any(in_sql):
+        raise BloomishError("some statements are SQL, and others are not\n  help: use one of them")
+    else:
+        from bloomish.runtime.edits.rules import run_rules
+
+        await run_rules(draft, texts)
+    return draft
+
+
+def _show(editor: Editor, table: str, pairs: Sequence[Pair]) -> None:
+    """Print each old row with a `-`, and then the new row of its key with a `+`."""
+    signed = [(sign, row) for pair in pairs for sign, row in zip("-+", pair, strict=True) if row]
+    answer = Answer.of(editor.service.collections[table].columns, [row for _, row in signed])
+    lines = Table(answer).lines(answer.rows, heading=True)
+    for sign, line in zip((" ", " ", *(sign for sign, _ in signed)), lines, strict=True):
+        print(sign, line)
+    sys.stdout.flush()

@@ -1,0 +1,108 @@
+"""`bloomish load`: puts the rows of files into the tables of a running service."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+import click
+
+from bloomish.cli.editing import PATIENCE, why_not_done
+from bloomish.cli.progress import ProgressLine
+from bloomish.cli.sources import CLUSTER, NODE, Place
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.service import GROUPS, Written
+from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.edits.editor import Editor
+from bloomish.runtime.edits.loading import Load, LoadRefused, read_files
+from bloomish.runtime.evaluator import Row
+
+REPORT = 5.0
+"""Without a terminal, a line says every so many seconds how far the load is."""
+
+
+@click.command()
+@click.argument("pairs", metavar="TABLE FILE [TABLE FILE]...", nargs=-1, required=True)
+@CLUSTER
+@NODE
+@click.option(
+    "--skip-existing",
+    is_flag=True,
+    help="Leave out a row if the table has its key. Otherwise only an equal row may be there.",
+)
+@PATIENCE
+def load(
+    pairs: Sequence[str], cluster_file: str | None, node: str, skip_existing: bool, patience: float
+) -> int:
+    """Put the rows of files into the tables of a running service.
+
+    \b
+    Examples:
+        bloomish load guests guests.csv --cluster cluster.toml
+        bloomish load orders orders.jsonl lines lines.csv --cluster cluster.toml
+
+    FILE is CSV, TSV, JSON or JSON lines. All files are checked first. Then their rows pass the log
+    in steps, with keys and invariants enforced. Name all tables at once if their rows need each
+    other. A row that is there already changes nothing, so an interrupted load can be repeated.
+
+    Exit status: 0 if all rows are loaded, 1 if the service has refused some or was not reached.
+    """
+    if len(pairs) % 2:
+        raise BloomishError(
+            f"{pairs[-1]} has no partner\n  help: name a table and a file: `guests guests.csv`"
+        )
+    paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
+    return asyncio.run(_run(Place(cluster_file, node), paths, skip_existing, patience))
+
+
+async def _run(place: Place, paths: Sequence[tuple[str, str]], skips: bool, patience: float) -> int:
+    with ProgressLine() as line:
+        progress = line if sys.stderr.isatty() else _now_and_then()
+        async with place.open(any_group=True) as source:
+            editor = await Editor.of(source, patience)
+            node = editor.node
+            groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
+        files = read_files(editor, paths, progress)
+        work, problem = Load(files, skips, progress), ""
+        try:
+            for number, role in groups or [(0, place.node)]:
+                async with replace(place, node=role).open() as source:
+                    own = replace(await Editor.of(source, patience), version=editor.version)
+                    belongs = partial(_belongs, editor.service, number, len(groups))
+                    await work.into(own, belongs if groups else None)
+        except LoadRefused as fault:
+            problem = str(fault)
+        except RequestFailed as fault:
+            problem = why_not_done(fault)
+    skipped = f", and skipped {work.skipped:,} whose keys were there" * bool(work.skipped)
+    if problem:
+        click.echo(f"bloomish: {problem}", err=True)
+        click.echo(f"loaded {work.loaded:,} of {counted(work.total, 'row')}{skipped}")
+        return 1
+    tables = ", ".join(dict.fromkeys(one.table for one in files))
+    click.echo(f"loaded {counted(work.loaded, 'row')} into {tables}{skipped}")
+    return 0
+
+
+def _belongs(service: Written, group: int, groups: int, table: str, row: Row) -> bool:
+    return bool(
+        group == group_of_key.__wrapped__(row[0] if service.is_split(table) else (), groups)
+    )
+
+
+def _now_and_then() -> Callable[[str], None]:
+    last = time.monotonic()
+
+    def report(text: str) -> None:
+        nonlocal last
+        if time.monotonic() >= last + REPORT:
+            last = time.monotonic()
+            click.echo(text, err=True)
+
+    return report

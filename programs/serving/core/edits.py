@@ -1,0 +1,114 @@
+"""Lets an operator change rows that no operation would change. `load` and `exec` send such *edits*.
+
+An edit is an ordered call with a round of its own. It names rows that go, and rows that come.
+Compiled rules refuse it if an old row is not there, or if it breaks a key or an invariant.
+
+An edit that is too large for one command sends *parts* ahead. These change no table, and stay in
+the base for as long as their calls are remembered.
+"""
+
+from bloomish import (
+    Any, Key, Program, _, as_record, each, either, input, notin, output, scratch, table, variables,
+)
+from bloomish.programs.serving.core.answers import Answers
+from bloomish.programs.serving.core.catalog import Catalog
+from bloomish.programs.serving.core.logged_calls import LoggedCalls
+from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import (
+    EDIT, OK, PART, PASSED, REFUSED, TRIAL, WRITE, Attempt, Call, DatedEdit, Edit, Note,
+    TableChange, Token,
+)
+
+attempt, body, call, change, changes, edit, entry, epoch, id_, name, new, number = variables(
+    "attempt body call change changes edit entry epoch id_ name new number"
+)
+old, part, request, result, token = variables("old part request result token")
+
+OTHER_VERSION = "the service has been upgraded meanwhile"
+PART_EXPIRED = "the service has forgotten the first rows, because the others came too late"
+
+
+class Edits(Program):
+    # --- provides
+
+    # An operator asks for an edit.
+    edit_request = known_as("edit", input(request=str, session=Token, attempt=Attempt, edit=Edit))
+    # An edit of this round. In `epoch`, all members had drained before it was sent.
+    delivered_edit = scratch(id=str, epoch=int, edit=Edit)
+    # Rows that it removes from a table, and rows that it adds. They may come from its parts.
+    delivered_change = scratch(id=str, table=str, old=Any, new=Any)
+    running_change = scratch(id=str, table=str, old=Any, new=Any)   # compiled rules check it now
+    # An edit has taken effect. The node writes this into its log.
+    edit_notice = known_as("edited", output(id=str, note=Note))
+
+    # --- accepts
+
+    held_request = scratch(request=str)     # its edit may enter the log only after a drain
+    cleared_request = scratch(request=str, epoch=int)   # its edit enters the log, with this epoch
+
+
+class EditRules(Answers, Catalog, Edits, LoggedCalls, Requests):
+    running_edit = scratch(id=str, edit=Edit)       # it is delivered, and no repetition
+    # The changes that a call has sent ahead.
+    stored_part = known_as("parts", table(id=Key(str), changes=Any, durable=True))
+    edit_change = scratch(id=str, change=TableChange)   # an edit has it, or one of its parts
+
+    BASE = (stored_part,)
+
+    Edits.cleared_request(request, 0) <= (
+        Edits.edit_request(request, _, _, _) & notin(Edits.held_request(request))
+    )
+    Requests.new_request(request, Call(attempt.id, EDIT, body, False, attempt.retry), token) <= (
+        Edits.edit_request(request, token, attempt, edit) & Edits.cleared_request(request, epoch)
+        & (body == DatedEdit(epoch, edit))
+    )
+
+    # --- in the log. Rows of another version may have other columns
+
+    Edits.delivered_edit(call.id, body.epoch, body.edit) <= (
+        LoggedCalls.delivered_call(_, _, call, _, _, True) & (call.operation == EDIT)
+        & (body == as_record(call.arguments, DatedEdit))
+    )
+    edit_change(id_, as_record(entry, TableChange)) <= (
+        Edits.delivered_edit(id_, _, edit) & (edit.kind != PART) & each(entry, edit.changes)
+    )
+    edit_change(id_, as_record(entry, TableChange)) <= (
+        Edits.delivered_edit(id_, _, edit) & each(part, edit.parts)
+        & stored_part(part, changes) & each(entry, changes)
+    )
+    Edits.delivered_change(id_, change.table, change.old, change.new) <= (
+        edit_change(id_, change) & Edits.delivered_edit(id_, _, edit)
+        & Catalog.version(edit.version)
+    )
+    running_edit(id_, edit) <= (
+        Edits.delivered_edit(id_, _, edit) & LoggedCalls.logged.call(id_, _, _)
+    )
+    Edits.running_change(id_, name, old, new) <= (
+        running_edit(id_, _) & Edits.delivered_change(id_, name, old, new)
+    )
+
+    # --- the result. Compiled rules refuse with the rank 0
+
+    LoggedCalls.logged.refusal(id_, -1, OTHER_VERSION) <= (
+        running_edit(id_, edit) & notin(Catalog.version(edit.version))
+    )
+    LoggedCalls.logged.refusal(id_, -1, PART_EXPIRED) <= (
+        running_edit(id_, edit) & each(part, edit.parts) & notin(stored_part(part, _))
+    )
+    LoggedCalls.logged.refusal(id_, 1, PASSED) <= running_edit(id_, edit) & (edit.kind == TRIAL)
+    Answers.new_answer(id_, result, False, False) <= (
+        running_edit(id_, _) & LoggedCalls.logged.result(id_, result)
+        & either(result.outcome == OK, result.outcome == REFUSED)
+    )
+    Edits.edit_notice(id_, edit.note) <= (
+        running_edit(id_, edit) & (edit.kind == WRITE) & LoggedCalls.logged.success(id_)
+    )
+
+    stored_part(id_, edit.changes) <+ (
+        running_edit(id_, edit) & (edit.kind == PART) & LoggedCalls.logged.success(id_)
+    )
+    stored_part(id_, changes) <- (
+        Answers.expired_batch(False, False, number, _) & stored_part(id_, changes)
+        & Answers.stored_answer(id_, _, False, False, number)
+    )

@@ -1,0 +1,52 @@
+"""Finds the new rows for which an edit was refused, and says which rows an invariant may need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.service import Written
+from bloomish.ir.walk import atoms_of
+
+Pattern = Mapping[int, Any]
+"""The values of some columns, by their places."""
+
+
+def suspects(service: Written, name: str, row: Sequence[Any]) -> Iterator[tuple[str, Pattern]]:
+    """Yield the tables and patterns of the rows that a refusal may be about.
+
+    `row` is that of the invariant `name`, or the key of a conflict in the table `name`.
+    """
+    return _below(service, name, dict(enumerate(row)), ())
+
+
+def _below(
+    service: Written, name: str, known: Pattern, above: tuple[str, ...]
+) -> Iterator[tuple[str, Pattern]]:
+    if name in service.tables:
+        yield name, known
+    for rule in service.views.get(name, ()) if name not in above else ():
+        values = {rule.args[place]: value for place, value in known.items()}
+        if any(isinstance(arg, ir.Const) and arg.value != v for arg, v in values.items()):
+            continue
+        for atom in atoms_of(rule):
+            pattern = {
+                place: arg.value if isinstance(arg, ir.Const) else values[arg]
+                for place, arg in enumerate(atom.args)
+                if isinstance(arg, ir.Const) or arg in values
+            }
+            yield from _below(service, atom.collection, pattern, (*above, name))
+
+
+def curing_tables(service: Written, invariant: str) -> set[str]:
+    """Return the tables in which a new row may end a violation."""
+    return {
+        table
+        for rule in service.rules_below([invariant])
+        for atom in atoms_of(rule)
+        if atom.negated
+        or any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+        or service.merges(rule.head)
+        for table in service.tables_below(atom.collection)
+    }

@@ -1,0 +1,69 @@
+"""Invents what an operator changes with `bloomish load` and `bloomish exec`."""
+
+from __future__ import annotations
+
+import random
+from contextlib import suppress
+
+from bloomish.ir.service import Written
+from bloomish.lattices.values import Misfit
+from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.records import EDIT, TableChange
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.simulation.services.clients import Clients
+from bloomish.runtime.simulation.services.invent import SHARE_OF_ANY, TRIES, Inventor
+from bloomish.runtime.simulation.services.machine import Call, State
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+
+
+class Operator:
+    """Edits the tables of one service, while its clients call it."""
+
+    def __init__(self, clients: Clients) -> None:
+        self._clients, self._replicas = clients, clients.replicas
+        self._machine, self._world = self._replicas.machine, self._replicas.world
+        self._service = Written(self._machine.program)
+        self._chance = random.Random(f"operator/{self._world.seed}")
+        self._inventor = Inventor(self._machine, self._chance)
+
+    def invent(self, edits: int, seconds: float) -> None:
+        """Make so many edits within this time."""
+        for _ in range(edits if self._service.tables else 0):
+            self._clients.under_way += 1
+            self._world.at(
+                self._world.now + self._chance.randrange(int(seconds * SECOND)), self._act
+            )
+
+    def _act(self) -> None:
+        self._clients.under_way -= 1
+        group = self._chance.randrange(len(self._replicas.groups))
+        node = self._chance.choice(self._replicas.groups[group])
+        state, blindly = self._replicas.view(node), self._chance.random() < 2 * SHARE_OF_ANY
+        for _ in range(TRIES):
+            tables = self._chance.sample(self._service.tables, min(2, len(self._service.tables)))
+            changes = (self._change(state, table, group) for table in tables)
+            call = Call(EDIT, tuple(one for one in changes if one.old or one.new))
+            if call.args and (blindly or self._machine.run(state, call).kind == "ok"):
+                self._clients.edit(node, call.args)
+                return
+
+    def _change(self, state: State, table: str, group: int) -> TableChange:
+        """Delete a row, change some of its cells, insert a row, or do nothing."""
+        chance, schema = self._chance, self._machine.schemas[table]
+        rows = state.tables[table].ordered()
+        old = chance.sample(rows, min(len(rows), chance.randrange(2)))
+        known = {cell for one in state.tables.values() for row in one for cell in row}
+        new: list[Row] = []
+        with suppress(Misfit):
+            cells = [self._inventor.value(type_, known) for type_ in schema.types]
+            for row in old:
+                cells = [chance.choice(pair) for pair in zip(row, cells, strict=True)]
+            new = [schema.row(cells)] * (chance.random() < 0.7)
+        old, new = (
+            [row for row in some if self._group(table, row) == group] for some in (old, new)
+        )
+        return TableChange(table, tuple(old), tuple(new))
+
+    def _group(self, table: str, row: Row) -> int:
+        key = row[0] if self._service.is_split(table) else ()
+        return int(group_of_key.__wrapped__(key, len(self._replicas.groups)))
