@@ -97,6 +97,7 @@ __all__ = [
     "launch",
     "least",
     "max_",
+    "migration",
     "min_",
     "not_",
     "notin",
@@ -200,6 +201,7 @@ if TYPE_CHECKING:
     from bloomish.notation.references import reference
     from bloomish.notation.service import (
         counter,
+        migration,
         operation,
         partition,
         query,
@@ -283,7 +285,9 @@ _WORDS = {
         "Pair PNCounter SetUnion VectorClock monotone morphism"
     ),
     "bloomish.notation.program": "Program Service compile",
-    "bloomish.notation.service": "counter operation partition query remember task time_limit timer",
+    "bloomish.notation.service": (
+        "counter migration operation partition query remember task time_limit timer"
+    ),
     "bloomish.notation.promises": "assume converged ghost protocol",
     "bloomish.notation.references": "reference",
     "bloomish.notation.terms": "either not_ when",

@@ -55,7 +55,7 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     for one in operations:
         if one.attempts and part(one.name, FAILED) not in owners.values():
             raise _unnoticed(check.collections[part(one.name, FAILED)], one.name)
-    rules = tuple(check.reading_the_call(_unseeded(r), owners.get(r.name)) for r in program.rules)
+    rules = tuple(check.reading_the_call(unseeded(r), owners.get(r.name)) for r in program.rules)
     return replace(program, rules=rules, service=replace(service, operations=operations))
 
 
@@ -133,7 +133,8 @@ def of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
     return ir.Rule(name, part(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span)
 
 
-def _unseeded(rule: ir.Rule) -> ir.Rule:
+def unseeded(rule: ir.Rule) -> ir.Rule:
+    """Return a rule in which `choose` takes the least value."""
     args = (
         replace(arg, name="min") if isinstance(arg, ir.Aggregate) and arg.name == "choose" else arg
         for arg in rule.args

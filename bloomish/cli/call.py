@@ -142,10 +142,12 @@ def matched(
     node: RemoteNode, name: str, positional: Sequence[Any], named: Sequence[tuple[str, Any]]
 ) -> list[tuple[ir.Column, Any]]:
     """Return each parameter with its argument.  An optional one may be left out."""
-    columns, by_name = parameters(node, name), dict(named)
+    columns = parameters(node, name)
+    renamed = {one.was: one.name for one in columns} | {one.name: one.name for one in columns}
+    by_name = {renamed.get(given, given): value for given, value in named}
     rest = [one.name for one in columns if one.name not in by_name]
     given = by_name | dict(zip(rest, positional, strict=False))
-    optional = {one.name for one in columns if is_optional(one.type)}
+    optional = {one.name for one in columns if is_optional(one.type) or one.default}
     if len(given) < len(named) + len(positional) or {*given, *optional} != {
         c.name for c in columns
     }:
@@ -155,6 +157,8 @@ def matched(
 
 def _value(name: str, column: ir.Column, text: str | None) -> object:
     try:
+        if text is None and column.default:
+            return column.default[0]
         value = None if text is None else cell_parser(column, Numbers())(text)
         return Values().lift(value, column.type)
     except ValueError as fault:

@@ -9,18 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
-from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import value_text
 
 Columns = Sequence[ir.Column]
+WIDER = {("int", "float"), ("int", "Decimal")}
+"""Plain types whose values also fit another type."""
 
 
 def misread(old: ir.Type, new: ir.Type) -> Iterator[str]:
     """Yield how a value of an old type would get another field or another member."""
-    before, after = _without_none(old), _without_none(new)
+    before, after = without_none(old), without_none(new)
     match before, after:
         case ir.TupleOf(), ir.TupleOf():
-            yield from _moved(before.fields, after.fields, "field", after.record)
+            yield from moved(before.fields, after.fields, "field", after.record)
             for one, other in zip(before.items, after.items, strict=False):
                 yield from misread(one, other)
         case ir.Lattice(), ir.Lattice():
@@ -37,89 +38,84 @@ def misread(old: ir.Type, new: ir.Type) -> Iterator[str]:
                         f"{value_text(values[member])}\n  help: write `{member} = "
                         f"{value_text(value)}`; with `auto()`, new members come last"
                     )
+            names = dict(zip(after.choices, after.members, strict=False))
+            for member, value in zip(before.members, before.choices, strict=False):
+                # A text says what it means. A number does not, so its name must stay.
+                if member not in values and isinstance(value, int) and value in names:
+                    yield (
+                        f"{after.python}.{names[value]} has the value {value} of {member}\n"
+                        f"  help: keep `{member} = {value}`; with `auto()`, new members come last"
+                    )
 
 
-def _without_none(type_: ir.Type) -> ir.Type:
+def without_none(type_: ir.Type) -> ir.Type:
+    """Return `T` for `T | None`."""
     if isinstance(type_, ir.Plain) and type_.name == "Optional" and type_.of:
         return type_.of
     return type_
 
 
-def _moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iterator[str]:
-    moved = [name for place, name in enumerate(old) if name in new and new.index(name) != place]
-    if moved:
+def moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iterator[str]:
+    """Yield the refusal for the first name that has another place."""
+    names = [name for place, name in enumerate(old) if name in new and new.index(name) != place]
+    if names:
         yield (
-            f"the {kind} `{moved[0]}` of {owner} has moved\n"
+            f"the {kind} `{names[0]}` of {owner} has moved\n"
             f"  help: keep the order {', '.join(old)}; a new {kind} comes last"
         )
 
 
-def _shared(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Operation, Written, Written]]:
-    """Yield each operation that two compiled services have, with the sources of both."""
-    sources = [one.service.source if one.service else None for one in (old, new)]
-    if sources[0] is not None and sources[1] is not None:
-        before, after = Written(sources[0]), Written(sources[1])
-        for name, operation in after.operations.items():
-            if name in before.operations:
-                yield operation, before, after
+def former_names(old: Columns, new: Columns) -> list[str]:
+    """Return what the old columns call each new one: its own name, unless it is `Renamed`.
+
+    A new column whose name has gone to another one gets a name that no column has.
+    """
+    # Later versions may still declare a new name, but the column must not be renamed again.
+    known, done = {one.name for one in old}, {(one.name, one.was) for one in old}
+    renamed = {c.name: c.was for c in new if c.was in known and (c.name, c.was) not in done}
+    return [
+        renamed.get(one.name) or (f"new {one.name}" if one.name in renamed.values() else one.name)
+        for one in new
+    ]
 
 
-def _columns(service: Written, name: str) -> Columns:
-    return service.collections[name].columns if name in service.collections else ()
-
-
-def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
-    """Yield how the arguments or the answer of an old client would change their meaning."""
-    for operation, *services in _shared(old, new):
-        name = operation.name
-        for kind, collection in (("parameter", name), ("answer column", part(name, ANSWER))):
-            before, after = (_columns(one, collection) for one in services)
-            yield from _moved([c.name for c in before], [c.name for c in after], kind, name)
-            for one, other in zip(before, after, strict=False):
-                yield from misread(one.type, other.type)
-        before, after = (_columns(one, name)[:-1] for one in services)
-        if operation.kind == "task" and not _hash_alike(before, after):
-            yield (
-                f"the task {name} has other columns, so work that is due would get another `key`\n"
-                f"  help: keep {name} for the rows that are due, and declare a task for new rows"
-            )
-
-
-def forgotten_keys(old: ir.Program, new: ir.Program) -> Iterator[str]:
-    """Yield the operations for which a repeated idempotency key would give another id."""
-    for operation, *services in _shared(old, new):
-        before, after = (_columns(one, operation.name) for one in services)
-        same_names = [one.name for one in before] == [one.name for one in after]
-        if operation.kind == "operation" and not (same_names and _hash_alike(before, after)):
-            yield (
-                f"{operation.name} has other parameters, so a call that is repeated with its "
-                "idempotency key would take effect again\n"
-                f"  help: keep {operation.name} as it was, and declare the new one under another "
-                "name. Remove the old one when no caller repeats it"
-            )
-
-
-def _hash_alike(old: Columns, new: Columns) -> bool:
-    """Return whether the same arguments are the same values for both lists of columns."""
-    pairs = zip(old, new, strict=False)
-    return len(old) == len(new) and not any(_converts(one.type, two.type) for one, two in pairs)
-
-
-def _converts(old: ir.Type, new: ir.Type) -> bool:
+def converts(old: ir.Type, new: ir.Type) -> bool:
     """Return whether a new type turns an argument into another number than the old one did."""
-    before, after = _without_none(old), _without_none(new)
+    before, after = without_none(old), without_none(new)
     match before, after:
         case ir.TupleOf(ones), ir.TupleOf(others):
-            return any(map(_converts, ones, others))
+            return any(map(converts, ones, others))
         case ir.Lattice(_, ones), ir.Lattice(_, others):
-            return any(map(_converts, ones, others))
+            return any(map(converts, ones, others))
         case ir.Plain(of=one), ir.Plain(of=other) if one and other:
-            return _converts(one, other)
-    return before != after and (_takes_ints(before) or _takes_ints(after))
+            return converts(one, other)
+    return before != after and (takes_ints(before) or takes_ints(after))
 
 
-def _takes_ints(type_: ir.Type) -> bool:
+def takes_ints(type_: ir.Type) -> bool:
     """Return whether a type has a part that converts an int to another kind of number."""
     if isinstance(type_, ir.Plain):
-        return type_.name in ("float", "Decimal") or bool(type_.of and _takes_ints(type_.of))
-    return any(map(_takes_ints, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
+        return type_.name in ("float", "Decimal") or bool(type_.of and takes_ints(type_.of))
+    return any(map(takes_ints, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
+
+
+def fits(old: ir.Type, new: ir.Type) -> bool:
+    """Return whether a new type has all values of an old one."""
+    match old, new:
+        case _ if new in (old, ir.Plain("Any")):
+            return True
+        case ir.Plain("Any"), ir.Plain("List", python=""):
+            return True  # earlier releases read `tuple[T, ...]` as `Any`
+        case ir.TupleOf(before), ir.TupleOf(after):
+            return len(before) == len(after) and all(map(fits, before, after))
+        case ir.Lattice(name, before), ir.Lattice(same, after) if name == same:
+            return all(map(fits, before, after))
+        case ir.Plain(name, was), ir.Plain(same, inner) if name == same and was and inner:
+            return fits(was, inner)
+        case _, ir.Plain("Optional", inner) if inner:
+            return fits(old, inner)
+        case ir.Plain(), ir.Plain() if new.choices:
+            return bool(old.choices) and set(old.choices) <= set(new.choices)
+        case ir.Plain(), ir.Plain():
+            return (old.name, new.name) in WIDER or (old.name == new.name and bool(old.choices))
+    return False

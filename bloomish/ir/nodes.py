@@ -554,6 +554,19 @@ class Partition:
 
 
 @dataclass(frozen=True, slots=True)
+class Migration:
+    """Rules that derive tables of a service from those of the version before, once.
+
+    `collections` has all that the rules name.  The old shape of a table `t` is called `name.t`.
+    """
+
+    name: str
+    collections: tuple[Collection, ...]
+    rules: tuple[Rule, ...]
+    span: Span = field(default_factory=Span, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Service:
     """What a service declares beside its collections.
 
@@ -576,6 +589,7 @@ class Service:
     partition: Partition | None = None
     seconds: float = 0.0
     stale: tuple[tuple[str, float], ...] = ()
+    migrations: tuple[Migration, ...] = field(default=(), repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -216,12 +216,17 @@ def prefix_of_id(operation: str, rule: ir.Rule, arg: ir.HeadArg) -> str | None:
     return prefix if (part(operation, ID), 0) in _sources(rule, id_) else None
 
 
+def services_of(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | None:
+    """Return two compiled services as they were written; None unless both are services."""
+    before, after = (one.service.source if one.service else None for one in (old, new))
+    return (Written(before), Written(after)) if before and after else None
+
+
 def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield why an upgrade would look for stored rows in the wrong group."""
-    sources = [one.service.source if one.service else None for one in (old, new)]
-    if sources[0] is None or sources[1] is None:
+    if (services := services_of(old, new)) is None:
         return
-    before, after = Written(sources[0]), Written(sources[1])
+    before, after = services
     counts = [
         one.service.partition.groups if one.service.partition else 0 for one in (before, after)
     ]

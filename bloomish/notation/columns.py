@@ -253,9 +253,13 @@ def column(name: str, written: Any) -> ir.Column:
     key = isinstance(written, Key)
     if key:
         written = written.type
-    default = (written.value,) if isinstance(written, Default) else ()
-    was = written.was if isinstance(written, Renamed) else ""
-    if isinstance(written, (Default, Renamed)):
+    default: tuple[object, ...] = ()
+    was = ""
+    while isinstance(written, (Default, Renamed)):
+        if isinstance(written, Default):
+            default = (written.value,)
+        else:
+            was = written.was
         written = written.type
     type_ = column_type(written)
     if key and isinstance(type_, ir.Lattice):

@@ -1,4 +1,4 @@
-"""The declarations of a service: `operation`, `query`, `timer`, `task` and `counter`.
+"""The declarations of a service: `operation`, `query`, `timer`, `task`, `counter` and `migration`.
 
 Each one is a collection with parts, such as `pay.refuse`.  The parts are collections, too.
 """
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Self
 from bloomish import ir
 from bloomish.checks.caller import READS_CALLER, tied_to_calls, with_caller_parameters
 from bloomish.checks.cascades import with_cascades
+from bloomish.checks.migrations import without_migrations
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import (
@@ -194,6 +195,28 @@ class Counter(WithParts):
         self._add_part(ADD, "scratch", (*(replace(one, key=False) for one in key), value))
 
 
+class Migration(WithParts):
+    """Old tables by their names.  `split["name"]` finds one whose name is also an attribute."""
+
+    __slots__ = ()
+
+    def __init__(self, tables: dict[str, Collection]) -> None:
+        super().__init__("scratch", (ir.Column("yes", ir.Plain("bool")),), ())
+        for name, one in tables.items():
+            self._parts[name] = Collection(replace(one._data, doc=""), lattices=one._lattices)
+
+    def __getitem__(self, name: str) -> Collection:
+        if name not in self._parts:
+            known = ", ".join(f"`{one}`" for one in self._parts)
+            fail("SRV30", f"the migration `{self.name}` has no table `{name}`", f"it has {known}")
+        return self._parts[name]
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return self[name]
+
+
 def _check_limit(name: str, value: Any, types: tuple[type, ...], most: int) -> None:
     if value is not None and not (type(value) in types and 0 < value <= most):
         number = "number" if float in types else "whole number"
@@ -287,6 +310,17 @@ def counter(*args: Any, **columns: Any) -> Counter:
     _by_keyword("counter", args)
     escrow = _option(columns, "escrow")
     return Counter(columns, escrow)
+
+
+def migration(*args: Any, **tables: Any) -> Migration:
+    """Declare the old shape of some tables.  Rules that read them run once, at the upgrade."""
+    example = "write `split = migration(guests=table(guest=Key(str), name=str, email=str))`"
+    if args or not tables:
+        fail("SRV30", "`migration` takes each old table under its name", example)
+    for name, one in tables.items():
+        if not isinstance(one, Collection) or one.kind != "table":
+            fail("SRV30", f"`{name}` of a migration is neither a table nor a counter", example)
+    return Migration(tables)
 
 
 def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
@@ -407,8 +441,9 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     operations = [one for one in declared if isinstance(one, Operation)]
     runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
-    service = service_of(cls)
-    program = checked_service(tied_to_calls(result.program, service), service)
+    migrations = [one.name for one in declared if isinstance(one, Migration)]
+    program, service = without_migrations(result.program, service_of(cls), migrations)
+    program = checked_service(tied_to_calls(program, service), service)
     program = with_cascades(with_caller_parameters(program), cascades)
     if split is not None:
         from bloomish.checks.partition import Partitioning  # few programs need it

@@ -36,6 +36,7 @@ class LogPort(Program):
     own_member = scratch(member=Member)     # this replica with its disk, whether it votes or not
     voting_epoch = order.log.voting         # (epoch): this replica is one of its members
     serving_epoch = scratch(epoch=int)      # it is a member, and runs the version of the epoch
+    halt = order.log.halted                 # (yes): it lacks the state or the version of the epoch
     start_time = order.log.disk_start       # (microseconds, empty): in the first tick of a start
     abstention = order.log.abstains         # (yes): the members have not confirmed this disk
     stale_witness = order.log.stale_disk    # (replica): it knows a later state of this disk
@@ -75,6 +76,7 @@ class LogPort(Program):
     snapshot_row = order.part               # (row): a part of the state, while there is a taker
     upgrade_blocker = order.log.lacking     # (replica): it is not ready for another version
     epoch_wish = scratch(epoch=int)         # the leader shall end this epoch, and change nothing
+    version_wish = scratch(version=str)     # the next epoch shall have it, whoever is a blocker
 
     # --- rules
 
@@ -100,6 +102,11 @@ class LogPort(Program):
     # A tick proposes one configuration. The log's own proposals come at a beat, or with a wish.
     order.log.proposed(current.members, current.version) <= (
         epoch_wish(epoch) & configuration(current) & (current.epoch == epoch) & notin(beat(_))
+        & notin(order.log.chosen(_))
+    )
+    # Whoever wishes for a version also derives a blocker, so that the log proposes no other one.
+    order.log.proposed(current.members, name) <= (
+        version_wish(name) & beat(_) & configuration(current) & (name != current.version)
         & notin(order.log.chosen(_))
     )
 

@@ -17,6 +17,7 @@ CORE = (
     "core.clocks:ClockRules",
     "core.progress:ProgressRules",
     "core.requests:RequestRules",
+    "core.signatures:SignatureRules",
     "core.sessions:SessionRules",
     "core.local_runs:LocalRunRules",
     "core.queries:QueryRules",
@@ -24,6 +25,7 @@ CORE = (
     "core.replies:ReplyRules",
     "core.draining:DrainingRules",
     "core.edits:EditRules",
+    "core.migrations:MigrationRules",
 )
 FEATURES = {
     "Trials": ("core.trials:TrialRules",),
@@ -50,6 +52,7 @@ FEATURES = {
         "partitions.closings:ClosingRules",
         "partitions.commits:CommitRules",
         "partitions.endings:EndingRules",
+        "partitions.migrations:GroupMigrationRules",
     ),
 }
 """The rules of each feature. They are imported only if a service uses it."""

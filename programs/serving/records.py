@@ -16,6 +16,15 @@ FULL = "full"
 """The service remembers as many given keys as it may."""
 OUTDATED = "this replica has not reached a majority for longer than its stale tables allow"
 """Why a replica does not answer a query.  Another attempt is unlikely to help."""
+RECALL, CHECKED = "#recall", "#checked"
+"""How an id ends whose result a client only asks for, and one whose earlier ids it has recalled."""
+NOT_REMEMBERED = "the id is not remembered"
+"""The reason in the reply to a recall without a result."""
+CHANGED = (
+    "an upgrade has changed the parameters of this operation, and this client cannot tell whether "
+    "its idempotency key was used before\n  help: call it with bloomish 0.6.0 or later"
+)
+"""Why a call with a given id fails, unless that id is checked."""
 NOT_DUE = "not due"
 """Why a timer refuses a row that is due no more."""
 
@@ -25,6 +34,8 @@ FAILURE, RESET = "failure", "reset"
 """The kinds of commands that count a failed attempt of a task, and that drop the count."""
 TIME, SET_BACK = "time", "set back"
 """The kinds of commands that only move the agreed time forward, and back."""
+MIGRATE, MIGRATED = "migrate", "migrated"
+"""The kinds of commands that close a group for a migration, and that end the attempt."""
 SPEND = "serving.spend"
 """Begins the write of a pending call that says which escrow rights it spends."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
@@ -156,6 +167,23 @@ class Setback(NamedTuple):
     """The sum of all seconds by which operators have set the agreed time back."""
 
     seconds: float
+
+
+class MigrationClosing(NamedTuple):
+    """Closes a group whose members have drained in `epoch`, so that it can try a new version."""
+
+    attempt: int
+    mark: str
+    version: str
+    epoch: int
+
+
+class MigrationOutcome(NamedTuple):
+    """Ends an attempt at a migration. The `problem` is "" if the version changes."""
+
+    attempt: int
+    mark: str
+    problem: str
 
 
 class Failure(NamedTuple):

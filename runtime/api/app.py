@@ -11,7 +11,7 @@ The routes come from the node, so they follow an upgrade of the service.
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Any
 
@@ -24,7 +24,7 @@ from starlette.types import Message, Receive, Scope, Send
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
 from bloomish.lattices.values import shortened
-from bloomish.runtime.api.calls import Call, calls_of
+from bloomish.runtime.api.calls import Call, calls_of, in_order
 from bloomish.runtime.api.events import Streams, as_stream, event
 from bloomish.runtime.api.guard import Authorize, Identify, admit
 from bloomish.runtime.api.link import Link
@@ -35,7 +35,7 @@ from bloomish.runtime.api.request import StrictRequest
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.service.caller import LONGEST
-from bloomish.runtime.service.wire import CALLER
+from bloomish.runtime.service.wire import CALLER, SORTED
 
 Reply = Response | AsyncIterator[bytes]
 """A response, or server-sent events."""
@@ -195,4 +195,8 @@ async def _read(request: StrictRequest, call: Call) -> tuple[list[object], dict[
             "bad_argument",
             f"the URL has {shortened(min(texts))}\n  help: a POST has its arguments in the body",
         )
-    return call.arguments(given), options
+    arguments = call.arguments(given)
+    if options.get("idempotency_key") is not None:
+        with suppress(RecursionError):  # the call itself then says what is wrong
+            options[SORTED] = call.arguments(in_order(given))
+    return arguments, options

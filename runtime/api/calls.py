@@ -24,6 +24,7 @@ class Parameter:
 
     name: str
     type: ir.Type
+    default: tuple[object, ...] = ()
 
     @cached_property
     def schema(self) -> dict[str, Any]:
@@ -32,8 +33,13 @@ class Parameter:
 
     @cached_property
     def optional(self) -> bool:
-        """Whether a call may leave it out, which means None."""
+        """Whether it may be None.  Without a default, a call that leaves it out means that."""
         return is_optional(self.type)
+
+    @cached_property
+    def required(self) -> bool:
+        """Whether a call must name it."""
+        return not (self.optional or self.default)
 
     @cached_property
     def kinds(self) -> set[str]:
@@ -78,25 +84,41 @@ def _by_schema(value: object, schema: Mapping[str, Any]) -> object:
     return {key: _by_schema(item, named.get(key, others)) for key, item in value.items()}
 
 
+def in_order(value: object) -> object:
+    """Return JSON in which the members of each object are sorted, because they have no order."""
+    if isinstance(value, dict):
+        return {name: in_order(value[name]) for name in sorted(value)}
+    return [*map(in_order, value)] if isinstance(value, list) else value
+
+
 class Call:
     """An operation or a query, as the node that runs the service describes it."""
 
     def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
         signature = Signature(name, collections)
         self.name, self.is_query = name, signature.is_query
-        self.parameters = {one.name: Parameter(one.name, one.type) for one in signature.parameters}
+        self.parameters = {
+            one.name: Parameter(one.name, one.type, one.default) for one in signature.parameters
+        }
+        self._present_name = signature.present_name
         self.returns, self.cursor_option = signature.returns, signature.cursor_option
 
     def arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""
         if not isinstance(given, dict):
             raise self._bad("the body is not a JSON object")
+        count, given = len(given), {self._present_name(name): one for name, one in given.items()}
+        if len(given) < count:
+            raise self._bad("an argument is given under its name and under its former one")
         if unknown := sorted(given.keys() - self.parameters.keys()):
             raise self._bad(f"there is no argument {shortened(unknown[0])}")
-        arguments = []
+        arguments: list[object] = []
         for name, parameter in self.parameters.items():
-            if name not in given and not parameter.optional:
+            if name not in given and parameter.required:
                 raise self._bad(f"the argument `{name}` is missing")
+            if name not in given and parameter.default:
+                arguments += parameter.default
+                continue
             try:
                 value = _by_schema(given.get(name), parameter.schema)
                 arguments.append(typed_json(value, parameter.type))
@@ -110,10 +132,9 @@ class Call:
 
     def from_texts(self, texts: Mapping[str, str]) -> dict[str, object]:
         """Return the parameters of a URL as a JSON object."""
-        known = self.parameters
+        known = {name: self.parameters.get(self._present_name(name)) for name in texts}
         return {
-            name: known[name].from_text(text) if name in known else text
-            for name, text in texts.items()
+            name: one.from_text(texts[name]) if one else texts[name] for name, one in known.items()
         }
 
     def _bad(self, what: str) -> Problem:

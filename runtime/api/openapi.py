@@ -73,7 +73,7 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         options.append(_shared("parameters", "session"))
         options += [_CURSOR | {"name": call.cursor_option}] * bool(call.cursor_option)
         schemas = {one.name: one.schema for one in call.parameters.values()}
-        needed = [one.name for one in call.parameters.values() if not one.optional]
+        needed = [one.name for one in call.parameters.values() if one.required]
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,
             "parameters": options,
@@ -129,7 +129,7 @@ def _in_url(parameter: Parameter) -> Json:
     schema = parameter.schema["anyOf"][0] if parameter.optional else parameter.schema
     is_plain = parameter.kinds and parameter.kinds.isdisjoint(("array", "object"))
     value = {"schema": schema} if is_plain else _body(parameter.schema)
-    return {"name": parameter.name, "in": "query", "required": not parameter.optional} | value
+    return {"name": parameter.name, "in": "query", "required": parameter.required} | value
 
 
 def _responses(success: Json) -> Json:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, overload
 
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir.service import REPLY, SERVING
-from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo
+from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo, collections_in
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import (
     LeaseLost,
@@ -107,10 +107,7 @@ class RemoteNode(SharedState):
         self.origin = Origin.of(welcome)
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
-        self.collections = {
-            name: CollectionInfo.of(*described)
-            for name, described in welcome["collections"].items()
-        }
+        self.collections = collections_in(welcome)
 
     def _known(self, collection: str) -> CollectionInfo:
         """Return a collection.  If there is none, the node says so when it gets the request."""

@@ -5,12 +5,15 @@ MessagePack has neither sets nor tuples.  So sets and maps are arrays on their w
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.json import decode_value
+from bloomish.ir.service import ANSWER, SERVING
 from bloomish.lattices.records import naming
 from bloomish.lattices.structure import structure
 from bloomish.lattices.values import Conform, Values
@@ -78,6 +81,29 @@ class CollectionInfo:
 
 UNKNOWN = CollectionInfo("", ())
 """Stands for a collection that the node does not have."""
+
+
+def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
+    """Return the collections of a node.  A call of a service has its defaults and former names."""
+    found = {name: CollectionInfo.of(*one) for name, one in welcome["collections"].items()}
+    for name, declared in welcome.get("parameters", {}).items():
+        operation = name.removesuffix(f".{ANSWER}")
+        if operation != name:
+            (row,) = found[f"{SERVING}.returns.{operation}"].columns
+            assert isinstance(row.type, ir.TupleOf)
+            columns = tuple(map(ir.Column, row.type.fields, row.type.items))
+            found[name] = CollectionInfo("scratch", columns)
+        if name in found:
+            columns = tuple(_with(one, declared.get(one.name)) for one in found[name].columns)
+            found[name] = CollectionInfo(found[name].kind, columns)
+    return found
+
+
+def _with(column: ir.Column, declared: Sequence[str] | None) -> ir.Column:
+    if declared is None:
+        return column
+    default, was = declared
+    return replace(column, default=tuple(map(decode_value, json.loads(default))), was=was)
 
 
 def _type(plain: Any) -> ir.Type:

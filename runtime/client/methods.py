@@ -26,6 +26,7 @@ _TAKEN = (
     *("Any", "NamedTuple", "RemoteNode", "Watch", "AsyncIterator", "Iterator", "TypedDict"),
     *(
         "Acting",
+        "EllipsisType",
         "Unpack",
         "Ok",
         "CallOptions",
@@ -109,7 +110,12 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         declared, row = service.collections[one.name], rows[one.name] if answers[one.name] else ""
         columns = declared.columns[: len(declared.columns) - one.has_caller]
         labels = _identifiers((c.name for c in columns), ("self", "options", "ok", row))
-        annotations = (types.annotation(c.type, given=True) for c in columns)
+        annotations = [types.annotation(c.type, given=True) for c in columns]
+        for place in reversed(range(len(columns))):  # Python wants defaults last
+            if not columns[place].default:
+                break
+            annotations[place] += " | EllipsisType = ..."
+            types.imports.add(("types", "EllipsisType"))
         parameters = "".join(
             f"{label}: {type_}, " for label, type_ in zip(labels, annotations, strict=True)
         )
@@ -118,7 +124,9 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         arguments = ", ".join((value_text(one.name), *labels, "**options"))
         typed = "Ok(*ok)"
         if answer := answers[one.name]:
-            typed = f"ok.with_rows([{types.row(row, answer.columns, 'row')} for row in ok.rows])"
+            made = types.row(row, answer.columns, "row")
+            made = made.replace("(*row)", f"(*row[:{len(answer.columns)}])")  # more may come last
+            typed = f"ok.with_rows([{made} for row in ok.rows])"
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
         lines.append(f"        {_summary(declared, f'Call the {one.kind}')}")

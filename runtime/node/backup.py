@@ -343,7 +343,8 @@ def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
             import_rows(copy, version.program, TABLES, file_lines(backup))
         source = saved_note(copy, "node")
         try:
-            store = open_store(copy, source, version.program, version.values, TABLES)
+            program, values = version.program, version.values
+            store = open_store(copy, source, program, values, TABLES, version.restored)
         except StoreError as fault:
             raise StoreError(str(fault).replace(str(copy), str(backup))) from fault
         try:

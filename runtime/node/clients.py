@@ -13,6 +13,7 @@ node reads nothing more from a client whose request waits.
 from __future__ import annotations
 
 import asyncio
+import json
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
@@ -22,7 +23,8 @@ from typing import Any, Protocol
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import VERBS, json_keys
-from bloomish.ir.service import MAY_TAKE_LONG, page_input
+from bloomish.ir.json import encode_value
+from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, page_input
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import (
     FRAME_MAXIMUM,
@@ -200,6 +202,7 @@ class ClientRequests:
             "why_not_ready": self._node.why_not_ready(),
             "connection": self._connections[client],
             "long_calls": _long_calls(self._program),
+            "parameters": _declared_parameters(self._program),
             "collections": {
                 collection.name: [
                     collection.kind,
@@ -632,6 +635,18 @@ class ClientRequests:
         ]
         pairs = [[row, reasons[row]] for row in rows if row in reasons]
         return [len(pairs), pairs[:REJECTED_SHOWN]]
+
+
+def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]:
+    """Return the defaults and former names in the calls of a service, and in their answers."""
+    source = program.service.source if program.service else None
+    found: dict[str, dict[str, list[Any]]] = {}
+    for one in source.collections if source else ():
+        if one.kind == "input" or one.name.endswith(f".{ANSWER}"):
+            for column in (column for column in one.columns if column.default or column.was):
+                default = [*map(encode_value, column.default)]
+                found.setdefault(one.name, {})[column.name] = [json.dumps(default), column.was]
+    return found
 
 
 def _long_calls(program: ir.Program) -> dict[str, float]:

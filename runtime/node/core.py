@@ -40,6 +40,7 @@ from bloomish.runtime.node.repairs import Repaired, Repairs, agreeing
 from bloomish.runtime.node.snapshots import Snapshots
 from bloomish.runtime.node.stalls import Stalls
 from bloomish.runtime.node.suspended import SuspendedViews
+from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
 from bloomish.runtime.store.changes import pack_changes
 
@@ -102,6 +103,7 @@ class Core:
         stepwise: bool = False,
         suspended: SuspendedViews | None = None,
         note: Any = None,
+        trial: MigrationTrial | None = None,
     ) -> None:
         self.evaluator = evaluator
         self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
@@ -123,6 +125,7 @@ class Core:
         self._program, self._nodes = program, nodes
         self._repairs = Repairs(program, evaluator)
         self._snapshots = Snapshots(evaluator, stream)
+        self._trial = trial
         self._has_disk = has_disk
         self._send_early = send_early
         self._timer = timer
@@ -192,6 +195,8 @@ class Core:
             self.stalls.end_search()
         self.tick_number = done.number
         served = self._snapshots.serve() | self.checksums.serve()
+        if self._trial is not None:
+            served |= self._trial.serve()
         again = served or done.again or bool(delivery.waiting)
         ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
         if repaired := self._repairs.serve(self.checksums):

@@ -79,6 +79,14 @@ def health(statuses: Statuses) -> Health:
     found.problems += _of_identities({name: up[name] for name in up if name not in spare})
     found.problems += _of_differences(up)
     found.problems += of_logs
+    services = {name: one.get("service") or {} for name, one in up.items()}
+    if closed := [name for name, one in services.items() if one.get("migrating")]:
+        found.problems.append(f"{', '.join(closed)}: no call runs until a migration has ended")
+    for problem in sorted({one.get("migration_problem") or "" for one in services.values()} - {""}):
+        found.warnings.append(
+            f"the upgrade is called off: {problem}\n"
+            "  help: correct the migration or the rows, and restart each replica in turn"
+        )
     for name, one in up.items():
         for repair in one.get("repairs", ()):
             (found.problems if repair["seconds_ago"] < FRESH else found.warnings).append(

@@ -65,6 +65,7 @@ from bloomish.runtime.node.service_status import service_status
 from bloomish.runtime.node.stalls import note_beside
 from bloomish.runtime.node.suspended import RETRY, SuspendedViews
 from bloomish.runtime.node.timers import Periodic, Resend
+from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace import trace as tracing
@@ -105,6 +106,7 @@ class Node:
         store: Store | None = None,
         founding: Founding | None = None,
         suspended: SuspendedViews | None = None,
+        trial: MigrationTrial | None = None,
         trace: tracing.TraceFile | None = None,
         on_stop: Callable[[str], None] = lambda reason: None,
     ) -> None:
@@ -128,6 +130,7 @@ class Node:
             timer=time.monotonic,
             stepwise=trace is not None,  # the trace has a record for every tick
             suspended=suspended,
+            trial=trial,
             note=note_beside(store.path) if store and present_in_logs(program, STALL) else None,
         )
         self._repair_files = RepairFiles(self.address, store.path if store else None)

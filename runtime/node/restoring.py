@@ -8,6 +8,7 @@ Each new replica gets the same state, but nothing that belonged to the old disk:
 - Messages of durable channels that were on their way are dropped.
 - Fencing tokens and the numbers of commands jump ahead: see `raised`.
 - The agreed time of an inserted log goes back to the clock, if it is ahead.
+- An attempt at a migration is forgotten.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.migrations import CLOSING, OUTCOME, VOID
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.restoring import (
     Tables,
@@ -63,7 +65,13 @@ def restored(
     `tables` are those of the replica `source`, if that is known.  `disks` names each new disk.
     Without a `salt`, the keys of tasks stay as they were.
     """
+    if tables.get(VOID):
+        raise BloomishError(
+            "this is the disk of a replica that has missed a migration, and has no tables yet\n"
+            "  help: use a backup, or the disk of another replica"
+        )
     shared = {**tables, **{table.name: [] for table in TABLES}}
+    shared |= {name: [] for name in (CLOSING, OUTCOME) if name in tables}
     for table in program.collections:
         if table.kind == "table" and table.durable and table.columns == FENCE:
             shared[table.name] = [(raised(row[0], now),) for row in tables.get(table.name, ())]

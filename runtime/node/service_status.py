@@ -51,6 +51,10 @@ def service_status(
         "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
         "rights": rights,
         "commits": commits,
+        "migrating": bool(_rows(evaluator, "migration_closing")),
+        "migration_problem": min(
+            (one for (one,) in _rows(evaluator, "migration_problem")), default=None
+        ),
     }
 
 

@@ -48,6 +48,7 @@ from bloomish.runtime.node.rosters import following_members
 from bloomish.runtime.node.sessions import insert_start, with_sessions
 from bloomish.runtime.node.snapshots import giving_in_steps
 from bloomish.runtime.node.suspended import SuspendedViews, suspendable
+from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.node.versions import Version, open_version, version_of
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.store.errors import StoreError
@@ -140,6 +141,7 @@ def make_node(
         store=store,
         founding=Founding(context, replicas, store, version.name, logs) if keeps_log else None,
         suspended=suspended,
+        trial=MigrationTrial.of(program, newest, evaluator),
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )

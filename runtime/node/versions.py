@@ -19,6 +19,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, stored_text
+from bloomish.ir.migrations import new_migrations
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Row
@@ -27,10 +28,11 @@ from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.migrations import Tables, at_switch, migrated
+from bloomish.runtime.store.shapes import UpgradeRefused
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
-    UpgradeRefused,
     check_keys,
     check_upgrade,
     open_store,
@@ -68,6 +70,14 @@ class Version:
     def values(self) -> Values:
         """The values of its types."""
         return Values(self.program.lattices, self.externals.lattices)
+
+    def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Return the tables of a replica after the migrations with which this version begins."""
+        return at_switch(old, self.program, self.name, tables, self.externals)
+
+    def restored(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Return the tables of a backup after the migrations that they lack."""
+        return migrated(old, self.program, tables, self.externals)
 
 
 def version_of(program: ir.Program, externals: Externals) -> Version:
@@ -118,12 +128,14 @@ def open_version(
     if demanded:
         offered = {runs: offered[runs]}
     programs = {name: from_json(text) for name, text in offered.items()}
-    for program in programs.values():
-        check_upgrade(program, newest.program, path)
+    for name, program in programs.items():
+        # A migration may be called off, and then the operator must be able to take it back.
+        if name == runs or not new_migrations(programs[runs], program):
+            check_upgrade(program, newest.program, path)
     version = newest
     if runs != newest.name:
         version = saved_version(path, programs[runs], newest)
-    store = open_store(path, address, version.program, version.values, TABLES)
+    store = open_store(path, address, version.program, version.values, TABLES, version.switched)
     if newest.name not in offered:  # later, the log may have decided the switch
         try:
             check_keys(version.program, newest.program, store, path)

@@ -18,6 +18,7 @@ from bloomish.runtime.service.tokens import NEW, Token
 from bloomish.runtime.service.wire import (
     CALLER,
     DECIDE,
+    SORTED,
     Attempts,
     Signature,
     callable_inputs,
@@ -120,14 +121,15 @@ class Caller:
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
         caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        in_order = named.pop(SORTED, None)
         arguments = signature.arguments(values, named, caller)
         after = None if cursor is None else signature.row_before(cursor)
         _check_options(signature, key, latest, timeout)
-        if signature.is_query:
-            id_ = ""
-        else:
-            id_ = urandom(16).hex() if key is None else signature.id_of(key, arguments, caller)
-        attempts = Attempts(signature, arguments, token, id_, key is not None, latest, after)
+        id_ = "" if signature.is_query or key is not None else urandom(16).hex()
+        attempts = Attempts(signature, arguments, token, id_, False, latest, after)
+        attempts.caller = caller
+        if key is not None:
+            attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
         return await self._finish(attempts, timeout or LONGEST, own)
 
     async def _finish(
@@ -162,6 +164,8 @@ class Caller:
         end, left = first.deadline if first else time() + timeout, timeout
         while True:
             session = self._session
+            if first is None:
+                self._follow_upgrade(attempts)
             if self._groups is not None:
                 session = await self._groups.of(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
@@ -176,9 +180,15 @@ class Caller:
                 if isinstance(fault, OutcomeUnknown):
                     attempts.no_reply()
                 problem = fault
+            except RequestFailed:
+                if not self._follow_upgrade(attempts):
+                    raise
+                problem = NodeUnavailable(f"{name}: the service has been upgraded")
             else:
                 if (answer := attempts.answer(reply)) is not None:
                     return answer
+                if attempts.goes_on and (left := round(end - time(), 2)) >= PAUSE:
+                    continue
                 problem = NodeUnavailable(f"{name}: {attempts.problem}")
                 if attempts.problem == OUTDATED:
                     end = min(end, time() + LAST_CHANCE)
@@ -189,6 +199,21 @@ class Caller:
                     raise OutcomeUnknown(f"an attempt may have taken effect; {problem}")
                 raise problem
             await asyncio.sleep(PAUSE)
+
+    def _follow_upgrade(self, attempts: Attempts) -> bool:
+        """Give a call the signature of the present connection.  Return whether it had another."""
+        name = attempts.signature.name
+        if "." in name:  # the result of a task, or a question of the protocol
+            return False
+        try:
+            if (signature := self._signature(name)) is attempts.signature:
+                return False
+            attempts.upgrade(signature)
+        except RequestFailed as fault:
+            if attempts.unanswered:
+                raise OutcomeUnknown(f"an attempt may have taken effect; {fault}") from None
+            raise
+        return True
 
     def watch(
         self, name: str, values: Sequence[object], named: dict[str, Any]

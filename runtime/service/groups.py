@@ -34,10 +34,13 @@ class GroupSessions:
             await self._once("", self._fetch_routes, seconds)
             if self._routes is None:
                 return self._main
-        role = self._routes.role(attempts.signature.name, attempts.id, attempts.arguments)
+        role = self._routes.role(attempts.signature.name, attempts.next_id, attempts.arguments)
         if role not in self._sessions:
             await self._once(role, lambda: self._open(role), seconds)
-        return self._sessions.get(role, self._main)
+        session, name = self._sessions.get(role, self._main), attempts.signature.name
+        # During an upgrade the groups may differ.  The main node then checks the versions.
+        mine, theirs = (one.welcome["collections"].get(name) for one in (self._main, session))
+        return session if mine == theirs else self._main
 
     async def _once(
         self, name: str, work: Callable[[], Coroutine[Any, Any, None]], seconds: float

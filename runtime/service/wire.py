@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
 from hashlib import blake2b
 from operator import itemgetter
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.meaning import takes_ints
 from bloomish.ir.order import bare, order_key
-from bloomish.ir.service import SERVING, page_input
+from bloomish.ir.service import ANSWER, SERVING, page_input, part
+from bloomish.ir.signatures import EARLIER, Parameters
 from bloomish.lattices.values import Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
@@ -28,6 +30,8 @@ OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
 CALLER = "caller()"
 """The option of a call that names its caller.  No parameter can have this name."""
+SORTED = "sorted()"
+"""The option with the same arguments, but the members of each JSON object in their order."""
 
 
 @lru_cache(16)  # the replies of one tick have the same token
@@ -45,6 +49,7 @@ class Signature:
         self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
         self._names = self._input.names[OWN_COLUMNS:]
+        self._has_defaults = any(one.default for one in self.parameters)
         self.has_caller = "caller" in getattr(
             self._input.columns[OWN_COLUMNS - 1].type, "fields", ()
         )
@@ -57,6 +62,14 @@ class Signature:
         self._returns = collections.get(f"{SERVING}.returns.{name}")
         forms = self._returns.forms if self._returns else ()
         self._row: Callable[[Any], Any] = forms[0] if forms else tuple
+        self._answer = collections.get(part(name, ANSWER))
+        types = tuple(self.returns.values())
+        self._width = len(types)
+        is_widened = not self.is_query and any(map(takes_ints, types))
+        self._conform = Values().conform(ir.TupleOf(types)) if is_widened else None
+        self.can_recall = EARLIER in collections
+        self.earlier: list[Parameters] | None = None
+        """The parameters that the operation had, the latest first, once the node has told them."""
 
     @property
     def returns(self) -> dict[str, ir.Type]:
@@ -68,11 +81,8 @@ class Signature:
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
     ) -> tuple[Any, ...]:
         """Return the arguments of a call in their one form, or raise RequestFailed."""
-        if named or len(values) != len(self._names):
-            rest = self._names[len(values) :]
-            if len(values) > len(self._names) or set(rest) != set(named):
-                raise RequestFailed(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
-            values = (*values, *(named[name] for name in rest))
+        if named or len(values) != len(self._names) or self._has_defaults:
+            values = self._completed(values, named)
         found: list[Any] = []
         try:
             for form, value in zip(self._forms, values):  # noqa: B905, because that takes time
@@ -85,23 +95,74 @@ class Signature:
             raise RequestFailed(f"{self.name}: `{name}` is nested too deeply") from None
         return (*found, caller) if self.has_caller else tuple(found)
 
+    def present_name(self, name: str) -> str:
+        """Return the name of a parameter, given that name or its former one."""
+        renamed = (one.name for one in self.parameters if one.was == name)
+        return name if name in self._names else next(renamed, name)
+
+    def _completed(self, values: Sequence[object], named: Mapping[str, object]) -> list[object]:
+        rest = self.parameters[len(values) :]
+        given = {self.present_name(name): value for name, value in named.items()}
+        found = {one.name: one.default[0] for one in rest if one.default} | given
+        is_repeated = len(values) > len(self._names) or len(given) < len(named)
+        if is_repeated or found.keys() != {one.name for one in rest}:
+            raise RequestFailed(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
+        pairs = zip(self.parameters, (*values, *(found[one.name] for one in rest)), strict=True)
+        return [one.default[0] if value is ... and one.default else value for one, value in pairs]
+
     def whole(self, row: Sequence[Any]) -> tuple[Any, ...]:
         """Return the arguments of a call, given the row that its rules see."""
         return self.arguments(row[:-1], {}, row[-1]) if self.has_caller else self.arguments(row, {})
 
     def id_of(self, key: str, arguments: Sequence[Any], caller: str = "") -> str:
         """Return the id of a call: a hash of its key, operation, named arguments and caller."""
-        named = sorted(zip(self._names, arguments, strict=not self.has_caller))
-        caller = arguments[-1] if self.has_caller else caller
+        if self.has_caller:
+            *arguments, caller = arguments
+        return self._hash(key, self._names, arguments, caller)
+
+    def _hash(self, key: str, names: Iterable[str], arguments: Sequence[Any], caller: str) -> str:
+        named = sorted(zip(names, arguments, strict=True))
         try:
             hashed = pack([key, self.name, named, *[caller] * bool(caller)])
             return blake2b(hashed, digest_size=16).hexdigest()
         except (TypeError, ValueError) as fault:
             raise RequestFailed(f"{self.name}: {fault}") from None
 
+    def earlier_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
+        """Yield the ids that a call had with the `earlier` parameters."""
+        newer = Parameters(self.parameters, self.has_caller)
+        calls = [(tuple(arguments[: len(self._names)]), caller)]
+        for older in self.earlier or ():
+            if not newer.recalls(older):
+                raise RequestFailed(
+                    f"{self.name} had other parameters, so nobody can tell whether this key was "
+                    "used before\n  help: declare the operation under another name, or wait until "
+                    "the service has forgotten the keys from before its upgrade"
+                )
+            calls = [found for one in calls for found in newer.earlier_calls(older, *one)]
+            yield from (self._hash(key, (c.name for c in older.columns), *one) for one in calls)
+            newer = older
+
+    def _of_another_version(self, row: Sequence[Any]) -> Any:
+        """Return a row that another version may have answered, as this version has it."""
+        row = row[: self._width]
+        if len(row) < self._width:
+            added = self._answer.columns[len(row) :] if self._answer else ()
+            if not (added and all(one.default for one in added)):
+                raise RequestFailed(
+                    f"{self.name} has succeeded in another version, so its answer lacks "
+                    f"`{[*self.returns][len(row)]}`\n  help: do not repeat an operation. A "
+                    "new column of an answer may have a `Default` for this case"
+                )
+            row = (*row, *(one.default[0] for one in added))
+        return self._row(self._conform(row) if self._conform else row)
+
     def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
         """Return the rows of an answer as named tuples."""
-        rows = [*map(self._row, map(_ROW, ranked))] if self._returns else []
+        rows = [*map(_ROW, ranked)] if self._returns else []
+        if rows:
+            is_usual = len(rows[0]) == self._width and self._conform is None
+            rows = [*map(self._row if is_usual else self._of_another_version, rows)]
         if self.page_size and len(rows) == self.page_size:
             return Page(rows, partial(_cursor, self.name, _ROW(ranked[-1])))
         return rows
@@ -147,6 +208,11 @@ def _plain(value: Any) -> Any:
     return value
 
 
+class _Key(NamedTuple):
+    key: str
+    in_order: Sequence[object] | None
+
+
 class Attempts:
     """The attempts of one call.  Each attempt is a row for an input, and may get a reply.
 
@@ -172,10 +238,61 @@ class Attempts:
         """Whether an earlier attempt may have taken effect, or may still do so."""
         self.problem = ""
         """Why the last reply was no answer."""
+        self.caller = ""
+        """The user for whom the client acts, even if no rule reads it."""
+        self._key: _Key | None = None
+        self._recalls: list[str] = []
+        """The ids to ask for before the call is made."""
+        self._is_checked = False
+        """Whether these ids include those of the earlier signatures."""
+        self.goes_on = False
+        """Whether the last reply has told how to go on, so that the next attempt need not wait."""
+
+    def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
+        """Take the id from an idempotency key.  `in_order` is what the option SORTED has."""
+        self._key, self._given = _Key(key, in_order), True
+        self._plan_ids()
+
+    def _plan_ids(self) -> None:
+        assert self._key is not None
+        (key, in_order), signature, caller = self._key, self.signature, self.caller
+        # Release 0.5.0 has hashed the members of an object in the order in which they came.
+        spellings = [in_order] if in_order and signature.can_recall else []
+        spellings.append(self.arguments)
+        ids = [signature.id_of(key, one, caller) for one in spellings]
+        ids += (id_ for one in spellings for id_ in signature.earlier_ids(key, one, caller))
+        self.id, *recalls = dict.fromkeys(ids)
+        self._recalls, self._is_checked = recalls, signature.earlier is not None
+
+    @property
+    def next_id(self) -> str:
+        """The id that the next attempt asks for."""
+        return self._recalls[0] if self._recalls else self.id
+
+    def upgrade(self, signature: Signature) -> None:
+        """Go on with the signature of a new connection, or raise RequestFailed."""
+        old, caller = self.signature, self.caller
+        kept = {one.name for one in signature.parameters}
+
+        def rebound(arguments: Sequence[object]) -> tuple[Any, ...]:
+            given = dict(zip((one.name for one in old.parameters), arguments, strict=False))
+            if signature.has_caller and not old.has_caller:
+                given = {
+                    name: value
+                    for name, value in given.items()
+                    if signature.present_name(name) in kept or value != caller
+                }
+            return signature.arguments((), given, caller)
+
+        self.signature, self.arguments = signature, rebound(self.arguments)
+        if self._key is not None:
+            in_order = self._key.in_order
+            self.use_key(self._key.key, in_order and rebound(in_order))
 
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""
-        attempt = (self.id, self._given, self.unanswered)
+        mark = records.RECALL if self._recalls else records.CHECKED * self._is_checked
+        attempt = (self.next_id + mark, self._given, self.unanswered)
         option: object = self._latest if self.signature.is_query else attempt
         arguments = self.arguments
         if self.signature.has_caller:
@@ -187,6 +304,17 @@ class Attempts:
         """Note that an attempt was sent, and has no reply."""
         self.unanswered = not self.signature.is_query
 
+    def _learns(self, outcome: str, reason: str, rows: Any) -> bool:
+        """Take a reply that is about earlier ids.  Return whether it was one."""
+        if self._key is not None and (outcome, reason) == (records.FAILED, records.CHANGED):
+            self.signature.earlier = [Parameters.read(text) for _, text in reversed(rows)]
+            self._plan_ids()
+            return True
+        if self._recalls and (outcome, reason) == (records.RETRY, records.NOT_REMEMBERED):
+            del self._recalls[0]
+            return True
+        return False
+
     def answer(self, reply: Sequence[Any]) -> Ok[Any] | None:
         """Return the answer in a row of `serving.reply`, or None if another attempt is needed.
 
@@ -194,6 +322,9 @@ class Attempts:
         """
         _, (outcome, reason, rows), parts = reply
         name = self.signature.name
+        self.goes_on = self._learns(outcome, reason, rows)
+        if self.goes_on:
+            return None
         if outcome in (records.RETRY, records.UNKNOWN):
             self.problem = reason
             if outcome == records.UNKNOWN:
@@ -201,7 +332,7 @@ class Attempts:
             return None
         token = token_of(parts) | self.token
         if outcome == records.OK:
-            return Ok(self.id, self.signature.rows(rows), token)
+            return Ok(self.next_id, self.signature.rows(rows), token)
         if outcome == records.REFUSED:
             raise Refused(reason, rows, token)
         if outcome == records.FULL:

@@ -18,6 +18,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
+from bloomish.ir.migrations import FINISHED, migrations_of
 from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
@@ -80,6 +81,13 @@ def import_rows(
         raise BadRows(
             f"there are no rows to import, so {path} is left as it is\n"
             "  help: to delete all its rows, add `--allow-empty`"
+        )
+    lacking = [one.name for one in migrations_of(program) if (one.name,) not in rows[FINISHED]]
+    if lacking and any(rows.values()):
+        raise BadRows(
+            f"these rows have not been through the migration `{lacking[0]}`, and an export "
+            "does not say which shape its tables have\n  help: restore it with the version that "
+            "wrote it, and upgrade afterwards; or restore a file of `bloomish backup`"
         )
     if any(rows.values()):
         rows |= _added_tables(program, values, rows)

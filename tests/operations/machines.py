@@ -12,13 +12,15 @@ from __future__ import annotations
 import random
 import re
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from functools import partial
 from heapq import heappop, heappush
 from itertools import count
+from pathlib import Path
 from typing import Any
 
+from bloomish.ir.migrations import VOID
 from bloomish.programs.log import interface
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import make_evaluator
@@ -33,6 +35,7 @@ from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.node import COMMIT_DELAY
 from bloomish.runtime.node.repairs import Repaired
 from bloomish.runtime.node.sessions import insert_start
+from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
@@ -40,6 +43,8 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
+from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.store.upgrade import upgraded
 from tests.operations import troubles
 
 RATES = FaultRates(loss=0.03, duplicate=0.02, delay=0.01, reorder=0.1)
@@ -61,6 +66,7 @@ class Software:
         self.names, self.founders = every[role], every[role][:3]
         self.all_names = [name for names in every.values() for name in names]
         self._rosters = every | {role: self.founders}
+        self.version = version
         self.program, self._externals = version.program, version.externals
         self.rules, self.suspended = start.rules_of_node(self.program)
         (self.log,) = membership.log_prefixes(self.program)
@@ -89,6 +95,8 @@ class Machines:
 
     def __init__(self, software: Software, seed: int) -> None:
         self.software = software
+        self.versions: dict[str, Software] = {}
+        """The software of each version.  Without it, a version differs only in its name."""
         self.now = 0.0
         self.chance = random.Random(seed)
         self.in_step = seed % 4 != 0
@@ -187,9 +195,10 @@ class Machine:
         return EPOCH + self.world.now + self.clock_error
 
     def start(self) -> None:
-        software = self.world.software
+        software = self.world.versions.get(self.runs, self.world.software)
         self.up, self.life = True, next(self.world.names)
         self.evaluator = software.evaluator(self.name)
+        offered = self.world.versions.get(self.installed, software).version
         self.core = Core(
             software.program,
             self.evaluator,
@@ -199,6 +208,7 @@ class Machine:
             send_early=lambda frames: self.world.send(self, frames),
             suspended=replace(software.suspended, views={}),
             note=self.note,
+            trial=MigrationTrial.of(software.program, offered, self.evaluator),
         )
         now = self.clock + self.life * 1e-6  # here, a start takes no time
         insert_start(software.program, self.evaluator, now, str(self.life) * self.disk.is_new)
@@ -317,11 +327,26 @@ class Machine:
             world.happened["switch"] += 1
             self.sync()
             if self.up:
-                self.runs = version
                 self.crash()
+                self._switch(version)
                 self.start()
         elif ready.again:
             self._wake()
+
+    def _switch(self, version: str) -> None:
+        """Do to the disk what `open_version` does to a store."""
+        old, new = (self.world.versions.get(name) for name in (self.runs, version))
+        self.runs = version
+        if old and new:
+            between, rows = new.version.switched(old.program, self.disk.stored(old.program))
+            self.world.happened["missed migration"] += bool(rows.get(VOID))
+            self.install(upgraded(between, new.program, rows, new.version.values, Path(self.name)))
+
+    def install(self, tables: Mapping[str, Iterable[Row]]) -> None:
+        """Replace the disk by one with these rows."""
+        self.disk = SimulatedDisk()
+        self.disk.write([pack_changes({name: ([], [*rows]) for name, rows in tables.items()})])
+        self.disk.sync()
 
     def _sync_soon(self) -> None:
         if not self._sync_wanted:

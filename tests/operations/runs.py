@@ -23,7 +23,6 @@ from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.node import restoring
 from bloomish.runtime.node.health import Health, health
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
-from bloomish.runtime.store.changes import pack_changes
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.workloads import WORKLOADS, Workload, Write
 
@@ -291,9 +290,7 @@ class Run:
         for name, rows in restoring.restored(
             program, self.version, source, tables, disks, identity, now
         ):
-            disk = Machine(world, name, disks[name], identity, self.version).disk
-            disk.write([pack_changes({table: ([], added) for table, added in rows.items()})])
-            disk.sync()
+            Machine(world, name, disks[name], identity, self.version).install(rows)
         for machine in self._machines():
             machine.start()
 

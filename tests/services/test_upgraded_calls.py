@@ -7,7 +7,8 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import BloomishError, NodeUnavailable, join
-from bloomish.ir.meaning import forgotten_keys
+from bloomish.ir.signatures import forgotten_keys
+from bloomish.runtime.service.wire import SORTED
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.load import load
 from tests.services.test_calls import until
@@ -26,11 +27,11 @@ a, n = variables("a n")
 class Till(Service):
     orders = table(state=State | None, routes=list[Route])
     paid = counter(user=str)
-    pay = operation(user=str, cents=int, ordered=True)
-    total = query().returns(who=str, amount=int)
+    pay = operation(user=str, cents=int, ordered=True).returns(user=str, tip=int)
+    total = query(page=Default(int, 1)).returns(who=str, amount=int)
     charge = task(charge_card, order=int)
     paid.add(a, 1) <+ pay(user=a)
-    total.answer(who=a, amount=n) <= total() & paid(a, n)
+    total.answer(who=a, amount=n) <= total(_) & paid(a, n)
     charge.due(order=n) <= paid("nobody", n)
 cluster = Cluster(till=Till * 1)
 """
@@ -50,13 +51,21 @@ def as_stored(source, file):
         ("PAID = auto()", "PAID = auto(); LOST = auto()", "", False),
         ("start: str; end: str", "end: str; start: str", "field `start` of Route has moved", False),
         ("start: str;", "begin: str;", "", False),
-        ("user=str, cents=int", "cents=int, user=str", "parameter `user` of pay has moved", True),
+        ("PAID = auto()", "LOST = auto()", "State.LOST has the value 2 of PAID", False),
+        ("user=str, cents=int", "cents=int, user=str", "parameter `user` of pay has moved", False),
         ("who=str, amount=int", "amount=int, who=str", "column `who` of total has moved", False),
+        ("who=str, amount=int", "who=str, amount=Any", "", False),
         ("order=int", "order=float", "would get another `key`", False),
-        ("cents=int", "sum=int", "", True),
-        ("cents=int", "cents=float", "", True),
-        ("cents=int", "cents=int, note=str", "", True),
+        ("cents=int", "sum=int", r'write `sum=Renamed\(int, "cents"\)`', True),
+        ("cents=int", "sum=Renamed(int, 'cents')", "", False),
+        ("cents=int", "cents=float", "", False),
+        ("cents=int", "cents=str", "", True),
+        ("cents=int, ", "", "", True),
+        ("cents=int", "cents=int, note=str", "", False),
         ("cents=int", "cents=int | None", "", False),
+        ("Default(int, 1)", "Default(int, 2)", "`page` of total has another default", False),
+        ("tip=int", "tip=str", "column `tip` of pay was int, and is str", False),
+        (", tip=int", "", "column `tip` of pay is gone", False),
     ],
 )
 def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forgets):
@@ -79,17 +88,51 @@ def started(tmp_path, name, source):
 
 @pytest.mark.slow(quick=["invoice 7"])
 @pytest.mark.parametrize("key", [None, "invoice 7"])
-def test_parameters_change_only_while_no_given_key_is_remembered(tmp_path, key):
+def test_a_parameter_changes_its_type_only_while_no_given_key_is_remembered(tmp_path, key):
     with started(tmp_path, "first.py", SOURCE) as node:
         node.ask("pay", "ada", 100, idempotency_key=key)
     try:
-        with started(tmp_path, "second.py", SOURCE.replace("cents=int", "sum=int")) as node:
+        with started(tmp_path, "second.py", SOURCE.replace("cents=int", "cents=str")) as node:
             assert key is None and node.ask("total", latest=True).rows == [("ada", 1)]
     except BloomishError as error:
         assert key and "would take effect again" in str(error)
         with started(tmp_path, "first.py", SOURCE) as node:
             node.ask("pay", "ada", 100, idempotency_key=key)
             assert node.ask("total", latest=True).rows == [("ada", 1)]
+
+
+PAYMENTS = """
+from typing import Any
+from bloomish import *
+from bloomish import _
+i, n = variables("i n")
+class Till(Service):
+    paid = table(id=Key(str), details=Any)
+    pay = operation(user=str, amount=int, details=Any).returns(id=str)
+    paid(i, n) <+ pay(details=n) & pay.id(i)
+    pay.answer(i) <= pay.id(i)
+cluster = Cluster(till=Till * 1)
+"""
+
+
+@pytest.mark.slow
+def test_a_key_outlives_new_parameters(tmp_path):
+    with started(tmp_path, "before.py", PAYMENTS) as node:
+        first = node.ask("pay", "ada", 5, (("b", 1), ("a", 2)), idempotency_key="k")
+    changed = PAYMENTS.replace("user=str, amount=int", "cents=Renamed(float, 'amount')")
+    changed = changed.replace("Any).returns(id=str", "Any, tip=Default(int, 0)).returns(id=str, "
+        "by=Default(str, 'nobody')").replace("answer(i)", "answer(i, caller())")  # fmt: skip
+    with started(tmp_path, "after.py", changed) as node:
+        until(lambda: len(node.collections["serving.returns.pay"].columns[0].type.items) == 2)
+        ada, key = node.acting_as("ada"), {"idempotency_key": "k"}
+        again = ada.ask("pay", amount=5, details=(("b", 1), ("a", 2)), **key)
+        assert (again.id, again.rows) == (first.id, [(first.id, "nobody")])
+        # The option with which the HTTP server finds an id that release 0.5.0 has remembered.
+        in_order = {SORTED: (5, (("a", 2), ("b", 1)), 0)}
+        assert ada.ask("pay", 5, (("b", 1), ("a", 2)), **key, **in_order).id == first.id
+        others = [ada.ask("pay", 5, (("b", 1), ("a", 2)), 1, **key).id for _ in range(2)]
+        node.decided()
+        assert others[0] == others[1] != first.id and len(node.contents("paid")) == 2
 
 
 NAMED_COLUMNS = """

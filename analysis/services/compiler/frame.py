@@ -195,6 +195,7 @@ def add_facts(
     for name, one in service.operations.items():
         if one.attempts:
             out.state("attempt_limit", (name, one.attempts, part(name, FAILED)))
+    out.state("finished_migration", *((one.name,) for one in service.service.migrations))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
     # The rest of a tick's limit is for the copies of the writes: see `runtime/budget.py`.

@@ -4,6 +4,7 @@
 |---|---|
 | `catalog.py` | what the compiler says about the service |
 | `requests.py` | takes a request, and answers it if its id is known |
+| `signatures.py` | recognises a repeated call whose parameters an upgrade has changed |
 | `sessions.py` | lets a request wait until this replica has what its token names |
 | `progress.py` | how many free calls of each sender the log has |
 | `local_runs.py` | runs a call outside the log |
@@ -18,4 +19,5 @@
 | `replies.py` | adds a token to a result, and gives both to the client |
 | `draining.py` | ends early answers before an upgrade, a removal or an edit |
 | `edits.py` | lets an operator load and repair rows |
+| `migrations.py` | tries a migration before the version changes |
 """

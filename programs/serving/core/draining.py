@@ -15,8 +15,8 @@ from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.names import known_as, sent_as
 
-epoch, leader, member, other, replica, request, until = variables(
-    "epoch leader member other replica request until"
+epoch, leader, member, other, replica, request, until, version = variables(
+    "epoch leader member other replica request until version"
 )
 
 LEAVING_SECONDS = 120.0
@@ -29,9 +29,12 @@ class Draining(Program):
     open_epoch = scratch(epoch=int)     # this replica serves in it, and has not begun to drain
     leave_permit = known_as("may_leave", output(request=str))   # the log has all its free calls
     undrained_member = scratch(replica=Address)     # it may still answer early in this epoch
+    wanted_version = scratch(version=str)   # this replica offers it, and has not dropped it
 
     # --- accepts
 
+    dropped_version = table(version=str)    # its migration has failed since this replica's start
+    unready_member = scratch(replica=Address)   # the version must not change yet, because of it
     expected_change = scratch(yes=bool)     # a removal, an upgrade or an edit is near
     leave_request = known_as("leave", input(request=str))   # an operator is about to remove it
     # A replica asks the leader to end an epoch in which it has drained for nothing.
@@ -48,7 +51,10 @@ class DrainingRules(Draining, Progress, LogPort):
         LogPort.beat(_) & expected_removal(request, until) & (until < now())
     )
     Draining.expected_change(True) <= expected_removal(_, _)
-    Draining.expected_change(True) <= LogPort.next_version(_)
+    Draining.wanted_version(version) <= (
+        LogPort.next_version(version) & notin(Draining.dropped_version(version))
+    )
+    Draining.expected_change(True) <= Draining.wanted_version(_)
     closed_epoch(epoch) <+ Draining.expected_change(_) & LogPort.voting_epoch(epoch)
     closed_epoch(epoch) <- closed_epoch(epoch) & LogPort.voting_epoch(other) & (other > epoch)
     Draining.open_epoch(epoch) <= (
@@ -84,7 +90,8 @@ class DrainingRules(Draining, Progress, LogPort):
         LogPort.member(member) & LogPort.quorum(epoch, _)
         & notin(drained_member(member.replica, epoch))
     )
-    LogPort.upgrade_blocker <= Draining.undrained_member
+    Draining.unready_member <= Draining.undrained_member
+    LogPort.upgrade_blocker <= Draining.unready_member
 
     # --- the change is called off
 

@@ -5,8 +5,8 @@ Otherwise it is a query, or it is *fresh*, and other modules run it.
 """
 
 from bloomish import (
-    Key, Program, _, as_record, const, count, each, either, input, notin, now, scratch, table,
-    variables,
+    Key, Program, _, as_record, const, count, each, either, input, min_, notin, now, scratch,
+    table, variables,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
@@ -41,6 +41,8 @@ class Requests(Program):
 
     capacity = const(ids=int)                       # how many given ids the service may remember
     new_request = scratch(request=str, call=Call, token=Token)      # it arrives in this tick
+    stopped_request = scratch(request=str, result=Result)   # a new one that gets this result
+    renamed_request = scratch(request=str, call=Call)       # a new one that goes on as this call
     # A client waits until the free calls of its session are final.
     decision_request = known_as("decide", input(request=str, session=Token, latest=bool))
     # Its stale tables are older than their bound, so no call of it may run outside the log.
@@ -69,11 +71,17 @@ class RequestRules(Answers, Catalog, Clocks, Replies, Requests, Sessions, LogPor
         Requests.new_request(_, _, _) & Clocks.last_beat(_, time) & (now() - time > PATIENCE)
     )
     stall(True) <= Requests.new_request(_, _, _) & Requests.recent_stall(_, _)
-    Replies.local_result(request, Result(RETRY, "this replica has stood still", ())) <= (
+    Requests.stopped_request(request, Result(RETRY, "this replica has stood still", ())) <= (
         stall(_) & Requests.new_request(request, _, _)
     )
+    Replies.local_result(request, min_(result)) <= Requests.stopped_request(request, result)
     Requests.timely_request(request, call, token) <= (
-        Requests.new_request(request, call, token) & notin(stall(_))
+        Requests.new_request(request, call, token) & notin(Requests.stopped_request(request, _))
+        & notin(Requests.renamed_request(request, _))
+    )
+    Requests.timely_request(request, call, token) <= (
+        Requests.renamed_request(request, call) & Requests.new_request(request, _, token)
+        & notin(Requests.stopped_request(request, _))
     )
 
     # --- wait for the token. A local run must not share a tick with its input: see `local_runs.py`

@@ -12,6 +12,7 @@ with keys in several groups is a *commit*. No call of such a service is free.
 | `debts.py` | gets a command from the log of one group into that of another, once |
 | `contacts.py` | says which node of another group gets a message |
 | `closings.py` | stops new calls before an upgrade or a backup |
+| `migrations.py` | lets all groups migrate, or none |
 | `keys.py`, `records.py` | the keys of a call; the commands that groups exchange |
 | `cuts.py` | says whether the stores of all groups show one moment |
 

@@ -96,11 +96,11 @@ class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
     # --- an upgrade closes the group only when all members have the new version
 
     wanted_closing(Closing(UPGRADE, epoch, NEVER)) <= (
-        LogPort.beat(_) & LogPort.leader(here) & LogPort.next_version(_)
+        LogPort.beat(_) & LogPort.leader(here) & Draining.wanted_version(_)
         & notin(LogPort.dissenter(_)) & current_epoch(epoch) & notin(emptied_epoch(epoch))
         & Clocks.majority_contact(_)
     )
-    LogPort.upgrade_blocker(here) <= current_epoch(epoch) & notin(emptied_epoch(epoch))
+    Draining.unready_member(here) <= current_epoch(epoch) & notin(emptied_epoch(epoch))
     Draining.reopen_request(here, epoch) <~ (
         LogPort.beat(_) & LogPort.leader(here) & LogPort.dissenter(_) & current_epoch(epoch)
         & stored_closing(UPGRADE, epoch, _)

@@ -7,7 +7,7 @@ and every query passes a log.
 
 from bloomish import (
     Address, Any, Key, Program, _, channel, const, formatted, here, min_, notin, now, scratch,
-    table, use, variables,
+    table, use, variables, when,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.catalog import Catalog
@@ -18,10 +18,12 @@ from bloomish.programs.serving.core.requests import Requests
 from bloomish.programs.serving.names import known_as, sent_as
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.keys import Keys, group_of_key
-from bloomish.programs.serving.records import NO_TOKEN, PATIENCE, RETRY, UNKNOWN, Call, Result
+from bloomish.programs.serving.records import (
+    CHECKED, NO_TOKEN, PATIENCE, RECALL, RETRY, UNKNOWN, Call, Result,
+)
 
-call, guest, key, name, node, number, other, reason, request, result, time = variables(
-    "call guest key name node number other reason request result time"
+call, guest, id_, key, name, node, number, other, reason, request, result, time = variables(
+    "call guest id_ key name node number other reason request result time"
 )
 
 QUIET, SILENT = 0.3, 1.5
@@ -56,8 +58,11 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     outgoing_request = scratch(request=str, group=int)  # its first group is another one
     routed_request = scratch(request=str, call=Call)    # this node takes it, for a client or a node
 
-    Forwarding.route.call(request, call.id, call.operation, call.arguments) <= (
+    Forwarding.route.call(request, id_, call.operation, call.arguments) <= (
         Forwarding.client_request(request, call)
+        & (id_ == when(
+            call.given == True, call.id.removesuffix(RECALL).removesuffix(CHECKED), call.id
+        ))
     )
     first_group(request, min_(group_of_key(key, number))) <= (
         Forwarding.route.key(request, key) & Contacts.group_count(number)

@@ -1,0 +1,174 @@
+"""Takes the migrations out of a service, and checks that each one is a function of stored rows.
+
+So the prover, the compiler and the model never see a migration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.caller import CALLER
+from bloomish.checks.service import unseeded
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.migrations import old_tables, stored_name, written_table
+from bloomish.ir.walk import atoms_of, mentions
+
+_NOT_STORED = (
+    (ir.Now, "now()"),
+    (ir.Here, "here"),
+    (ir.TickNumber, "tick_number()"),
+    (ir.Random, "random()"),
+)
+
+
+def without_migrations(
+    program: ir.Program, service: ir.Service, names: Sequence[str]
+) -> tuple[ir.Program, ir.Service]:
+    """Return a program without the migrations of these names, and a service that has them."""
+    declared = {one.name: one for one in program.collections}
+    found = [_migration(program, service, declared[name], names) for name in names]
+    if not found:
+        return program, service
+    for place, one in enumerate(found):
+        _Check(declared, service, one, found[:place], found[place + 1 :]).run()
+    own = {name for one in found for name in _own_collections(program, service, one.name)}
+    rules = (r for r in program.rules if own.isdisjoint((r.head, *_read(r))))
+    for facts in (one for one in program.facts if one.collection in own):
+        what = f"`{facts.collection}` belongs to a migration, so it cannot have facts"
+        raise ProgramError(facts.span, what, "keep the facts in a `const`", code="SRV30")
+    collections = (one for one in program.collections if one.name not in own)
+    program = replace(program, collections=tuple(collections), rules=tuple(rules))
+    return program, replace(service, migrations=tuple(found))
+
+
+def _read(rule: ir.Rule) -> list[str]:
+    return [atom.collection for atom in atoms_of(rule)]
+
+
+def _own_collections(program: ir.Program, service: ir.Service, name: str) -> list[str]:
+    """Return the old tables of a migration, and the scratches that depend on them."""
+    scratches = {one.name for one in program.collections if one.kind == "scratch"}
+    owners = {one.name for one in (*service.operations, *service.counters)}
+    scratches = {one for one in scratches if one.partition(".")[0] not in owners}
+    own = [one.name for one in program.collections if one.name.partition(".")[0] == name]
+    for one in own:  # the list grows while it is read
+        heads = {rule.head for rule in program.rules if one in _read(rule)}
+        own += sorted(heads.intersection(scratches).difference(own))
+    return own
+
+
+def _migration(
+    program: ir.Program, service: ir.Service, declared: ir.Collection, names: Sequence[str]
+) -> ir.Migration:
+    """Return a migration with its rules, and with those of the scratches that these read."""
+    own = set(_own_collections(program, service, declared.name))
+    kinds = {one.name: one.kind for one in program.collections}
+    others = {one for name in names for one in _own_collections(program, service, name)} - own
+    rules = [
+        rule
+        for rule in program.rules
+        if not own.isdisjoint(_read(rule)) or (rule.head in own and others.isdisjoint(_read(rule)))
+    ]
+    for rule in rules:  # the list grows while it is read
+        views = {name for name in _read(rule) if kinds[name] in ("scratch", "invariant")}
+        rules += [one for one in program.rules if one.head in views and one not in rules]
+    used = {*own, *(name for rule in rules for name in (rule.head, *_read(rule)))}
+    used |= {written_table(service, rule.head) for rule in rules}
+    collections = (one for one in program.collections if one.name in used - {declared.name})
+    return ir.Migration(declared.name, tuple(collections), (*map(unseeded, rules),), declared.span)
+
+
+class _Check:
+    def __init__(
+        self,
+        declared: Mapping[str, ir.Collection],
+        service: ir.Service,
+        migration: ir.Migration,
+        earlier: Iterable[ir.Migration],
+        later: Iterable[ir.Migration],
+    ) -> None:
+        self.declared, self.service, self.migration = declared, service, migration
+        self.own = {one.name for one in old_tables(migration)}
+        self.earlier = {table.name for one in earlier for table in old_tables(one)}
+        self.later = {table.name for one in later for table in old_tables(one)}
+        self.heads = {written_table(service, rule.head) for rule in migration.rules}
+
+    def run(self) -> None:
+        for rule in self.migration.rules:
+            self.body(rule)
+            self.head(rule)
+            if self.service.partition is not None:
+                self.partition(rule, self.service.partition.by)
+
+    def error(self, rule: ir.Rule, what: str, fix: str, code: str = "SRV30") -> ProgramError:
+        return ProgramError(
+            rule.span, f"the migration `{self.migration.name}` {what}", fix, code=code
+        )
+
+    def body(self, rule: ir.Rule) -> None:
+        name = self.migration.name
+        words = [word for kind, word in _NOT_STORED if mentions(rule, kind)]
+        for word in ["caller()"] if CALLER.name in _read(rule) else words:
+            what = f"reads `{word}`, but may depend only on stored rows"
+            raise self.error(rule, what, "write a constant")
+        for atom in atoms_of(rule):
+            read = self.declared[atom.collection]
+            if read.name == name:
+                first = min(self.own)
+                raise self.error(rule, "has no rows itself", f"read its tables, as `{first}(...)`")
+            if read.kind == "input" or atom.at is not None:
+                what = f"reads `{read.name}`, but runs outside any call"
+                raise self.error(rule, what, "give the migration its own rules and scratches")
+            if read.name in self.earlier | self.later:
+                what = f"reads `{read.name}`, which belongs to another migration"
+                raise self.error(rule, what, "declare that table in this migration, too")
+            if read.kind == "table" and read.name in self.heads and read.name not in self.own:
+                fix = f"declare its old shape in the migration, and read `{name}.{read.name}`"
+                raise self.error(rule, f"both reads and writes `{read.name}`", fix)
+
+    def head(self, rule: ir.Rule) -> None:
+        name = written_table(self.service, rule.head)
+        head = self.declared[name]
+        is_counter = any(one.name == name for one in self.service.counters)
+        if head.kind != "table":
+            is_part = any(one.name == name.partition(".")[0] for one in self.service.operations)
+            is_read = any(name in _read(one) for one in self.migration.rules)
+            if is_part or rule.op != "<=" or (head.kind != "scratch" and not is_read):
+                what = f"cannot derive `{name}` with `{rule.op}`"
+                raise self.error(rule, what, "derive a table with `<+`, or a scratch with `<=`")
+        elif name in self.own | self.earlier:
+            what = f"writes `{name}`, which is gone when it has run"
+            raise self.error(rule, what, "write a table of this version, or of a later migration")
+        elif is_counter and (name == rule.head or rule.op != "<+"):
+            what = f"writes the counter `{name}` with `{rule.op}`"
+            raise self.error(rule, what, f"write `{name}.add(...) <+ ...`")
+        elif rule.op != "<+":
+            fix = f"declare the old `{name}` in the migration, and derive all its rows with `<+`"
+            raise self.error(rule, f"changes rows of `{name}`, but can only derive rows", fix)
+        elif name in self.later and any(
+            one != name and stored_name(one) == stored_name(name) for one in self.heads
+        ):
+            what = f"writes `{stored_name(name)}` in two shapes"
+            raise self.error(rule, what, f"write only `{name}`")
+
+    def partition(self, rule: ir.Rule, by: str) -> None:
+        """Refuse a rule that would need, or make, a row of another group."""
+
+        def key(name: str, args: tuple[ir.HeadArg, ...]) -> object:
+            first = self.declared[name].columns[0]
+            return (args[0], first.type) if first.name == by else None
+
+        atoms = [one for one in atoms_of(rule) if self.declared[one.collection].kind != "const"]
+        keys = {key(one.collection, one.args) for one in atoms}
+        if keys != {key(rule.head, rule.args)} or not any(map(is_positive, atoms)):
+            raise self.error(
+                rule,
+                f"must keep each row of `{rule.head}` under its `{by}`, because each group "
+                "migrates alone",
+                f"begin each table and scratch of this rule with `{by}`, of one type, and use one "
+                "variable for that column",
+                "SRV31",
+            )

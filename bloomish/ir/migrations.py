@@ -1,0 +1,39 @@
+"""What the migrations of a service say, and which of them an upgrade runs."""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.ir.service import ADD, SERVING, part
+
+FINISHED = f"{SERVING}.finished_migration"
+"""The table with the names of the migrations that the rows have been through."""
+CLOSING, OUTCOME = f"{SERVING}.migration_closing", f"{SERVING}.migration_outcome"
+"""The tables with the attempt for which a group is closed, and with the ends of all attempts."""
+VOID = f"{SERVING}.void_base"
+"""The table that has a row while a replica lacks its tables, because it has missed a migration."""
+
+
+def migrations_of(program: ir.Program) -> tuple[ir.Migration, ...]:
+    """Return the migrations of a program, in the order of their declarations."""
+    return program.service.migrations if program.service else ()
+
+
+def new_migrations(old: ir.Program, new: ir.Program) -> list[ir.Migration]:
+    """Return the migrations that only the new version declares."""
+    known = {one.name for one in migrations_of(old)}
+    return [one for one in migrations_of(new) if one.name not in known]
+
+
+def old_tables(migration: ir.Migration) -> list[ir.Collection]:
+    """Return the tables whose old shape a migration declares."""
+    return [one for one in migration.collections if one.name.startswith(f"{migration.name}.")]
+
+
+def stored_name(table: str) -> str:
+    """Return what a store calls a table that a migration reads or writes: `guests`."""
+    return table.rpartition(".")[2]
+
+
+def written_table(service: ir.Service, head: str) -> str:
+    """Return the collection that a head fills: `paid` for `paid.add`."""
+    return next((one.name for one in service.counters if head == part(one.name, ADD)), head)

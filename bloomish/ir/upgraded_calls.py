@@ -1,0 +1,89 @@
+"""Finds what the calls of an old client would mean to a new version of a service."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish import ir
+from bloomish.ir.meaning import Columns, converts, fits, former_names, misread, moved
+from bloomish.ir.service import ANSWER, Written, part, services_of
+from bloomish.ir.signatures import Parameters
+from bloomish.ir.text import type_text, value_text
+
+
+def answer_columns(service: Written, name: str) -> Columns:
+    """Return the columns of the answer of an operation or a query."""
+    answer = service.collections.get(part(name, ANSWER))
+    return answer.columns if answer else ()
+
+
+def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield how the arguments or the answer of an old client would change their meaning."""
+    if (services := services_of(old, new)) is None:
+        return
+    before, after = services
+    for name, operation in after.operations.items():
+        if name not in before.operations or operation.kind == "timer":
+            continue
+        earlier, present = Parameters.of(before, name), Parameters.of(after, name)
+        if operation.kind == "task":
+            yield from _of_task(name, earlier.columns[:-1], present.columns[:-1])
+            continue
+        passed = [one for one in earlier.columns if one.name != present.caller_among(earlier)]
+        yield from _by_place(passed, present.columns, "parameter", name)
+        for one, other in zip(passed, present.columns, strict=False):
+            if one.default and other.default and one.default != other.default:
+                yield (
+                    f"the parameter `{other.name}` of {name} has another default\n"
+                    f"  help: keep {value_text(one.default[0])}, or take the default away"
+                )
+        answers = answer_columns(before, name), answer_columns(after, name)
+        yield from _by_place(*answers, "answer column", name)
+        yield from _of_answer(operation, *answers)
+
+
+def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str]:
+    """Yield the places that have another name, or whose values have another meaning."""
+    names = former_names(old, new)
+    if problems := [*moved([one.name for one in old], names, kind, owner)]:
+        yield from problems
+        return
+    for one, other, name in zip(old, new, names, strict=False):
+        if name == one.name:
+            yield from misread(one.type, other.type)
+        else:
+            yield (
+                f"the {kind} `{other.name}` of {owner} is in the place of `{one.name}`\n"
+                f"  help: if it means the same, write `{other.name}=Renamed("
+                f'{type_text(other.type)}, "{one.name}")`. If not, keep `{one.name}`; a new {kind} '
+                "comes last"
+            )
+
+
+def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[str]:
+    """Yield what old clients, and the answers that the service remembers, could not bear."""
+    name, is_remembered = operation.name, operation.kind == "operation"
+    fix = f"  help: keep it, and add a new column last; or declare {name} under another name"
+    for one, other in zip(old, new, strict=False):
+        if not (fits(one.type, other.type) or (fits(other.type, one.type) and not is_remembered)):
+            yield (
+                f"the answer column `{other.name}` of {name} was {type_text(one.type)}, and is "
+                f"{type_text(other.type)}\n{fix}"
+            )
+    for one in old[len(new) :] if is_remembered else ():
+        yield f"the answer column `{one.name}` of {name} is gone, and repeated calls get it\n{fix}"
+
+
+def _of_task(name: str, old: Columns, new: Columns) -> Iterator[str]:
+    yield from moved([one.name for one in old], former_names(old, new), "parameter", name)
+    pairs = list(zip(old, new, strict=False))
+    for one, other in pairs:
+        yield from misread(one.type, other.type)
+    if len(old) != len(new) or any(
+        converts(a.type, b.type) or not (fits(a.type, b.type) or fits(b.type, a.type))
+        for a, b in pairs
+    ):
+        yield (
+            f"the task {name} has other columns, so work that is due would get another `key`\n"
+            f"  help: keep {name} for the rows that are due, and declare a task for new rows"
+        )

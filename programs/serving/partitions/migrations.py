@@ -1,0 +1,119 @@
+"""Lets all groups migrate, or none: a two-phase commit whose coordinator is group 0.
+
+Group 0 closes when all groups are ready, and the others follow it. Each group tries the migration,
+and stays closed until it has the outcome that group 0 has logged. The other groups ask at every
+beat, and any node of group 0 answers from its base.
+"""
+
+from bloomish import (
+    Address, Key, _, channel, formatted, here, max_, min_, notin, now, scratch, table, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.migrations import CLOSED, Migrations
+from bloomish.programs.serving.names import sent_as
+from bloomish.programs.serving.partitions.contacts import Contacts
+from bloomish.programs.serving.partitions.locks import Locks
+
+attempt, beats, id_, last, mark, me, node, other, problem, role, time = variables(
+    "attempt beats id_ last mark me node other problem role time"
+)
+
+RECENT = 2.0
+"""For how many seconds a group counts as ready after it has said so."""
+PATIENCE = 600
+"""For how many beats group 0 waits for the trials of the others."""
+
+
+class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
+    # A group could close for this mark. `last` is the last attempt whose outcome it has.
+    ready_notice = sent_as("GroupMigrations.ready", channel(
+        to=Address, node=Address, group=int, mark=str, last=int
+    ))
+    # A group is closed, and this is the result of its trial.
+    result_notice = sent_as("GroupMigrations.tried", channel(
+        to=Address, node=Address, group=int, attempt=int, problem=str
+    ))
+    # Group 0 is closed for this attempt.
+    closing_notice = sent_as("GroupMigrations.closed", channel(to=Address, attempt=int, mark=str))
+    # Group 0 has logged this outcome.
+    outcome_notice = sent_as("GroupMigrations.ended", channel(
+        to=Address, attempt=int, mark=str, problem=str
+    ))
+
+    Locks.contention(True) <= Migrations.closing(_, _, _, _)
+    Locks.rejected_call(id_, CLOSED) <= Migrations.closing(_, _, _, _) & Locks.claiming_call(id=id_)
+
+    # --- in the other groups
+
+    heard_closing = table(one=Key(int), closing=(int, str))  # the last notice, until a beat
+
+    Migrations.led_group(True) <= Contacts.own_group(me) & (me != 0)
+    Migrations.waiting_group(True) <= Migrations.led_group(_)
+    ready_notice(node, here, me, mark, last) < ~(
+        Migrations.ready_mark(mark) & Contacts.foreign_node(0, node) & Contacts.own_group(me)
+        & Migrations.last_attempt(last)
+    )
+    result_notice(node, here, me, attempt, problem) < ~(
+        Migrations.own_result(attempt, problem) & Contacts.foreign_node(0, node)
+        & Contacts.own_group(me)
+    )
+    heard_closing(0, max_((attempt, mark))) < +-closing_notice(_, attempt, mark)
+    heard_closing(0, last) < -(
+        heard_closing(0, last) & LogPort.beat(_) & notin(closing_notice(_, _, _))
+    )
+    Migrations.closing_wish(attempt, mark) <= (
+        Migrations.ready_mark(mark) & heard_closing(_, (attempt, mark))
+    )
+    Migrations.outcome_wish(attempt, mark, problem) <= (
+        outcome_notice(_, attempt, mark, problem) & notin(Migrations.outcome(attempt, _, _))
+    )
+
+    # --- in group 0
+
+    ready_group = table(group=Key(int), mark=Key(str), time=float)  # it has last said so then
+    group_result = table(group=int, attempt=int, problem=str)  # a notice has brought it
+    other_group = scratch(group=int, role=Address)  # this group leads it
+    recent_group = scratch(group=int, mark=str)  # at a beat of the leader: it is ready, too
+    lacking_group = scratch(attempt=int, role=Address)  # no result of it has come
+    beat_count = table(attempt=Key(int), beats=int)  # for how long some have been lacking
+
+    closing_notice(node, attempt, mark) < ~(
+        ready_notice(_, node, _, mark, _) & Migrations.open_closing(attempt, mark)
+    )
+    outcome_notice(node, attempt, mark, problem) < ~(
+        ready_notice(_, node, _, mark, last) & Migrations.outcome(attempt, mark, problem)
+        & (attempt > last) & (problem != "")
+    )
+    outcome_notice(node, attempt, mark, problem) < ~(
+        result_notice(_, node, _, attempt, _) & Migrations.outcome(attempt, mark, problem)
+    )
+
+    other_group(other, role) <= Contacts.own_group(0) & Contacts.group_role(other, role) & (
+        other > 0
+    )
+    ready_group(other, mark, now()) < +-ready_notice(_, _, other, mark, _)
+    recent_group(other, mark) <= (
+        Migrations.ready_mark(mark) & ready_group(other, mark, time) & (abs(now() - time) < RECENT)
+    )
+    Migrations.waiting_group(True) <= (
+        Migrations.ready_mark(mark) & other_group(other, _) & notin(recent_group(other, mark))
+    )
+
+    group_result(other, attempt, problem) < +result_notice(_, _, other, attempt, problem)
+    lacking_group(attempt, min_(role)) <= (
+        Migrations.open_closing(attempt, _) & other_group(other, role)
+        & notin(group_result(other, attempt, ""))
+    )
+    Migrations.waiting_group(True) <= lacking_group(_, _)
+    Migrations.outcome_wish(attempt, mark, formatted("in {}: {}", role, problem)) <= (
+        Migrations.own_result(attempt, _) & Migrations.open_closing(attempt, mark)
+        & group_result(other, attempt, problem) & (problem != "") & other_group(other, role)
+    )
+    beat_count(attempt, 1) < +Migrations.own_result(attempt, _) & notin(beat_count(attempt, _))
+    beat_count(attempt, beats + 1) < +-(
+        Migrations.own_result(attempt, _) & beat_count(attempt, beats)
+    )
+    Migrations.outcome_wish(attempt, mark, formatted("{} has not tried it in time", role)) <= (
+        Migrations.own_result(attempt, _) & Migrations.open_closing(attempt, mark)
+        & lacking_group(attempt, role) & beat_count(attempt, beats) & (beats > PATIENCE)
+    )

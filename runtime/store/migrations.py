@@ -1,0 +1,265 @@
+"""Runs the new migrations of a version on the tables of the version before.
+
+Each migration takes the stored tables that it declares, and replaces those that it writes.  A table
+that it declares and nobody has any more is dropped.  The result is a program with the tables so
+far, and their rows.  `upgrade.py` takes these over as it takes over any other tables.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.ir.externals import Externals
+from bloomish.ir.migrations import (
+    CLOSING,
+    FINISHED,
+    OUTCOME,
+    VOID,
+    new_migrations,
+    old_tables,
+    stored_name,
+    written_table,
+)
+from bloomish.ir.service import Written
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.store.shapes import (
+    UpgradeRefused,
+    converted,
+    declaration,
+    durable_tables,
+    first_rows,
+    misfits,
+    old_name,
+)
+
+Tables = Mapping[str, Iterable[Row]]
+_KEPT, _AMOUNTS = "kept rows of ", "amounts for "
+
+
+def migrated_program(old: ir.Program, new: ir.Program) -> ir.Program:
+    """Return the old program with the tables that the new migrations leave.
+
+    Raise UpgradeRefused if one of these does not declare the tables as they are.
+    """
+    return _Migrating(old, new, None, Externals()).run(new_migrations(old, new)).program()
+
+
+def migrated(
+    old: ir.Program, new: ir.Program, tables: Tables, externals: Externals
+) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
+    """Return the same program, and its rows.  Raise UpgradeRefused if a migration fails."""
+    wanted = new_migrations(old, new)
+    if not wanted:
+        return old, dict(tables)
+    finished = {name for (name,) in tables.get(FINISHED, ())}
+    state = _Migrating(old, new, tables, externals)
+    state.run([one for one in wanted if one.name not in finished])
+    state.shapes[FINISHED] = durable_tables(new)[FINISHED]
+    state.rows[FINISHED] = [(name,) for name in finished | {one.name for one in wanted}]
+    return state.program(), state.rows
+
+
+def at_switch(
+    old: ir.Program, new: ir.Program, version: str, tables: Tables, externals: Externals
+) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
+    """Do the same for a replica whose log has changed to a version.
+
+    A replica that is behind has other rows than those on which the migration was tried.  It gets
+    empty tables, and answers nothing until it has a snapshot.
+    """
+    if not new_migrations(old, new):
+        return old, dict(tables)
+    closings, outcomes = list(tables.get(CLOSING, ())), list(tables.get(OUTCOME, ()))
+    tables = {**tables, CLOSING: [], OUTCOME: outcomes}
+    if any(version == to and (attempt, mark, "") in outcomes for _, attempt, mark, to in closings):
+        return migrated(old, new, tables, externals)
+    program = migrated_program(old, new)
+    empty: Tables = {name: [] for name in durable_tables(program) if "." not in name}
+    own = {name: rows for name, rows in tables.items() if "." in name or name not in _names(old)}
+    return program, {**own, **empty, VOID: [(True,)]}
+
+
+def _names(program: ir.Program) -> set[str]:
+    return {one.name for one in program.collections}
+
+
+class _Migrating:
+    """The tables between two migrations.  Without `tables`, it follows only their shapes."""
+
+    def __init__(
+        self, old: ir.Program, new: ir.Program, tables: Tables | None, externals: Externals
+    ) -> None:
+        self._old, self._new, self._externals = old, new, externals
+        self._has_rows = tables is not None
+        self._changed: set[str] = set()
+        self.shapes = durable_tables(old)
+        self.rows: dict[str, Iterable[Row]] = dict(tables or {})
+
+    def run(self, migrations: Sequence[ir.Migration]) -> _Migrating:
+        for place, migration in enumerate(migrations):
+            later = (table for one in migrations[place + 1 :] for table in old_tables(one))
+            wanted = {stored_name(one.name) for one in later}
+            wanted |= {old_name(one, self.shapes) for one in durable_tables(self._new).values()}
+            self._step(migration, wanted)
+        return self
+
+    def program(self) -> ir.Program:
+        """Return the old program with the present tables."""
+        old, service = self._old, self._old.service
+        if not self._changed and self.shapes == durable_tables(old):
+            return old
+        if service and service.source:  # for the check that rows stay in their groups
+            stay = (one for one in service.source.collections if one.name not in self._changed)
+            service = replace(service, source=replace(service.source, collections=tuple(stay)))
+        others = (one for one in old.collections if one.name not in durable_tables(old))
+        return replace(old, collections=(*self.shapes.values(), *others), service=service)
+
+    def _step(self, migration: ir.Migration, wanted: set[str]) -> None:
+        assert self._new.service is not None
+        declared = {stored_name(one.name): one for one in old_tables(migration)}
+        heads = {written_table(self._new.service, rule.head) for rule in migration.rules}
+        tables = [one for one in migration.collections if one.kind == "table"]
+        written = [one for one in tables if one.name in heads]
+        given = {one.name: self._declared(migration, one) for one in declared.values()}
+        for table in tables:
+            if table in written:
+                is_replaced = not declared.keys().isdisjoint((stored_name(table.name), table.was))
+                given[_KEPT + table.name] = [] if is_replaced else self._kept(table)
+            elif table.name not in given:
+                given[table.name] = self._kept(table)
+        derived = self._derived(migration, written, given) if self._has_rows else {}
+        gone = declared.keys() - wanted | {old_name(one, self.shapes) for one in written}
+        for name in gone:
+            self.shapes.pop(name, None)
+            self.rows.pop(name, None)
+        for table in written:
+            name = stored_name(table.name)
+            self.shapes[name] = replace(table, name=name, durable=True)
+            self.rows[name] = derived.get(table.name, [])
+        self._changed |= gone | {stored_name(one.name) for one in written}
+
+    def _declared(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
+        """Return the rows of a table whose old shape a migration declares."""
+        name = stored_name(table.name)
+        stored = self.shapes.get(name)
+        if stored is None:
+            raise UpgradeRefused(
+                f"the migration `{migration.name}` declares the table {name}, which the data lacks"
+                "\n  help: name a stored table, or delete a migration that this data does not need"
+            )
+        if any(misfits(stored, table)) or not self._is_split_alike(stored, table):
+            raise UpgradeRefused(
+                f"the migration `{migration.name}` declares {name} otherwise than it is stored\n"
+                f"  help: write `{name}={declaration(stored)}`, or delete a migration that this "
+                "data does not need"
+            )
+        return self._as(name, table)
+
+    def _is_split_alike(self, stored: ir.Collection, table: ir.Collection) -> bool:
+        old, new = self._old.service, self._new.service
+        if not (old and old.partition and new and new.partition):
+            return True
+        was, first = stored.columns[0], table.columns[0]
+        is_split = first.name == new.partition.by
+        by = new.partition.by if stored.name in self._changed else old.partition.by
+        return (was.name == by) == is_split and (was.type == first.type or not is_split)
+
+    def _kept(self, table: ir.Collection) -> Iterable[Row]:
+        """Return the rows of a table that a migration uses, and does not declare."""
+        name = old_name(replace(table, name=stored_name(table.name)), self.shapes)
+        if name not in self.shapes:
+            return first_rows(self._new, table, self._values) if self._has_rows else []
+        if problems := [*misfits(self.shapes[name], table)]:
+            raise UpgradeRefused("\n".join(problems))
+        if not self._is_split_alike(self.shapes[name], table):
+            raise UpgradeRefused(
+                f"{name} is split by another column than before\n  help: keep its first column"
+            )
+        return self._as(name, table)
+
+    def _as(self, name: str, table: ir.Collection) -> Iterable[Row]:
+        if not self._has_rows:
+            return []
+        self.rows[name] = rows = list(self.rows.get(name, ()))
+        return converted(self.shapes[name], table, rows, self._values)
+
+    @property
+    def _values(self) -> Values:
+        return Values(self._new.lattices, self._externals.lattices)
+
+    def _derived(
+        self, migration: ir.Migration, written: Sequence[ir.Collection], given: Tables
+    ) -> dict[str, list[Row]]:
+        evaluator = make_evaluator(_as_program(self._new, migration, written), self._externals)
+        evaluator.keep_to_itself()
+        evaluator.load(given)
+        try:
+            evaluator.tick()
+        except TickFailed as failure:
+            raise UpgradeRefused(f"the migration `{migration.name}` fails: {failure}") from None
+        return {one.name: evaluator.contents(one.name) for one in written}
+
+
+def _as_program(
+    new: ir.Program, migration: ir.Migration, written: Sequence[ir.Collection]
+) -> ir.Program:
+    """Return a migration as a program whose first tick derives the written tables as scratches."""
+    assert new.service is not None and new.service.source is not None
+    service = Written(new.service.source)
+    collections = {
+        one.name: replace(one, durable=one.kind == "table")
+        for one in migration.collections
+        if written_table(new.service, one.name) == one.name
+    }
+    rules = [replace(rule, op="<=") for rule in migration.rules if rule.head in collections]
+    for table in written:
+        kept = replace(table, name=_KEPT + table.name, durable=True)
+        collections |= {kept.name: kept, table.name: replace(table, kind="scratch", durable=False)}
+        row = tuple(ir.Var(f"v{place}") for place in range(len(table.columns)))
+        copy = ir.Rule(kept.name, table.name, row, "<=", (ir.Atom(kept.name, row),))
+        if table.name not in service.counters:
+            rules.append(copy)
+            continue
+        adds = [r for r in migration.rules if written_table(new.service, r.head) == table.name]
+        amounts, summing = _sums(table, [copy, *adds])
+        collections[amounts.name] = amounts
+        rules += summing
+    read = {atom.collection for rule in rules for atom in atoms_of(rule)}
+    facts = (f for f in new.facts if f.collection in read and f.collection not in service.tables)
+    return ir.Program(
+        migration.name,
+        tuple(collections.values()),
+        tuple(rules),
+        tuple(facts),
+        new.lattices,
+        new.functions,
+    )
+
+
+def _sums(
+    counter: ir.Collection, adds: Sequence[ir.Rule]
+) -> tuple[ir.Collection, Iterator[ir.Rule]]:
+    """Return a scratch for what each of these rules adds, and the rules that fill a counter."""
+    columns = (ir.Column("rule__", ir.Plain("int")), *counter.columns)
+    amounts = ir.Collection(
+        _AMOUNTS + counter.name, "scratch", tuple(replace(one, key=False) for one in columns)
+    )
+
+    def summed(args: Sequence[ir.HeadArg]) -> tuple[ir.HeadArg, ...]:
+        *key, amount = args
+        return (*key, amount if isinstance(amount, ir.Aggregate) else ir.Aggregate("sum", amount))
+
+    def rules() -> Iterator[ir.Rule]:
+        for place, rule in enumerate(adds):
+            args = (ir.Const(place), *summed(rule.args))
+            yield replace(rule, head=amounts.name, args=args, op="<=")
+        row = tuple(ir.Var(f"v{place}") for place in range(len(counter.columns)))
+        body = (ir.Atom(amounts.name, (ir.Wild(), *row)),)
+        yield ir.Rule(counter.name, counter.name, summed(row), "<=", body)
+
+    return amounts, rules()

@@ -1,0 +1,137 @@
+"""Says whether the rows of an old table fit a new one, and gives them its columns."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from itertools import chain, repeat
+from operator import itemgetter
+
+from bloomish import ir
+from bloomish.ir.meaning import fits, former_names, misread
+from bloomish.ir.text import type_text
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.tables import row_key
+
+
+class UpgradeRefused(StoreError):
+    """The new program cannot hold the data of the old one; the text says what to do."""
+
+
+def durable_tables(program: ir.Program) -> dict[str, ir.Collection]:
+    """Return the tables that a store of a program has."""
+    return {c.name: c for c in program.collections if c.kind == "table" and c.durable}
+
+
+def first_rows(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
+    """Return the rows that a table has at a first start.  Facts with the same key merge."""
+    key = row_key(table)
+    merges = [
+        values.operations(column.type).merge if isinstance(column.type, ir.Lattice) else None
+        for column in table.columns
+    ]
+    given = [f.rows for f in program.facts if f.collection == table.name and f.at is None]
+    rows: dict[object, Row] = {}
+    for row in chain.from_iterable(given):
+        cells = zip(merges, rows.get(key(row), row), row, strict=True)
+        rows[key(row)] = tuple(merge(old, new) if merge else new for merge, old, new in cells)
+    return list(rows.values())
+
+
+def old_name(table: ir.Collection, before: Collection[str]) -> str:
+    """Return what the old program calls a table; a module's tables keep the module's path."""
+    path, dot, _ = table.name.rpartition(".")
+    return f"{path}{dot}{table.was}" if table.was and table.name not in before else table.name
+
+
+def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
+    """Return the old column that fills each new column, or None if there is none."""
+    columns = {column.name: column for column in old.columns}
+    return [columns.get(name) for name in former_names(old.columns, new.columns)]
+
+
+def keeps_key(old: ir.Collection, new: ir.Collection) -> bool:
+    """Return whether rows with different keys still have different keys."""
+    pairs = zip(new.columns, _sources(old, new), strict=True)
+    keys = {source for column, source in pairs if column.key}
+    return not keys or keys >= {column for column in old.columns if column.key} != set()
+
+
+def declaration(table: ir.Collection) -> str:
+    """Return the declaration of a table, without defaults and former names."""
+    types = ((one, type_text(one.type)) for one in table.columns)
+    columns = (f"{one.name}={f'Key({text})' if one.key else text}" for one, text in types)
+    return f"table({', '.join(columns)})"
+
+
+def migration_help(table: ir.Collection) -> str:
+    """Return the line of a refusal that names the migration for a stored table."""
+    if "." in table.name:
+        return ""
+    return (
+        "\n  help: a service can derive its new rows from "
+        f"`migration({table.name}={declaration(table)})`"
+    )
+
+
+def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
+    """Yield why the rows of a table do not fit its new columns."""
+    if old is None:
+        return
+    sources, migrate = _sources(old, new), migration_help(old)
+    for column, source in zip(new.columns, sources, strict=True):
+        type_ = type_text(column.type)
+        if source is None and not column.default:
+            yield (
+                f"{new.name} has a new column `{column.name}` without a default\n"
+                f"  help: write `{column.name}=Default({type_}, ...)` or, if it had another name, "
+                f'`{column.name}=Renamed({type_}, "...")`{migrate}'
+            )
+        elif source is not None and not fits(source.type, column.type):
+            yield (
+                f"the column `{column.name}` of {new.name} was {type_text(source.type)}, and is "
+                f"{type_}\n  help: declare a new column with another name and a default{migrate}"
+            )
+        elif source is not None:
+            yield from (problem + migrate for problem in misread(source.type, column.type))
+    for name in (column.name for column in old.columns if column not in sources):
+        yield (
+            f"the column `{name}` of {new.name} is gone\n"
+            f"  help: keep it, or export the data and import it without the column{migrate}"
+        )
+
+
+def converted(
+    old: ir.Collection, new: ir.Collection, rows: Iterable[Row], values: Values
+) -> Iterable[Row]:
+    """Return rows of an old table with the columns of the new one: `rows`, if nothing changes."""
+    sources = [None if one is None else old.columns.index(one) for one in _sources(old, new)]
+    if old.columns == new.columns and sources == list(range(len(sources))):
+        return rows
+    rows = list(rows)
+
+    def cells(column: ir.Column, place: int | None) -> Iterable[object]:
+        form = values.conform(column.type)
+        if place is None:
+            return repeat(form(column.default[0]), len(rows))
+        stored = map(itemgetter(place), rows)
+        return stored if old.columns[place].type == column.type else map(form, stored)
+
+    try:
+        result = list(zip(*map(cells, new.columns, sources), strict=True))
+    except Misfit as misfit:
+        raise UpgradeRefused(
+            f"a row of {new.name} does not fit its columns: {misfit}\n"
+            "  help: declare that column as `Any`"
+        ) from None
+    keys = [place for place, column in enumerate(new.columns) if column.key]
+    is_same_key = [(sources[at], new.columns[at].type) for at in keys] == [
+        (place, column.type) for place, column in enumerate(old.columns) if column.key
+    ]
+    if keys and not is_same_key and len(set(map(itemgetter(*keys), result))) < len(result):
+        raise UpgradeRefused(
+            f"several rows of {new.name} have the same key now\n"
+            "  help: keep the old key, or let the old program delete rows first"
+        )
+    return result

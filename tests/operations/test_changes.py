@@ -1,0 +1,243 @@
+"""The operator installs generated versions of a service, while clients pay and repeat their keys.
+
+The judge is one machine: a dict from each key to its payment.  In the end, the tables hold each
+acknowledged payment once, under the id that its callers were told, in whatever shape they have.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from random import Random
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from bloomish import RequestFailed
+from bloomish.analysis.services.compiler.groups import compile_groups
+from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.ir.signatures import forgotten_keys
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.node.versions import version_of
+from bloomish.runtime.service.tokens import NEW
+from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.store.upgrade import check_upgrade
+from bloomish.targets.load import load
+from tests.operations import ledgers
+from tests.operations.ledgers import LONER, Ledger, Payment
+from tests.operations.machines import Machine, Software
+from tests.operations.test_groups import GroupRun
+from tests.operations.workloads import Workload
+
+USERS, SHOPS = ("ada", "bob", "cy"), ("north", "south", "west")
+PATIENCE = 0.6
+"""After this many seconds a client gives up an attempt, and connects to some replica."""
+
+
+@dataclass
+class Call:
+    payment: Payment
+    attempts: Attempts | None = None
+
+
+class Operator:
+    def __init__(self, seed: int, folder: Any, groups: int) -> None:
+        self.seed, self.folder, self.plans = seed, folder, Random(seed)
+        self.ledger = Ledger(groups, is_free=not groups and seed % 2 == 0)
+        self.common = SimpleNamespace(groups={})
+        self.softwares = self._built(self.ledger)
+        self.runs = [
+            GroupRun(self.common, Workload(one.version, ()), one, seed) for one in self.softwares
+        ]
+        self.first, self.world = self.runs[0], self.runs[0].world
+        self.made: list[Payment] = []
+        self.ids: dict[Payment, str] = {}
+        """The acknowledged payments."""
+        self.open: dict[str, Call] = {}
+        self.signatures: dict[int, Signature] = {}
+        """By the life of the replica that a client is connected to."""
+
+    def _built(self, ledger: Ledger) -> list[Software]:
+        file = self.folder / f"ledger_{self.seed}_{len([*self.folder.glob('*.py')])}.py"
+        file.write_text(ledger.source())
+        (source,) = load(str(file)).programs
+        if ledger.groups:
+            built = compile_groups(source, "g")
+        else:
+            built = {
+                "replica": compile_service(source, {"pay"} if ledger.is_free else set(), "replica")
+            }
+        return [
+            Software(version_of(one.program, one.externals), role, [*built])
+            for role, one in built.items()
+        ]
+
+    def run(self, upgrades: int) -> Counter[str]:
+        for run, software in zip(self.runs, self.softwares, strict=True):
+            run.version, run.world.on_output = software.version.name, self._reply
+            run.world.versions[run.version] = software
+            for name in software.founders:
+                Machine(run.world, name, "", "", run.version).start()
+            run._fault()
+        self._client()
+        self.world.run(1.0)
+        for _ in range(upgrades):
+            self._upgrade(ledgers.some_changes(self.plans), self.plans.random() < 0.5)
+        self._judge()
+        return self.common.happened
+
+    # -- the operator
+
+    def _machines(self) -> list[Machine]:
+        return [machine for run in self.runs for machine in run._machines()]
+
+    def _install(self, softwares: list[Software]) -> None:
+        for run, software in zip(self.runs, softwares, strict=True):
+            run.version = software.version.name
+            run.world.versions[run.version] = software
+        machines = [(run, machine) for run in self.runs for machine in run._machines()]
+        for run, machine in self.plans.sample(machines, len(machines)):
+            run._wait("health", run._is_healthy)
+            machine.crash()
+            machine.installed = run.version
+            machine.start()
+
+    def _has_switched(self) -> bool:
+        return all(one.up and one.runs == one.installed for one in self._machines())
+
+    def _problem(self) -> str:
+        found = [
+            one.evaluator.contents("serving.migration_problem") if one.up else []
+            for one in self._machines()
+        ]
+        return found[0][0][0] if all(found) else ""
+
+    def _upgrade(self, changes: list[str], may_conflict: bool) -> None:
+        new = ledgers.changed(self.ledger, changes, may_conflict)
+        softwares = self._built(new)
+        check_upgrade(self.softwares[0].program, softwares[0].program, self.folder)
+        assert not [*forgotten_keys(self.softwares[0].program, softwares[0].program)]
+        if may_conflict:  # the second payment races with the migration
+            self._begin(self._payment(LONER))
+            self.world.after(self.plans.uniform(0, 8), lambda: self._begin(self._payment(LONER)))
+        self._install(softwares)
+        self.first._wait("end of the upgrade", lambda: self._has_switched() or self._problem())
+        if self._has_switched():
+            self.common.happened.update([*changes, *["migration"] * bool(new.migration)])
+            self.ledger, self.softwares = new, softwares
+        else:
+            self.common.happened["called off"] += 1
+            assert may_conflict and "only" in self._problem(), self._problem()
+            before = len(self.ids)
+            self.first._wait("payment under the old version", lambda: len(self.ids) > before + 1)
+            self._install(self.softwares)
+            assert self._has_switched() or not all(one.up for one in self._machines())
+        self.world.run(1.0)
+
+    # -- clients
+
+    def _payment(self, user: str) -> Payment:
+        chance = self.world.chance
+        self.made.append(
+            Payment(f"key {len(self.made)}", user, chance.choice(SHOPS), chance.randint(1, 99))
+        )
+        return self.made[-1]
+
+    def _client(self) -> None:
+        chance = self.world.chance
+        self.world.after(chance.uniform(0, 0.2), self._client)
+        if self.first.writing:
+            is_repeated = self.made and chance.random() < 0.5
+            self._begin(
+                chance.choice(self.made) if is_repeated else self._payment(chance.choice(USERS))
+            )
+
+    def _begin(self, payment: Payment) -> None:
+        self._attempt(Call(payment), self.world.chance.choice(self._machines()))
+
+    def _signature(self, machine: Machine) -> Signature:
+        if machine.life not in self.signatures:
+            program = machine.world.versions[machine.runs].program
+            declared = (*program.service.source.collections, *program.collections)
+            collections = {one.name: CollectionInfo(one.kind, one.columns) for one in declared}
+            self.signatures[machine.life] = Signature("pay", collections)
+        return self.signatures[machine.life]
+
+    def _attempt(self, call: Call, machine: Machine) -> None:
+        request = f"request {next(self.common.names)}"
+        self.open[request] = call
+        self.world.after(PATIENCE, self._give_up, request)
+        if not machine.up:
+            return
+        signature, (key, user, shop, cents) = self._signature(machine), call.payment
+        if call.attempts is not None and call.attempts.signature is not signature:
+            try:
+                call.attempts.upgrade(signature)
+            except RequestFailed:  # the application repeats the call as this version takes it
+                call.attempts = None
+        if call.attempts is None:
+            values = (*[user] * (not signature.has_caller), shop, key, cents)
+            caller = user * signature.has_caller
+            call.attempts = Attempts(signature, signature.arguments(values, {}, caller), NEW)
+            call.attempts.caller = caller
+            call.attempts.use_key(key)
+        machine.insert("pay", call.attempts.row(request))
+
+    def _give_up(self, request: str) -> None:
+        if call := self.open.pop(request, None):
+            self._attempt(call, self.world.chance.choice(self._machines()))
+
+    def _reply(self, machine: Machine, output: str, row: Any) -> None:
+        call = self.open.get(row[0]) if output == "serving.reply" else None
+        if call is None or call.attempts is None:
+            return
+        if (ok := call.attempts.answer(row)) is not None:
+            del self.open[row[0]]
+            assert [one.word for one in ok.rows] == [call.payment.key]
+            assert self.ids.setdefault(call.payment, ok.id) == ok.id, "a key has two ids"
+            self.common.happened["recalled"] += ok.id != call.attempts.id
+        elif call.attempts.goes_on:
+            self._attempt(self.open.pop(row[0]), machine)
+
+    # -- the end
+
+    def _judge(self) -> None:
+        self.world.run(3.0)
+        self.first.faulty = self.first.writing = False
+        self.world.network.healed = True
+        self.first._wait("answer", lambda: not self.open and not self.world.cut)
+        assert self.ids.keys() == set(self.made)
+        credit = Counter[str]()
+        for payment in self.made:
+            credit[payment.shop] += payment.cents
+        wanted = sorted((id_, payment) for payment, id_ in self.ids.items()), dict(credit)
+
+        def stored(place: int) -> Any:
+            machines = [run._machines()[place] for run in self.runs]
+            if not all(one.up and one.runs == one.installed for one in machines):
+                return None
+            payments, totals = ledgers.payments_in(
+                self.ledger, lambda name: [r for m in machines for r in m.evaluator.contents(name)]
+            )
+            return sorted(payments), totals
+
+        self.first._wait("payments", lambda: all(stored(place) == wanted for place in range(3)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "groups"), [(0, 0), (1, 2)])
+def test_every_payment_is_there_once_after_upgrades(tmp_path, seed, groups):
+    happened = Operator(seed, tmp_path, groups).run(upgrades=2)
+    assert happened["migration"] and happened["recalled"]
+
+
+@pytest.mark.campaign
+def test_every_payment_is_there_once_in_a_campaign(tmp_path, many_seeds):
+    happened = Counter[str]()
+    for seed in many_seeds[:30]:
+        try:
+            happened += Operator(seed, tmp_path, 2 * (seed % 3 == 1)).run(upgrades=3)
+        except AssertionError as failure:
+            raise AssertionError(f"seed {seed}: {failure}") from failure
+    assert happened.keys() >= {*ledgers.CHANGES, "migration", "called off", "recalled"}

@@ -1,0 +1,199 @@
+"""What a migration derives, and which ones are refused.  `operations/test_changes.py` runs them."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from bloomish import ProgramError, ir, join
+from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.backup import Replicas, restore_backup
+from bloomish.runtime.node.versions import Version
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade, upgraded
+from bloomish.targets.load import load
+from tests.services.test_calls import until
+from tests.services.test_upgraded_calls import as_stored, started
+
+HEAD = """
+from bloomish import *
+g, n, name, email = variables("g n name email")
+class Till(Service):
+"""
+OLD_GUESTS = "table(guest=Key(int), name=str, email=str)"
+OLD = f"""
+    guests = {OLD_GUESTS}
+    visits = table(guest=Key(int), number=Key(int))
+    add = operation(guest=int, name=str, email=str)
+    guests(g, name, email) <+ add(g, name, email)
+"""
+ROWS = {
+    "guests": [(1, "ada", "a@x"), (2, "bob", "b@x"), (3, "ada", "c@x")],
+    "visits": [(1, 1), (1, 2), (2, 1)],
+}
+VISITS = "    visits = table(guest=Key(int), number=Key(int))\n"
+SPLIT = f"""{VISITS}
+    guests = table(guest=Key(int), name=str)
+    contacts = table(guest=Key(int), email=str)
+    split = migration(guests={OLD_GUESTS})
+    guests(g, name) <+ split.guests(g, name, _)
+    contacts(g, email) <+ split.guests(g, _, email)
+"""
+NAMES, CONTACTS = ([(row[0], row[place]) for row in ROWS["guests"]] for place in (1, 2))
+
+
+def version(body, folder):
+    """Return a service with the tables that a replica would have for it, but not its rules."""
+    file = folder / f"version_{len([*folder.glob('*.py')])}.py"
+    program = as_stored(HEAD + body, file)
+    column = (ir.Column("name", ir.Plain("str")),)
+    own = (
+        ir.Collection(name, "table", column, True) for name in (FINISHED, CLOSING, OUTCOME, VOID)
+    )
+    program = replace(program, collections=(*program.collections, *own))
+    return Version(program, load(str(file)).programs[0].externals)
+
+
+def after(body, folder, old=OLD, rows=ROWS):
+    before, new = version(old, folder).program, version(body, folder)
+    check_upgrade(before, new.program, folder)
+    between, tables = new.restored(before, rows)
+    found = upgraded(between, new.program, tables, new.values, folder)
+    return {name: sorted(some) for name, some in found.items() if some and "." not in name}
+
+
+@pytest.mark.parametrize(
+    ("body", "wanted"),
+    [
+        (SPLIT, ROWS | {"guests": NAMES, "contacts": CONTACTS}),
+        (f"{VISITS}    drop = migration(guests={OLD_GUESTS})", {"visits": ROWS["visits"]}),
+        (  # a table that is only read stays, and a counter adds each match
+            f"""{OLD}
+    stays = counter(name=str)
+    regular = scratch(guest=int)
+    fill = migration(guests={OLD_GUESTS})
+    regular(g) <= visits(g, 2)
+    stays.add(name, 1) <+ fill.guests(g, name, _) & visits(g, _)
+    stays.add(name, 10) <+ fill.guests(g, name, _) & regular(g)
+""",
+            ROWS | {"stays": [("ada", 12), ("bob", 1)]},
+        ),
+        (  # a table that is only written keeps its rows
+            f"""{OLD}
+    fill = migration(guests={OLD_GUESTS})
+    visits(g, 0) <+ fill.guests(g, "bob", _)
+""",
+            ROWS | {"visits": [(1, 1), (1, 2), (2, 0), (2, 1)]},
+        ),
+        (  # a migration hands a table to the next one
+            f"""{VISITS}
+    guests = table(name=Key(str), first=int)
+    lowest = scratch(name=str, guest=int)
+    one = migration(guests={OLD_GUESTS})
+    two = migration(guests=table(guest=Key(int), name=str))
+    two.guests(g, name) <+ one.guests(g, name, _)
+    lowest(name, min_(g)) <= two.guests(g, name)
+    guests(name, g) <+ lowest(name, g)
+""",
+            ROWS | {"guests": [("ada", 1), ("bob", 2)]},
+        ),
+    ],
+    ids=["split", "drop", "backfill", "insert", "chain"],
+)
+def test_a_migration_derives_the_new_tables(tmp_path, body, wanted):
+    assert after(body, tmp_path) == wanted
+
+
+DOUBLE = f"""{OLD}
+    double = migration(visits=table(guest=Key(int), number=Key(int)))
+    visits(g, 2 * n) <+ double.visits(g, n)
+"""
+
+
+def test_a_migration_runs_once(tmp_path):
+    assert after(DOUBLE, tmp_path)["visits"] == [(1, 2), (1, 4), (2, 2)]
+    assert after(f"{DOUBLE}    more = table(n=int)", tmp_path, old=DOUBLE) == ROWS
+    assert after(DOUBLE, tmp_path, rows=ROWS | {FINISHED: [("double",)]}) == ROWS
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "why"),
+    [
+        ("contacts(g, email) <+", "contacts(0, email) <+", "the migration `split` fails.*contacts"),
+        ("contacts(g, email) <+", "contacts(1 // (g - 2), email) <+", "`split` fails.*zero"),
+        ("email=str))", "mail=str))", r"write `guests=table\(guest=Key\(int\), name=str, email"),
+        ("(guests=table", "(gone=table(n=int), guests=table", "gone, which the data lacks"),
+        ("    guests(g, name) <+ split.guests(g, name, _)", "", "the column `email` of guests is"),
+    ],
+)
+def test_a_migration_that_does_not_fit_the_data_is_refused(tmp_path, old, new, why):
+    with pytest.raises(UpgradeRefused, match=f"(?s){why}"):
+        after(SPLIT.replace(old, new), tmp_path)
+
+
+def test_a_refusal_names_the_migration_that_would_help(tmp_path):
+    with pytest.raises(UpgradeRefused) as refused:
+        after(f"{VISITS}    guests = table(guest=Key(int), name=str)", tmp_path)
+    assert f"`migration(guests={OLD_GUESTS})`" in str(refused.value)
+
+
+def test_the_rules_of_an_earlier_release_cannot_try_a_migration(tmp_path):
+    old = as_stored(HEAD + OLD, tmp_path / "old.py")
+    with pytest.raises(UpgradeRefused, match="first upgrade to this release without"):
+        check_upgrade(old, version(SPLIT, tmp_path).program, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("rule", "why"),
+    [
+        ("contacts(g, formatted('{}', now())) <+ split.guests(g, _, _)", "reads `now"),
+        ("contacts(g, caller()) <+ split.guests(g, _, _)", "reads `caller"),
+        ("contacts(g, email) <+- split.guests(g, _, email)", "can only derive rows"),
+        ("visits(g, 0) <+ split.guests(g, _, _) & visits(g, _)", "reads and writes `visits`"),
+        ("split.guests(g, 'a', 'b') <+ split.guests(g, _, _)", "gone when it has run"),
+        ("split.guests(g, 'a', 'b') <+ ask(g)", "gone when it has run|outside any call"),
+        ("ask.refuse('no') <= ask(g) & split.guests(g, _, _)", "outside any call"),
+        ("ask.refuse('no') <= split.guests(_, _, _)", "cannot derive `ask.refuse`"),
+        ("partition(by='guest', groups=2); visits(1, g) <+ split.guests(g, _, _)", "SRV31"),
+        (
+            "partition(by='guest', groups=2); contacts(g, email) <+ split.guests(g, _, email) "
+            "& notin(visits(1, 1))",
+            "SRV31",
+        ),
+    ],
+)
+def test_a_migration_depends_only_on_the_stored_rows_of_its_group(tmp_path, rule, why):
+    with pytest.raises(ProgramError, match=why):
+        version(f"{SPLIT}    ask = operation(guest=int)\n    {rule}", tmp_path)
+
+
+@pytest.mark.slow
+def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_path):
+    one = "\ncluster = Cluster(till=Till * 1)\n"
+    with started(tmp_path, "old.py", HEAD + OLD + one) as node:
+        for row in ROWS["guests"]:
+            node.ask("add", *row)
+        node.decided()
+    backup = tmp_path / "old.backup"
+    backup.write_bytes((tmp_path / "till-0.sqlite").read_bytes())
+    conflict = SPLIT.replace("contacts(g, email) <+", "contacts(0, email) <+")
+    with started(tmp_path, "wrong.py", HEAD + conflict + one) as node:
+        until(lambda: node.status()["service"]["migration_problem"])
+        assert node.ask("add", 4, "cy", "d@x").id and len(node.contents("guests")) == 4
+    with started(tmp_path, "new.py", HEAD + SPLIT + one) as node:
+        until(lambda: node.status()["logs"][0]["version"] == node.status()["logs"][0]["newest"])
+        assert node.contents("contacts") == [*CONTACTS, (4, "d@x")]
+
+    def restore(folder: Path):
+        replicas = Replicas.of(ClusterFile.read(tmp_path / "cluster.toml"))
+        restore_backup(backup, replicas, {"till-0": folder / "till-0.sqlite"})
+
+    restore(tmp_path / "restored")
+    with join(tmp_path / "cluster.toml", name="till-0", data=tmp_path / "restored") as node:
+        assert (node.contents("guests"), node.contents("contacts")) == (NAMES, CONTACTS)
+    (tmp_path / "bare.py").write_text(HEAD + SPLIT.partition("    split =")[0] + one)
+    file = tmp_path / "cluster.toml"
+    file.write_text(file.read_text().replace("new.py", "bare.py"))
+    with pytest.raises(StoreError, match=r"migration\(guests=table"):
+        restore(tmp_path / "refused")
