@@ -57,7 +57,7 @@ class Migrations(Program):
 
     # Before the first tick: the offered version has a migration that this one lacks.
     migration_offer = input(version=str, mark=str)
-    trial_result = input(attempt=int, problem=str)
+    trial_result = input(attempt=int, problem=str)  # the runtime has tried the migration
     finished_migration = table(name=str, durable=True)  # the rows have been through it
     # This replica has missed a migration, so the runtime has emptied its tables.
     void_base = table(yes=bool, durable=True)
@@ -71,7 +71,7 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
     # --- in the base. A closing counts only in the epoch in which the members have drained
 
     starting_attempt = scratch(closing=MigrationClosing)  # this round makes it
-    new_outcome = scratch(outcome=MigrationOutcome)  # the same
+    new_outcome = scratch(outcome=MigrationOutcome)  # this round ends an attempt
     round_epoch = scratch(epoch=int)  # that of this round
 
     BASE = (
