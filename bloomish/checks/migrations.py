@@ -51,7 +51,7 @@ def _read(rule: ir.Rule) -> list[str]:
 def _own_collections(program: ir.Program, service: ir.Service, name: str) -> list[str]:
     """Return the old tables of a migration, and the scratches that depend on them."""
     scratches = {one.name for one in program.collections if one.kind == "scratch"}
-    owners = {one.name for one in (*service.operations, *service.counters)}
+    owners = {one.name for one in service.operations} | {one.name for one in service.counters}
     scratches = {one for one in scratches if one.partition(".")[0] not in owners}
     own = [one.name for one in program.collections if one.name.partition(".")[0] == name]
     for one in own:  # the list grows while it is read

@@ -24,11 +24,11 @@ from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.shapes import first_rows
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import row_key
 from bloomish.runtime.store.upgrade import (
     OFFERED,
-    first_rows,
     is_format_2,
     replace_store,
     saved_program,

@@ -226,7 +226,7 @@ class Operator:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("seed", "groups"), [(0, 0), (1, 2)])
+@pytest.mark.parametrize(("seed", "groups"), [(0, 0), (5, 2)])
 def test_every_payment_is_there_once_after_upgrades(tmp_path, seed, groups):
     happened = Operator(seed, tmp_path, groups).run(upgrades=2)
     assert happened["migration"] and happened["recalled"]
