@@ -461,6 +461,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     )
     truncated(reached.slot) <+ installed(_, _) & Snapshots.finished(reached)
     Epochs.configuration(reached.configuration) <+ installed(_, _) & Snapshots.finished(reached)
+    # A leader loses the slots that it has decided and not applied. A new ballot finds them again.
+    campaign(above(ballot, here)) <+ installed(_, _) & established(ballot) & promised(ballot)
     # The snapshot may pass over the epoch that has fulfilled a wish.
     Epochs.wishes(one) <- installed(_, _) & Epochs.wishes(one)
 

@@ -226,6 +226,19 @@ def test_a_leader_that_is_overtaken_begins_anew() -> None:
     assert value(leader) == "h"
 
 
+def test_a_leader_that_takes_a_snapshot_proposes_again_what_it_has_not_applied() -> None:
+    """Nobody else may have heard that the second slot is decided."""
+    leader, ballot, reached = elected(), (1, 2, A), (2, 2, 2, (1, MEMBERS, ""))
+    request(leader, "a")
+    request(leader, "b")
+    vote_for(leader, 2)
+    leader.gets("failed", *[(other, 1) for other in FIVE[1:]]).hears("offer", (B, reached, 1))
+    said = leader.hears("piece", (reached, 0, 0, ("", "k", "a"), ""))
+    assert said["prepare"] == [(to, ballot, A, 2) for to in FIVE]
+    said = leader.hears("promise", (ballot, B, (NO_VOTE,)), (ballot, C, (NO_VOTE,)))
+    assert proposed(said, ballot) == {2: batch("b")}
+
+
 def step_down(leader: Scripted) -> Said:
     """Let the others know that the leader has failed, so that the next one leads."""
     return leader.hears("failed", (A, 1))
