@@ -9,7 +9,6 @@ from __future__ import annotations
 import ast
 import builtins
 import inspect
-import textwrap
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
@@ -17,6 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import where
 from bloomish.ir.externals import Externals
+from bloomish.ir.source_code import package_of, syntax_of
 from bloomish.ir.walk import walk
 
 CLOCK = "the clock", "pass `now()` as an argument"
@@ -70,13 +70,12 @@ def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
         return
     seen.add(function)
     try:
-        lines, first = inspect.getsourcelines(function)
-        tree = ast.parse(textwrap.dedent("".join(lines)))
-    except (OSError, SyntaxError):
+        tree = syntax_of(function)
+    except OSError:
         return
 
     def place(node: ast.expr | ast.stmt) -> str:
-        return where(ir.Span(function.__code__.co_filename, first + node.lineno - 1))
+        return where(ir.Span(function.__code__.co_filename, node.lineno))
 
     names = _Names(function, tree)
     calls = {one: names.of(one.func) for one in ast.walk(tree) if isinstance(one, ast.Call)}
@@ -84,7 +83,7 @@ def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
     for call, name in calls.items():
         if source := _source(call, name, is_seeded):
             yield source, place(call)
-        elif _package(called := names.value(call.func)) == _package(function):
+        elif package_of(called := inspect.unwrap(names.value(call.func))) == package_of(function):
             yield from _reads(called, seen)
     if not any(_last_name(call.func) in ("sorted", "sort") for call in calls):
         yield from ((ORDER, place(node)) for node in _Sets(tree).in_order(tree))
@@ -102,11 +101,6 @@ def _source(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
     if module == "secrets" and last != "compare_digest" or module == "random" and not is_seeded:
         return CHANCE
     return _ALWAYS.get(name)
-
-
-def _package(function: object) -> str:
-    function = getattr(function, "__wrapped__", function)
-    return str(getattr(function, "__module__", "")).partition(".")[0]
 
 
 def _last_name(node: ast.AST | None) -> str:

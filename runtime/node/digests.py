@@ -16,6 +16,7 @@ from itertools import groupby
 from typing import Any
 
 from bloomish.ir.scalars import BY_CLASS
+from bloomish.ir.source_code import package_of, syntax_of
 
 PREFIX = "ast:"
 """Tells these digests from those of `token_digests.py`."""
@@ -44,25 +45,6 @@ def known_digests(external: Any) -> tuple[str, str]:
     code = [*_code(external, seen)]
     scalars = sorted(one for one in seen if isinstance(one, str))
     return PREFIX + digest("\n".join(code + scalars)), PREFIX + digest("\n".join(code))
-
-
-def package_of(external: object) -> str:
-    """Return the package of a function or class; "" for other objects."""
-    known = inspect.isfunction(external) or inspect.isclass(external)
-    top, *inner = str(external.__module__).split(".") if known else [""]
-    # Our own programs are a package apart from the language that they import.
-    return ".".join([top, *inner[:1]]) if top == "bloomish" else top
-
-
-def syntax_of(external: Any) -> ast.AST:
-    """Return the definition of a function or class."""
-    source = inspect.getsource(external)
-    try:
-        block: Any = ast.parse(f"if 1:\n{source}" if source[0].isspace() else source).body[0]
-    except SyntaxError:  # a lambda in the middle of a statement
-        return ast.Constant(" ".join(source.split()))
-    definition: ast.AST = block.body[0] if source[0].isspace() else block
-    return definition
 
 
 def _code(external: Any, seen: set[object]) -> Iterator[str]:

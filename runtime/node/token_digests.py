@@ -19,7 +19,8 @@ from collections.abc import Iterator
 from itertools import accumulate, islice, permutations, product
 from typing import Any
 
-from bloomish.runtime.node.digests import CONSTANTS, digest, package_of, syntax_of
+from bloomish.ir.source_code import package_of, syntax_of
+from bloomish.runtime.node.digests import CONSTANTS, digest
 
 log = logging.getLogger("bloomish.store")
 
