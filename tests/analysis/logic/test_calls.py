@@ -1,7 +1,8 @@
 """The formula of a call allows what the model of one machine computes.
 
 A wrong axiom makes the solver call a real outcome impossible, and then proves any operation free.
-Each question pins a reachable state and two calls, of which the second runs after the first.
+Each question pins a reachable state and two calls, of which the second runs after the first, and
+also in its place.
 """
 
 import itertools
@@ -11,15 +12,30 @@ from dataclasses import replace
 
 import pytest
 
-from bloomish.analysis.logic.clauses import plain_places
-from bloomish.analysis.logic.formulas import FALSE, TRUE, and_, compare, equal, forall, not_
+from bloomish.analysis.logic.clauses import Encoder, plain_places
+from bloomish.analysis.logic.formulas import (
+    FALSE,
+    TRUE,
+    and_,
+    compare,
+    equal,
+    forall,
+    not_,
+    number,
+    or_,
+)
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import Unsupported, Value, is_ordered
 from bloomish.analysis.services import calls, states, totals
 from bloomish.analysis.services.footprints import Footprints
+from bloomish.checks.type_relations import BOOL, INT
 from bloomish.checks.types import RuleChecker
-from bloomish.ir import Now, Plain
+from bloomish.ir import Aggregate, Now, Plain
 from bloomish.ir.service import Written
+from bloomish.ir.walk import mentions
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.evaluator import TickFailed
+from bloomish.runtime.reference.relation import Conflict
 from bloomish.runtime.simulation.services.invent import Inventor
 from tests.analysis.nearmiss.shape import NAMES
 from tests.services import random_services, typed_services
@@ -62,30 +78,97 @@ def exactly(machine, name, relation, rows):
     )
 
 
+def listed(machine, whole, items):
+    """Yield what a list holds.  The formulas know lists only by these three functions."""
+    values, type_ = machine.values, whole.type.of
+    item = Value(machine.theory.variable(values.sort(type_)), type_)
+    place = Value(machine.theory.variable("Int"), INT)
+    known = [values.constant(one, type_) for one in items]
+    places = [values.constant(one, INT) for one in range(len(items))]
+    for name, x, real in (("has item", item, known), ("has place", place, places)):
+        is_there = or_(*(equal(x.term, one.term) for one in real))
+        yield forall([x.term], equal(values.unknown(name, [whole, x], BOOL).term, is_there))
+    for at, one in zip(places, known, strict=True):
+        yield equal(values.unknown("item at", [whole, at], type_).term, one.term)
+
+
+def lists_of(machine, made):
+    """Yield what the lists among the arguments of some calls hold."""
+    for call, _ in made:
+        row = machine.encoder.fact(machine.written.collections[call.operation], call.args).row
+        for whole, items in zip(row, call.args, strict=True):
+            if getattr(whole.type, "name", "") == "List" and is_ordered(whole.type.of):
+                yield from listed(machine, whole, items)
+
+
+def called(machine, any_call, call):
+    """Yield that an unknown call is a real one."""
+    values, written = machine.values, machine.written
+    row = machine.encoder.fact(written.collections[call.operation], call.args).row
+    yield from map(values.same, any_call.args, row)
+    yield equal(any_call.id, values.constant(call.id, Plain("str")).term)
+    now = values.constant(call.time, Plain("float")).term
+    yield equal(machine.encoder.clock(Now(), any_call.tick), now)
+
+
+def ended(machine, outcome, before, real):
+    """Yield that a call has its real outcome in a real state."""
+    written, name = machine.written, outcome.call.operation
+    for table in outcome.footprint.stale:  # one machine has the newest rows
+        stale = machine.table(table, outcome.state).relation
+        yield exactly(machine, table, stale, before.tables[table].ordered())
+    yield outcome.succeeds() if real.kind == "ok" else not_(outcome.succeeds())
+    if real.kind != "ok":
+        return
+    if f"{name}.answer" in written.collections and not written.operations[name].first:
+        answer = machine.relation(f"{name}.answer", outcome.state)
+        yield exactly(machine, f"{name}.answer", answer, real.rows)
+    for table in outcome.writes:
+        after = machine.table(table, outcome.after).relation
+        yield exactly(machine, table, after, real.state.tables[table].ordered())
+
+
+def totalled(machine, model, state, real):
+    """Yield the rows of each view with an aggregate.  Laws tie these together across states."""
+    for name, rules in machine.written.views.items():
+        below = [*machine.written.rules_below([name])]
+        if any(mentions(r, Aggregate) for r in rules) and not any(mentions(r, Now) for r in below):
+            with suppress(TickFailed, Conflict, Misfit):
+                yield exactly(machine, name, machine.relation(name, state), model.view(real, name))
+
+
 def happened(machine, before, made):
-    """Yield what the model has computed, as formulas."""
-    values, written, state = machine.values, machine.written, states.State()
+    """Return what the model has computed, as formulas; and each state with the real one."""
     unknown = [machine.call(call.operation) for call, _ in made]
+    facts, reached = [], [(states.State(), before)]
     for (call, real), any_call in zip(made, unknown, strict=True):
-        name = call.operation
-        row = machine.encoder.fact(written.collections[name], call.args).row
-        yield from map(values.same, any_call.args, row)
-        yield equal(any_call.id, values.constant(call.id, Plain("str")).term)
-        now = values.constant(call.time, Plain("float")).term
-        yield equal(machine.encoder.clock(Now(), any_call.tick), now)
+        state, stored = reached[-1]
         outcome = calls.Outcome(machine, any_call, state)
-        yield outcome.succeeds() if real.kind == "ok" else not_(outcome.succeeds())
-        if real.kind != "ok":
-            continue
-        if f"{name}.answer" in written.collections and not written.operations[name].first:
-            answer = machine.relation(f"{name}.answer", outcome.state)
-            yield exactly(machine, f"{name}.answer", answer, real.rows)
-        state = outcome.after
-        for table in outcome.writes:
-            after = machine.table(table, state).relation
-            yield exactly(machine, table, after, real.state.tables[table].ordered())
-    for table, first in machine.first.items():
-        yield exactly(machine, table, first.relation, before.tables[table].ordered())
+        facts += (*called(machine, any_call, call), *ended(machine, outcome, stored, real))
+        reached.append((outcome.after if real.kind == "ok" else state, real.state))
+    return facts, reached
+
+
+def in_addition(machine, model, made, reached):
+    """Yield the last call in the first state, as the prover has it, and all lists and totals."""
+    (start, before), call = reached[0], made[-1][0]
+    alone, outcome = model.run(before, call), calls.Outcome(machine, machine.calls[-1], start)
+    # A call reads the same stale rows in all states, and one machine does not.
+    if alone.kind == "ok" and _is_covered(alone) and not outcome.footprint.stale:
+        yield from ended(machine, outcome, before, alone)
+        reached = [*reached, (outcome.after, alone.state)]
+    yield from lists_of(machine, made)
+    for state, real in reached:
+        yield from totalled(machine, model, state, real)
+
+
+def solved(machine, before, facts):
+    """Return what the solver says to some facts, together with the tables that they read."""
+    tables = (
+        exactly(machine, name, first.relation, before.tables[name].ordered())
+        for name, first in machine.first.items()
+    )
+    return solve(machine.theory, and_(*facts, *tables), STEPS).result
 
 
 def answers(cls, seed, most):
@@ -95,7 +178,12 @@ def answers(cls, seed, most):
     for before, made in real_calls(model, seed, most):
         machine = states.Machine(footprints, checker)
         with suppress(Unsupported):
-            result = solve(machine.theory, and_(*happened(machine, before, made)), STEPS).result
+            facts, reached = happened(machine, before, made)
+            result = solved(machine, before, facts)
+            # With more facts, the solver finds more contradictions, but seldom a model.
+            with suppress(Unsupported):
+                facts += in_addition(machine, model, made, reached)
+                result = "unsat" if solved(machine, before, facts) == "unsat" else result
             yield result, f"with {before}: " + "; ".join(f"{call}: {real}" for call, real in made)
 
 
@@ -105,6 +193,7 @@ GENERATORS = {
     "columns": lambda seed: random_services.service(seed, "columns"),
     "typed": lambda seed: typed_services.generated(seed)[1],
     "typed columns": lambda seed: typed_services.generated(seed, "columns")[1],
+    "callers": lambda seed: typed_services.generated(seed, "callers")[1],
 }
 
 
@@ -112,13 +201,19 @@ GENERATORS = {
 @pytest.mark.sample("0-plain", "0-typed")
 @pytest.mark.parametrize("kind", GENERATORS)
 @pytest.mark.parametrize("first", range(0, 200, 5))
-def test_the_formulas_allow_the_calls_of_generated_services(first, kind):
-    said = []
-    for seed in range(first, first + 5):
-        for result, what in answers(GENERATORS[kind](seed), seed, 4):
-            assert result != "unsat", f"seed {seed}, {what}"
-            said.append(result)
-    assert "sat" in said
+def test_the_formulas_allow_the_calls_of_generated_services(first, kind, monkeypatch):
+    def said():
+        for seed in range(first, first + 5):
+            for result, what in answers(GENERATORS[kind](seed), seed, 4):
+                yield result, f"seed {seed}, {what}"
+
+    found = dict(said())
+    assert "unsat" not in found, found["unsat"]
+    # Typed values are unknown functions, for which the solver seldom finds a model.
+    assert "sat" in found or kind in ("typed", "typed columns", "callers")
+    succeeds = calls.Outcome.succeeds
+    monkeypatch.setattr(calls.Outcome, "succeeds", lambda self: not_(succeeds(self)))
+    assert any(result == "unsat" for result, _ in said()), "the opposite outcomes pass, too"
 
 
 START = """
@@ -173,12 +268,44 @@ FEATURES = {
     ),
     "id": ("table(id=Key(str), v=int); v=int; left(i, v) <+ f(_, v) & f.id(i)", None),
     "clock": ("table(k=Key(int), t=float); v=int; left(k, now()) <+- f(k, _)", None),
+    "id with a prefix": (
+        "table(id=Key(str), v=int); v=int; left('no. ' + i, v) <+ f(_, v) & f.id(i)",
+        (calls.Writes, "after", lambda self: self.machine.table(self.name, self.state)),
+    ),
+    "computed stamp": (
+        "table(k=int, t=float); v=int; left(k, now() + 30) <+ f(k, _)",
+        (Encoder, "clock", lambda *args: number(0, "Real")),
+    ),
+    "caller": (
+        "table(who=Key(str), v=int); v=int; left(caller(), v) <+- f(_, v)",
+        (states.Machine, "some", lambda *args: TRUE),
+    ),
+    "stale table": (
+        f"{KEYED}.stale(seconds=1); v=int; left <= [(0, 0)];f.refuse('no') <= f(_, _) & left(0, _)",
+        (states.Machine, "some", lambda *args: FALSE),
+    ),
+    "list of lines": (
+        f"{COUNTER}; v=int; g = operation(xs=list[tuple[int, int]]);"
+        "left.add(k, n) <+ g(x) & each(k, n, x, position=i)",
+        (calls, "one_match_per_key", lambda *args: True),
+    ),
+    "total over named rows": (
+        f"{KEYED}; v=int; whole = scratch(n=int); whole(sum_(n)) <= rows(_, n);"
+        "f.answer(n) <= f(_, _) & whole(n)",
+        (calls.Writes, "_changed", lambda self: [[totals.ZERO, totals.ZERO]]),
+    ),
+    "totals that change alike": (
+        f"{COUNTER}; v=int; left.add(k, 1) <+ f(_, _) & rows(k, _); whole = scratch(n=int);"
+        "whole(sum_(n)) <= left(_, n); f.answer(n) <= f(_, _) & whole(n)",
+        (totals, "_balance", lambda fourth, *others: compare("<=", fourth, number(1, "Int"))),
+    ),
     "merge": ("table(k=Key(int), v=Max(int)); v=int; left(0, v) <+ f(_, v)", None),
     "rank": (f"{KEYED}; v=int; f.answer(index(n)) <= f(_, _) & rows(_, n)", None),
 }
 """The table, the answer and the rules for one feature, and a wrong encoding of it."""
 
 
+@pytest.mark.slow(quick=[one for one in FEATURES if one != "list of lines"])
 @pytest.mark.parametrize("feature", FEATURES)
 def test_each_feature_is_allowed_and_a_wrong_axiom_is_found(feature, monkeypatch):
     rules, fault = FEATURES[feature]
