@@ -14,6 +14,7 @@ import logging
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
+from operator import sub
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -45,6 +46,7 @@ def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     turns, seconds = (1, 0.5) if quick else (5, 1.5)
     yield from asyncio.run(_rates(turns, seconds))
+    yield from asyncio.run(_checksums(3 if quick else 20))
     yield asyncio.run(_distant(20 if quick else 200))
     yield from asyncio.run(_growth((10**4, 10**5 if quick else 10**6), 50 if quick else 500))
     yield asyncio.run(_constant_load(5 if quick else 20))
@@ -145,6 +147,44 @@ async def _slots_per_write(nodes: list[RemoteNode], seconds: float) -> float:
     return (await slot() - before) / (next(FRESH) - first - 1)
 
 
+async def _checksums(seconds: float) -> list[Row]:
+    """Return the share of the leader's processor time that goes into checksums under load."""
+    rows = []
+    with TemporaryDirectory() as folder:
+        async with launch(f"{PROGRAMS}:planned", data=folder) as cluster:
+            name, member = next(iter(cluster.members.items()))
+            assert member.process is not None
+            leader, process = await cluster.connect(name), psutil.Process(member.process.pid)
+
+            async def used() -> tuple[float, float]:
+                return (await leader.status())["checksum_seconds"], sum(process.cpu_times()[:2])
+
+            await leader.ask("sign_up", "ada")
+            calls: dict[str, Call] = {
+                "ordered": lambda n: leader.ask("sign_up", f"user {n}"),
+                "free": lambda n: leader.ask("publish", "ada", "hello"),
+            }
+            for kind, call in calls.items():
+                log.info("checksums of %s calls", kind)
+                before = await used()
+                await _rate(call, seconds)
+                part, whole = map(sub, await used(), before)
+                title = f"checksums, of the leader's processor time for {kind} calls"
+                rows.append(at_most(title, "%", 100 * part / whole, 3))
+            await leader.close()
+    return rows
+
+
+async def _checksum_interval(node: RemoteNode, call: Call, seconds: float) -> float:
+    """Return the longest time under load in which a replica takes no new checksum."""
+    load, moments = asyncio.create_task(_rate(call, seconds)), dict[object, float]()
+    while not load.done():
+        moments.setdefault(tuple(await node.checksums()), time.perf_counter())
+        await asyncio.sleep(0.1)
+    await load
+    return max(b - a for a, b in itertools.pairwise([*moments.values(), time.perf_counter()]))
+
+
 async def _distant(calls: int) -> Row:
     log.info("replicas at a distance")
     async with (
@@ -185,6 +225,7 @@ async def _growth(sizes: tuple[int, int], calls: int) -> list[Row]:
             for name, call in timed.items():
                 took.setdefault(name, []).append(await latency(call, calls))
         memory = max([(await one.status())["memory_bytes"] for one in nodes]) / 1e6
+        interval = await _checksum_interval(node, timed["free call with an invariant"], calls / 25)
     small, large = (f"{size:,} rows" for size in sizes)
     return [
         *(
@@ -192,6 +233,7 @@ async def _growth(sizes: tuple[int, int], calls: int) -> list[Row]:
             for name, (early, late) in took.items()
         ),
         at_most(f"memory of a replica, {large}", "MB", memory, 500),
+        at_most(f"longest time between two checksums, {large}", "s", interval, 6),
     ]
 
 

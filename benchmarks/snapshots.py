@@ -42,7 +42,7 @@ class Giver:
         )
         store = ((f"key {number:012}", f"value {number:010}") for number in range(rows))
         state: Any = {"floor": [(SLOT,)], "applied": [(1,)], "current": [(SLOT, 1)]}
-        self._core.load({**state, "store": store, "disk": [("",)], "running": [(0, "")]})
+        self._core.load({**state, "store": store, "disk": [("",)], "running": [(0, "")]}, 0.0)
         self.longest = 0.0
         self.gets("detector.beat", 0)
         self.longest = 0.0

@@ -82,6 +82,8 @@ SWITCH, ABLE, DEMANDED = "switch", "able", "demanded"
 
 UNCONFIRMED, STALE = "unconfirmed_disk", "stale_disk"
 """Have a row until a majority has confirmed the disk, and the members that know a later state."""
+ABSTAINS = "abstains"
+"""Has a row while the disk is unconfirmed or stale."""
 VOTED_STALE = "voted_stale"
 """Has each replica that has voted with an older copy of its disk, and the member that knew."""
 

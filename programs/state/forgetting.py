@@ -12,6 +12,8 @@ A deleted row is a *tombstone*: a value that is greater than those that it delet
 - A replica that was removed has missed deletions. If it comes back with its disk, its word does not
   count for rows that are as old as those. Such rows get a new tombstone, unless they are its own
   writes that never got out.
+- A replica whose disk may be an older copy may have missed deletions, too. It vouches for no
+  key.
 - A replica may write while it is no member. Nobody tells it of deletions then. So the members keep
   the tombstones of the keys that it has written, until it is added.
 
@@ -24,16 +26,17 @@ Source: Wuu, Bernstein, "Efficient Solutions to the Replicated Log and Dictionar
 """
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, channel, collect, converged, either, field, here, notin,
+    Address, Any, Key, Max, _, channel, collect, converged, either, field, here, notin,
     now, protocol, scratch, table, variables,
 )
+from bloomish.programs.state.shared import Doubt
 
 echo, grave, key, limit, node, other, since, stamp, value, view, why, writer = variables(
     "echo grave key limit node other since stamp value view why writer"
 )
 
 
-class Shared(Program):
+class Shared(Doubt):
     """Has the name of the class in `shared.py`, because the names of its messages contain it."""
 
     protocol(by="an answer of every member before a deletion is forgotten")
@@ -169,9 +172,11 @@ class Shared(Program):
     check(node, here, key, since) <~ asking(node, key, since)
     has(node, here, key, since, echo, value) <~ (
         check(_, node, key, since) & rows(key, value) & echoed(echo) & notin(unshared(key, _))
+        & notin(Doubt.doubted_disk(_))
     )
     has(node, here, key, since, 0.0, value) <~ (
         check(_, node, key, since) & rows(key, value) & unshared(key, _)
+        & notin(Doubt.doubted_disk(_))
     )
     lacks(node, here, key, since) <~ check(_, node, key, since) & notin(rows(key, _))
     outdated(key, since, node) <= (

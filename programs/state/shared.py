@@ -36,15 +36,29 @@ class Shared(Program):
     tell(node, key, value) <~ hello(_, node) & rows(key, value)
 
 
-class Disk(Program):
-    """Names this replica with its disk."""
+class Doubt(Program):
+    """A node with a log derives this while its disk may be an older copy: see `witnesses.py`."""
+
+    doubted_disk = scratch(may_be_an_older_copy=bool)
+
+
+class Disk(Doubt):
+    """Names this replica with its disk.
+
+    An older copy has forgotten some of what it wrote under that name. So while the disk is in
+    doubt, the replica has a name that only this start has.
+    """
 
     disk = table(since=float, durable=True)
+    doubted_start = table(since=float)
     me = scratch(owner=Owner)
 
-    me((here, since)) <= disk(since)
-    me((here, now())) <= notin(disk(_))
-    disk(since) <+ me((node, since))
+    me((here, since)) <= disk(since) & notin(Doubt.doubted_disk(_))
+    me((here, now())) <= notin(disk(_)) & notin(Doubt.doubted_disk(_))
+    disk(since) <+ me((node, since)) & notin(Doubt.doubted_disk(_))
+    me((here, since)) <= doubted_start(since) & Doubt.doubted_disk(_)
+    me((here, now())) <= notin(doubted_start(_)) & Doubt.doubted_disk(_)
+    doubted_start(since) <+ me((node, since)) & Doubt.doubted_disk(_)
 
 
 class Owned(Shared, Disk):

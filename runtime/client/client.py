@@ -105,6 +105,8 @@ class RemoteNode(SharedState):
         self.identity: str | None = welcome.get("identity")
         """At a replica: the identity that its cluster has begun with."""
         self.origin = Origin.of(welcome)
+        self.clock: float | None = welcome.get("clock")
+        """What the node's clock showed when the connection began."""
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
         self.collections = collections_in(welcome)

@@ -39,9 +39,11 @@ class Receiver(Protocol):
 class NodeConnection(FramedConnection):
     """The connection of a client to a node."""
 
-    def __init__(self, cluster: str, node: str, secured: bool, receiver: Receiver) -> None:
+    def __init__(
+        self, cluster: str, node: str, secured: bool, receiver: Receiver, brief: bool = False
+    ) -> None:
         super().__init__()
-        self._cluster = cluster
+        self._cluster, self._brief = cluster, brief
         self.node = node
         """The address that the node must have; "" if any node will do."""
         self._secured = secured
@@ -75,7 +77,7 @@ class NodeConnection(FramedConnection):
                 self.protocol_error(wrong)
                 return
         self.allow_large_frames()  # WELCOME names all columns of the program
-        self.send(hello(self._cluster, "", self.node, 0, batches=True))
+        self.send(hello(self._cluster, "", self.node, 0, batches=True, brief=self._brief))
 
     async def writable(self) -> None:
         """Wait until the connection can take more data."""

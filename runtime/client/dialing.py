@@ -24,7 +24,10 @@ ONE_OF_MANY = 2.0
 
 
 class Dialer:
-    """Opens one connection after the other.  The arguments are those of `connect`."""
+    """Opens one connection after the other.  The arguments are those of `connect`.
+
+    A `brief` connection does not learn the collections of the node, so it costs much less.
+    """
 
     def __init__(
         self,
@@ -32,7 +35,9 @@ class Dialer:
         cluster: Directory | str | Path | None,
         tls: Credentials | str | Path | None,
         timeout: float,
+        brief: bool = False,
     ) -> None:
+        self._brief = brief
         self._address, self._cluster, self._tls, self.timeout = address, cluster, tls, timeout
         self.hopeless = False
         """Whether the last attempt has failed in a way that waiting does not change."""
@@ -134,7 +139,7 @@ class Dialer:
             tls = credentials.client() if credentials is not None else None
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
-                    lambda: NodeConnection(cluster, name, tls is not None, receiver),
+                    lambda: NodeConnection(cluster, name, tls is not None, receiver, self._brief),
                     host,
                     port,
                     ssl=tls,

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import resource
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -279,7 +280,7 @@ class InboundConnection(FramedConnection):
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
             self.reads_batches = hello.get("batches") is True
-            self._welcome_client()
+            self._welcome_client(brief=hello.get("brief") is True)
 
     @property
     def is_foreign(self) -> bool:
@@ -301,6 +302,7 @@ class InboundConnection(FramedConnection):
             "cluster": self.context.directory.cluster,
             "node": self.context.address,
             "incarnation": self.context.incarnation,
+            "clock": time.time(),
             **self.context.origin._asdict(),
         }
         self.send(pack([Kind.WELCOME, message | more]))
@@ -336,7 +338,7 @@ class InboundConnection(FramedConnection):
         self.context.warn("silent", f"{self.name} fell silent: closed its connection")
         self.abort()
 
-    def _welcome_client(self) -> None:
+    def _welcome_client(self, brief: bool) -> None:
         most = self.inbound.most_clients
         if self.inbound.clients >= most:
             self._refuse(f"{self.context.address} has {most:,} clients, and accepts no more")
@@ -345,7 +347,8 @@ class InboundConnection(FramedConnection):
         self.is_client = self.gathers = self.takes_frames = True
         self.transport.set_write_buffer_limits(high=UNREAD)
         self.name = f"client {self.name}"
-        self._welcome(batches=True, **self.context.node.client_connected(self))
+        about = self.context.node.client_connected(self)
+        self._welcome(batches=True, **about | ({"collections": {}} if brief else {}))
 
     # -- writing
 

@@ -17,6 +17,7 @@ import json
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
+from functools import cached_property
 from secrets import token_hex
 from typing import Any, Protocol
 
@@ -39,8 +40,9 @@ from bloomish.runtime.network.context import ClientConnection, NodeTransport, Sp
 from bloomish.runtime.network.framing import EFFECTS, Kind, Malformed, pack
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.core import Core
-from bloomish.runtime.node.founding import Founding, why_unreachable
+from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.node.latencies import Latencies
+from bloomish.runtime.node.peers import why_unreachable
 from bloomish.runtime.node.questions import REQUEST, Questions
 from bloomish.runtime.node.ranges import Clients, Ranges
 from bloomish.runtime.node.reading import NARROW, Reading, RequestError, read_selections
@@ -193,7 +195,6 @@ class ClientRequests:
     def connected(self, client: ClientConnection) -> dict[str, Any]:
         """Return the data for a new client: the program, its collections and their columns."""
         self._clients[client], self._connections[client] = ClientSession(client), token_hex(8)
-        carriers = {lattice.name: lattice.carrier for lattice in self._program.lattices}
         founding = self._node.founding
         return {
             **({"founding": True} if founding is not None and not founding.begun else {}),
@@ -203,13 +204,18 @@ class ClientRequests:
             "connection": self._connections[client],
             "long_calls": _long_calls(self._program),
             "parameters": _declared_parameters(self._program),
-            "collections": {
-                collection.name: [
-                    collection.kind,
-                    [[c.name, _plain_type(c.type, carriers), c.key] for c in collection.columns],
-                ]
-                for collection in self._program.collections
-            },
+            "collections": self._described,
+        }
+
+    @cached_property
+    def _described(self) -> dict[str, Any]:
+        carriers = {lattice.name: lattice.carrier for lattice in self._program.lattices}
+        return {
+            collection.name: [
+                collection.kind,
+                [[c.name, _plain_type(c.type, carriers), c.key] for c in collection.columns],
+            ]
+            for collection in self._program.collections
         }
 
     def disconnected(self, client: ClientConnection) -> None:

@@ -2,23 +2,25 @@
 
 The agreed time is the greatest clock that a log has seen.  So it stays ahead after a wrong clock is
 corrected.  Services have one, and so have rules behind an inserted log that read `now()`.
+
+Services keep one wrong clock out of the log with rules.  For other programs, `TrustedClock` does.
 """
 
 from __future__ import annotations
 
-import re
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from math import inf
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.service import SERVING
+from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.service_status import serving_rows
 
 NOTICED = 5.0
 """Clocks that are this many seconds apart are worth a warning.  No status takes so long."""
@@ -27,6 +29,9 @@ HARMFUL = 60.0
 OVERLOOKED = 0.04
 """A smaller step of the clock does not count.  `stale_reads.py` leaves a margin for it."""
 CLOCK_STEP = f"{SERVING}.backward_step"
+_FLOAT = ir.Plain("float")
+_STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
+_AGREED = (ir.Column("time", ir.Lattice("Max", (_FLOAT,))),)
 _CURES = {
     True: "correct the clocks, then run `bloomish reset-time`",
     False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
@@ -38,34 +43,71 @@ Statuses = Mapping[str, Mapping[str, Any]]
 
 
 def inserted_clocks(program: ir.Program) -> list[str]:
-    """Return the tables in which inserted logs keep their agreed time."""
-    names = {one.name: one for one in program.collections}
-    stamps = (re.fullmatch(r"(agreed\d*_)stamp", name) for name in names)
-    clocks = (names.get(f"{stamp[1]}clock") for stamp in stamps if stamp)
-    columns = (ir.Column("time", ir.Lattice("Max", (ir.Plain("float"),))),)
-    return [one.name for one in clocks if one and one.columns == columns]
+    """Return the tables in which inserted logs keep their agreed time.
+
+    Such a table takes the stamps that a log delivers.  That also holds in a printed program, and in
+    one that an earlier release has stored.
+    """
+    columns = {one.name: one.columns for one in program.collections}
+
+    def readers(sources: set[str], shape: tuple[ir.Column, ...]) -> set[str]:
+        rules = (rule for rule in program.rules if columns[rule.head] == shape)
+        return {r.head for r in rules if any(one.collection in sources for one in atoms_of(r))}
+
+    delivered = {name for guard in program.guards for name in guard.ordered}
+    return sorted(readers(readers(delivered, _STAMP), _AGREED))
 
 
 def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> dict[str, Any]:
     """Return the node's clock, its agreed time if it has one, and how far that was set back."""
 
-    def greatest(*tables: str) -> float:
-        rows: list[Any] = []
-        for table in tables:
-            with suppress(KeyError):  # during an update, the rules of an older release still run
-                rows += evaluator.contents(table)
+    def greatest(rows: Sequence[Any]) -> float:
         return float(max((row[0] for row in rows), default=0.0))
 
     if program.service is None:
-        agreed, set_back = greatest(*inserted_clocks(program)), 0.0
+        clocks = [row for table in inserted_clocks(program) for row in evaluator.contents(table)]
+        agreed, set_back = greatest(clocks), 0.0
     else:
-        agreed, set_back = greatest(f"{SERVING}.agreed"), greatest(f"{SERVING}.setbacks")
+        agreed, set_back = (greatest(serving_rows(evaluator, x)) for x in ("agreed", "setbacks"))
     return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
 
 
 def uptime() -> float:
     """Return the seconds of a clock that never steps, and that counts while the machine sleeps."""
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+class TrustedClock:
+    """The time that a node's rules read: its own clock, unless most replicas agree on another time.
+
+    An *offset* is a clock, less the `uptime` of this node.  So a leap of the own clock shows at
+    once, also at a node that is cut off.
+    """
+
+    def __init__(self) -> None:
+        self._offset: float | None = None
+        """That of the last majority."""
+
+    def hear(self, offsets: Sequence[float], replicas: int) -> bool:
+        """Take the offsets of some of so many replicas.  Return whether a majority agrees."""
+        if replicas < 2:  # one clock is no better than another
+            self._offset = None
+            return True
+        ranked, least = sorted(offsets), replicas // 2 + 1
+        runs = [ranked[first : first + least] for first in range(len(ranked) - least + 1)]
+        closest = min(runs, key=lambda run: run[-1] - run[0], default=None)
+        if closest is None or closest[-1] - closest[0] > NOTICED:
+            return False
+        self._offset = (closest[0] + closest[-1]) / 2
+        return True
+
+    def confirms(self, now: float, steady: float) -> bool:
+        """Return whether the own clock is near that of a majority."""
+        return self._offset is not None and abs(now - steady - self._offset) <= NOTICED
+
+    def read(self, now: float, steady: float) -> float:
+        """Return the time, given the own clock and the uptime."""
+        return now if self._offset is None or self.confirms(now, steady) else steady + self._offset
 
 
 class ClockSteps:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import time
 import traceback
-from typing import Any
+from collections.abc import Callable
+from functools import partial
 
-from bloomish.runtime.network.context import Context
 from bloomish.runtime.node.checksums import PERIOD, differences_text
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.peers import REACH, Unreachable, dialled
+from bloomish.runtime.node.peers import ask_all
 
 POLL = PERIOD / 4
 """Seconds between two looks whether there are rows to sum."""
@@ -31,10 +31,10 @@ async def _sum_and_compare(node: Node) -> None:
     core, asked = node.core, 0.0
     while True:
         await asyncio.sleep(POLL)
-        if core.checksums.look(time.monotonic()):
+        if _timed(node, partial(core.checksums.look, time.monotonic())):
             node.wake()
         began = time.monotonic()
-        while core.checksums.step():
+        while _timed(node, core.checksums.step):
             await asyncio.sleep(YIELDS * (time.monotonic() - began))
             began = time.monotonic()
         if began - asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
@@ -42,21 +42,20 @@ async def _sum_and_compare(node: Node) -> None:
             await _compare(node, wanted)
 
 
+def _timed(node: Node, work: Callable[[], bool]) -> bool:
+    began = time.thread_time()
+    result = work()
+    node.checksum_seconds += time.thread_time() - began
+    return result
+
+
 async def _compare(node: Node, wanted: list[str]) -> None:
     core, context = node.core, node.transport.context
     silent = {one for log in core.logs.states() for one in log.silent}
-    others = [one for one in wanted if one not in silent and context.directory.knows(one)]
-    answers = await asyncio.gather(*(_checksums_of(context, other) for other in others))
+    others = [one for one in wanted if one not in silent]
+    answers = await ask_all(context, others, lambda other: other.checksums())
     before = dict(core.checksums.differences)
-    if core.compare(dict(zip(others, answers, strict=True))):
+    if core.compare({other: answers.get(other, {}) for other in others}):
         node.wake()
     if core.checksums.differences and core.checksums.differences != before:
         node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))
-
-
-async def _checksums_of(context: Context, other: str) -> Any:
-    try:
-        async with asyncio.timeout(REACH), dialled(context, other) as node:
-            return await node.checksums()
-    except (Unreachable, TimeoutError):
-        return {}

@@ -150,9 +150,9 @@ class Core:
         self._rows_early = 0
         self._looked = 0.0
 
-    def load(self, stored: Mapping[str, Iterable[Row]]) -> None:
+    def load(self, stored: Mapping[str, Iterable[Row]], now: float) -> None:
         """Go on from the tables on the disk.  Call this before the first tick."""
-        self.evaluator.load(self.delivery.load(stored))
+        self.evaluator.load(self.delivery.load(stored, now))
 
     # -- events
 

@@ -13,7 +13,8 @@ contents, because two equal orders are two orders.
 
 A receiver without its disk would take a sender's number 7 for a new one, and a sender without its
 disk would start again at 1.  So each message also names the first number that is still in the
-outbox, and the sender's *stream*: a name that it draws when it has no numbers yet.
+outbox, and the sender's *stream*: a name that it draws when it has no numbers yet.  A sender's disk
+may also be an older copy.  So at each start, its numbers jump to the time in microseconds.
 
 Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
@@ -23,8 +24,10 @@ This file neither sends nor stores anything.  Real nodes and simulated ones do t
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import Any
 
 from bloomish import ir
@@ -156,10 +159,10 @@ class StoredRows(dict[Any, StoredRow]):
 class Outgoing:
     """Which messages to one receiver are on their way."""
 
-    first: int
-    """The first number that may still be in the outbox."""
-    sent: int
-    """The last number that was sent, since the sender last started to repeat its messages."""
+    numbers: deque[int] = field(default_factory=deque)
+    """The numbers that it has got, from the first one that is still in the outbox."""
+    sent: int = 0
+    """How many of them were sent, since the sender last started to repeat its messages."""
 
 
 class DurableDelivery:
@@ -173,8 +176,9 @@ class DurableDelivery:
         self._nodes = nodes
         """All nodes of the cluster.  Messages to anyone else are not kept."""
         self._stream = stream
+        self._least_number = 1
         self._outbox, self._sent, self._taken = StoredRows(), StoredRows(), StoredRows()
-        self._outgoing: dict[str, Outgoing] = {}
+        self._outgoing = defaultdict[str, Outgoing](Outgoing)
         self.waiting: dict[tuple[str, str, int], Waiting] = {}
         """The messages that wait for a tick, by sender, stream and number."""
         self._owed: dict[tuple[str, str], None] = {}
@@ -206,9 +210,10 @@ class DurableDelivery:
             if plain:
                 rest.append((receiver, pack([Kind.ROWS, self._address, plain])))
             _, stream, last = self._sent.get(receiver, (receiver, self._stream, 0))
-            self._sent[receiver] = (receiver, stream, last + 1)
-            self._outbox[receiver, last + 1] = (receiver, last + 1, pack(durable))
-            self._outgoing.setdefault(receiver, Outgoing(last + 1, last))
+            number = max(last + 1, self._least_number)
+            self._sent[receiver] = (receiver, stream, number)
+            self._outbox[receiver, number] = (receiver, number, pack(durable))
+            self._outgoing[receiver].numbers.append(number)
         return rest
 
     def _split(self, frame: bytes) -> tuple[Channels, Channels]:
@@ -223,37 +228,28 @@ class DurableDelivery:
         """Return the messages to send now.  They must have been committed."""
         due = []
         for receiver, outgoing in self._outgoing.items():
-            _, stream, last = self._sent[receiver]
-            last = min(last, outgoing.first + WINDOW - 1)
-            while outgoing.sent < last:
+            stream, numbers = self._sent[receiver][1], outgoing.numbers
+            while outgoing.sent < min(len(numbers), WINDOW):
+                number = numbers[outgoing.sent]
                 outgoing.sent += 1
-                kept = self._outbox.get((receiver, outgoing.sent))
-                if kept is not None:
-                    message = [Kind.KEPT, stream, outgoing.first, outgoing.sent, kept[2]]
+                if (kept := self._outbox.get((receiver, number))) is not None:
+                    message = [Kind.KEPT, stream, numbers[0], number, kept[2]]
                     due.append((receiver, pack(message)))
         return due
 
     def unacknowledged(self) -> dict[str, int]:
         """Return the first number in the outbox for each receiver that has not taken everything."""
-        return {
-            receiver: outgoing.first
-            for receiver, outgoing in self._outgoing.items()
-            if outgoing.first <= self._sent[receiver][2]
-        }
+        return {receiver: one.numbers[0] for receiver, one in self._outgoing.items() if one.numbers}
 
     def behind(self) -> list[str]:
         """Return the receivers that have too much to acknowledge."""
-        return [
-            receiver
-            for receiver, outgoing in self._outgoing.items()
-            if self._sent[receiver][2] - outgoing.first >= BACKLOG
-        ]
+        return [receiver for receiver, one in self._outgoing.items() if len(one.numbers) > BACKLOG]
 
     def repeat(self, receivers: Iterable[str]) -> None:
         """Let `due` return the messages to these receivers again, because they may be lost."""
         for receiver in receivers:
             if (outgoing := self._outgoing.get(receiver)) is not None:
-                outgoing.sent = outgoing.first - 1
+                outgoing.sent = 0
 
     def drop(self, receivers: Iterable[str]) -> None:
         """Forget the messages to these receivers, because they have left the cluster."""
@@ -267,12 +263,13 @@ class DurableDelivery:
         outgoing = self._outgoing.get(receiver)
         if outgoing is None or self._sent[receiver][1] != stream:
             return
-        last = self._sent[receiver][2]
-        for number in (*range(outgoing.first, min(below, last) + 1), *beyond):
+        numbers = outgoing.numbers
+        for number in (*takewhile(lambda one: one <= below, numbers), *beyond):
             if (receiver, number) in self._outbox:
                 del self._outbox[receiver, number]
-        while outgoing.first <= last and (receiver, outgoing.first) not in self._outbox:
-            outgoing.first += 1
+        while numbers and (receiver, numbers[0]) not in self._outbox:
+            numbers.popleft()
+            outgoing.sent = max(outgoing.sent - 1, 0)
 
     # -- receiving
 
@@ -334,18 +331,16 @@ class DurableDelivery:
         tables = {OUTBOX.name: self._outbox, SENT.name: self._sent, TAKEN.name: self._taken}
         return {name: rows.changes() for name, rows in tables.items() if rows.before}
 
-    def load(self, stored: Mapping[str, Iterable[StoredRow]]) -> dict[str, Iterable[StoredRow]]:
-        """Continue from these stored tables.  Return those of the program."""
-        tables = dict(stored)
+    def load(
+        self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0
+    ) -> dict[str, Iterable[StoredRow]]:
+        """Continue from these stored tables at this time.  Return those of the program."""
+        tables, self._least_number = dict(stored), int(now * 1e6)
         self._outbox.update({row[:2]: row for row in tables.pop(OUTBOX.name, ())})
         self._sent.update({row[0]: row for row in tables.pop(SENT.name, ())})
         self._taken.update({row[0]: row for row in tables.pop(TAKEN.name, ())})
-        for receiver, _, last in self._sent.values():
-            self._outgoing[receiver] = Outgoing(last + 1, last)
-        for receiver, number in self._outbox:
-            outgoing = self._outgoing[receiver]
-            outgoing.first = min(outgoing.first, number)
-        self.repeat(self._outgoing)
+        for receiver, number in sorted(self._outbox):
+            self._outgoing[receiver].numbers.append(number)
         return tables
 
 

@@ -27,11 +27,15 @@ import json
 from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from secrets import token_hex
+from typing import TYPE_CHECKING
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.node.peers import REACH, Unreachable, dialled
+from bloomish.runtime.node.peers import REACH, Unreachable, ask_all, dialled
 from bloomish.runtime.store.store import Store
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
 
 DISKS = "disks"
 """The name under which a store keeps the names of the founders' disks."""
@@ -145,20 +149,17 @@ class Founding:
     ) -> str | None:
         """Return the first answer of another replica.  Only the first log goes on without one."""
         asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
+
+        async def question(node: RemoteNode) -> str | None:
+            return read(node.origin)
+
         while True:
-            for origin in await asyncio.gather(*map(self._origin_of, asked)):
-                if (known := read(origin)) is not None:
+            for known in (await ask_all(self._context, asked, question)).values():
+                if known is not None:
                     return known
             if self._is_first:
                 return None
             await asyncio.sleep(REACH if self.begun else RETRY)
-
-    async def _origin_of(self, other: str) -> Origin:
-        try:
-            async with dialled(self._context, other) as node:
-                return node.origin
-        except Unreachable:
-            return Origin()
 
     def _note_identity(self, identity: str) -> None:
         self._context.identity = identity
@@ -203,12 +204,3 @@ class Founding:
                 return fits, node.identity or ""
             self._missing[other] = version
             await asyncio.sleep(RETRY)
-
-
-async def why_unreachable(context: Context, other: str) -> str:
-    """Return why a node cannot connect to another one, or ""."""
-    try:
-        async with dialled(context, other):
-            return ""
-    except Unreachable as fault:
-        return str(fault)

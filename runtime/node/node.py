@@ -51,7 +51,7 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
 )
 from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.node.clocks import clock_status, uptime
+from bloomish.runtime.node.clocks import TrustedClock, clock_status, uptime
 from bloomish.runtime.node.commits import Commits
 from bloomish.runtime.node.core import Core, Ready, Sync
 from bloomish.runtime.node.founding import Founding
@@ -120,6 +120,7 @@ class Node:
         self.counters = context.counters
         self.latencies = Latencies()
         self.founding = founding
+        self.clock = TrustedClock()
         self.core = Core(
             program,
             evaluator,
@@ -137,6 +138,8 @@ class Node:
         self.rejected_rows = self.core.rejected_rows
         self.running_tasks = Counter[str]()
         """How many functions of each task of a service run."""
+        self.checksum_seconds = 0.0
+        """The processor time that the node has spent to sum rows."""
         self.tick_number = 0
         self.stopped: str | None = None
         """Why the node has stopped: "" if it was told to, None while it runs."""
@@ -209,6 +212,10 @@ class Node:
     def _loop(self) -> asyncio.AbstractEventLoop:
         return asyncio.get_running_loop()  # each such call is a system call
 
+    def now(self) -> float:
+        """Return the time that the rules would read now."""
+        return self.clock.read(time.time(), uptime())
+
     # -- life
 
     def begin(self) -> None:
@@ -217,7 +224,7 @@ class Node:
         if self._store is not None:
             rows = self._store.rows()
             if rows is not None:
-                self.core.load(rows)
+                self.core.load(rows, self.now())
         self.clients.hide_unread_outputs()
         self._trace_event("start")
         for periodic in self._periodics:
@@ -349,7 +356,8 @@ class Node:
 
     def _take_tick(self) -> None:
         self._tick_wanted = self._has_new_rows = False
-        core, steady, now, began = self.core, uptime(), time.time(), time.monotonic()
+        core, steady, began = self.core, uptime(), time.monotonic()
+        now = self.clock.read(time.time(), steady)
         core.clock_steps.watch(now, steady)
         ready = core.tick(now, self.clients.concerned_by)
         ended = time.monotonic()
@@ -447,7 +455,7 @@ class Node:
 
     def _try_suspended(self) -> None:
         self._retry = None
-        self.core.suspended.try_again(self.evaluator, time.time())
+        self.core.suspended.try_again(self.evaluator, self.now())
         self._tick_wanted = True
         self._tick()
 
@@ -768,7 +776,7 @@ class Node:
             return self.founding.waits_for()
         if self.core.checksums.is_outvoted:
             return "this replica holds other rows than a majority; see `bloomish status`"
-        return self.core.logs.why_not_ready(time.time())
+        return self.core.logs.why_not_ready(self.now())
 
     def table_sizes(self) -> dict[str, int]:
         """Return the number of rows in each table."""
@@ -802,9 +810,10 @@ class Node:
             "clients": self.clients.connections,
             "why_not_ready": self.why_not_ready(),
             "logs": [asdict(log) for log in self.core.logs.states()],
-            "undecided_seconds": self.core.logs.waited(time.time()),
+            "undecided_seconds": self.core.logs.waited(self.now()),
             "suspended": sorted(self.core.suspended.views),
             "checksums": self.core.checksums.sums,
+            "checksum_seconds": self.checksum_seconds,
             "differences": self.core.checksums.differences,
             "outvoted": self.core.checksums.is_outvoted,
             "repairs": self._repair_files.status(),

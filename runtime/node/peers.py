@@ -1,10 +1,11 @@
-"""Lets a node ask another one as a client."""
+"""Lets a node ask other ones as a client."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import TYPE_CHECKING, TypeVar
 
 from bloomish.runtime.network.context import Context
 
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
 
 REACH = 2.0
 """Seconds that a node may take to answer another one."""
+
+Answer = TypeVar("Answer")
 
 
 class Unreachable(Exception):
@@ -24,12 +27,39 @@ async def dialled(
     context: Context, other: str, timeout: float = REACH
 ) -> AsyncIterator[RemoteNode]:
     """Connect to a node for a moment.  Raise Unreachable if that or a request fails."""
-    from bloomish.runtime.client.client import RequestFailed, connect  # takes long to import
+    from bloomish.runtime.client.client import RemoteNode, RequestFailed  # takes long to import
+    from bloomish.runtime.client.dialing import Dialer
 
+    dialer = Dialer(other, context.directory, context.credentials, timeout, brief=True)
+    node = RemoteNode(dialer, timeout)
     try:
-        async with connect(
-            other, cluster=context.directory, tls=context.credentials, timeout=timeout, wait=False
-        ) as node:
-            yield node
+        await node.open()
+        yield node
     except RequestFailed as fault:
         raise Unreachable(str(fault)) from fault
+    finally:
+        await node.close()
+
+
+async def ask_all(
+    context: Context, others: Sequence[str], question: Callable[[RemoteNode], Awaitable[Answer]]
+) -> dict[str, Answer]:
+    """Ask some nodes at the same time.  Return the answers that come in time, in that order."""
+    answers: dict[str, Answer] = {}
+
+    async def ask(other: str) -> None:
+        with suppress(Unreachable, TimeoutError):
+            async with asyncio.timeout(REACH), dialled(context, other) as node:
+                answers[other] = await question(node)
+
+    await asyncio.gather(*map(ask, others))
+    return {one: answers[one] for one in others if one in answers}
+
+
+async def why_unreachable(context: Context, other: str) -> str:
+    """Return why a node cannot connect to another one, or ""."""
+    try:
+        async with dialled(context, other):
+            return ""
+    except Unreachable as fault:
+        return str(fault)

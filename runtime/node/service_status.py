@@ -36,29 +36,29 @@ def service_status(
     `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
     """
     still_due: dict[str, tuple[int, int]] = {}
-    for operation, _, calls, *_ in _rows(evaluator, "row_pause"):
+    for operation, _, calls, *_ in serving_rows(evaluator, "row_pause"):
         rows, most = still_due.get(operation, (0, 0))
         still_due[operation] = (rows + 1, max(most, calls))
-    errors = dict(_rows(evaluator, "last_error"))
-    pending = len(_rows(evaluator, "pending_call"))
+    errors = dict(serving_rows(evaluator, "last_error"))
+    pending = len(serving_rows(evaluator, "pending_call"))
     rights, commits = _rights(evaluator), _commits(evaluator)
     return {
         "pending": pending,
-        "lost": [id_ for _, id_, _ in _rows(evaluator, "lost")],
+        "lost": [id_ for _, id_, _ in serving_rows(evaluator, "lost")],
         "still_due": still_due,
         "last_errors": {name: error for name, error in errors.items() if name in still_due},
         "scheduled": dict(_scheduled(evaluator, running or {}, still_due, errors)),
         "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
         "rights": rights,
         "commits": commits,
-        "migrating": bool(_rows(evaluator, "migration_closing")),
+        "migrating": bool(serving_rows(evaluator, "migration_closing")),
         "migration_problem": min(
-            (one for (one,) in _rows(evaluator, "migration_problem")), default=None
+            (one for (one,) in serving_rows(evaluator, "migration_problem")), default=None
         ),
     }
 
 
-def _rows(evaluator: Evaluator, name: str) -> list[Any]:
+def serving_rows(evaluator: Evaluator, name: str) -> list[Any]:
     """Return the rows of a collection of the protocol, or none if the service lacks its module."""
     # During an update, the rules of an older release still run.
     for known_name in (name, FORMER_NAMES.get(name, name)):
@@ -74,10 +74,10 @@ def _scheduled(
     errors: Mapping[str, str],
 ) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each timer and task with its state.  Only the leader knows which rows are due."""
-    kinds = {name: kind for name, kind, _ in _rows(evaluator, "operations")}
-    started = Counter(name for name, *_ in _rows(evaluator, "open_attempt"))
-    backlog = {name: rest for name, *rest in _rows(evaluator, "due_backlog")}
-    for _, name in sorted(_rows(evaluator, "schedule")):
+    kinds = {name: kind for name, kind, _ in serving_rows(evaluator, "operations")}
+    started = Counter(name for name, *_ in serving_rows(evaluator, "open_attempt"))
+    backlog = {name: rest for name, *rest in serving_rows(evaluator, "due_backlog")}
+    for _, name in sorted(serving_rows(evaluator, "schedule")):
         due, (since, row) = backlog.get(name, (0, (0.0, ())))
         state = {
             "kind": kinds[name],
@@ -100,20 +100,20 @@ def _failure(failure: TickFailed) -> str:
 
 def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
     """Count the locked keys, the calls that wait, and what other groups have yet to log."""
-    roles = dict(_rows(evaluator, "groups"))
+    roles = dict(serving_rows(evaluator, "groups"))
     if not roles:
         return None
     return {
-        "locked": len(_rows(evaluator, "locks")),
-        "queued": len(_rows(evaluator, "parked")),
-        "owed": dict(Counter(roles[group] for group, *_ in _rows(evaluator, "debts"))),
+        "locked": len(serving_rows(evaluator, "locks")),
+        "queued": len(serving_rows(evaluator, "parked")),
+        "owed": dict(Counter(roles[group] for group, *_ in serving_rows(evaluator, "debts"))),
     }
 
 
 def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:
     """Return the escrow rights of each replica to each counter, as the log has them."""
     held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
-    for (counter, *key), (replica, _), _, amount in _rows(evaluator, "valid_right"):
+    for (counter, *key), (replica, _), _, amount in serving_rows(evaluator, "valid_right"):
         if amount:
             held.setdefault((counter, replica), []).append((amount, key))
     return [

@@ -4,7 +4,8 @@ A log recognises a repeated command by its session and its number: see `programs
 node with an empty disk numbers from 0 again, so it needs a session that the log has never seen.
 
 A disk may also be an older copy.  So at each later start, the numbers jump to the time in
-microseconds.  No sender counts faster than that.
+microseconds.  No sender counts faster than that.  Rules beside the log can ask whether the disk
+is in doubt: see `Doubt` in `programs/state/shared.py`.
 """
 
 from __future__ import annotations
@@ -12,7 +13,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.programs.log.interface import OUTSTANDING, RESERVED, SESSION, STARTED, session_of
+from bloomish.programs.log.interface import (
+    ABSTAINS,
+    OUTSTANDING,
+    RESERVED,
+    SESSION,
+    STARTED,
+    session_of,
+)
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.node.membership import present_in_logs
 
@@ -20,6 +28,8 @@ NEW_SESSION = "-new_session"
 """The input that gets the session before the first tick.  No other collection is named so."""
 FIRST_NUMBER = "-first_number"
 """The input that gets the least number that the senders may use."""
+DOUBT = (ir.Column("may_be_an_older_copy", ir.Plain("bool")),)
+"""The columns of a scratch that has a row while the disk is in doubt."""
 
 
 def senders(program: ir.Program) -> list[str]:
@@ -53,6 +63,19 @@ def _with_input(program: ir.Program, name: str, column: ir.Column, tables: list[
     return replace(
         program, collections=(*program.collections, given), rules=(*program.rules, *rules)
     )
+
+
+def with_doubts(program: ir.Program) -> ir.Program:
+    """Return the program with rules by which its logs say that the disk is in doubt."""
+    rules = (
+        ir.Rule(
+            f"-{one.name}-{log}", one.name, (ir.Const(True),), "<=", (ir.Atom(log, (ir.Wild(),)),)
+        )
+        for one in program.collections
+        if one.kind == "scratch" and one.columns == DOUBT
+        for log in present_in_logs(program, ABSTAINS)
+    )
+    return replace(program, rules=(*program.rules, *rules))
 
 
 def insert_start(program: ir.Program, evaluator: Evaluator, now: float, new_disk: str) -> None:

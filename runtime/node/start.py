@@ -39,13 +39,14 @@ from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.checksums import with_pauses
+from bloomish.runtime.node.clock_watch import ClockWatch, timekeepers
 from bloomish.runtime.node.comparing import compare_for_ever
 from bloomish.runtime.node.founding import RETRY, Founding
 from bloomish.runtime.node.kept_plans import with_kept_plan
 from bloomish.runtime.node.membership import log_prefixes, membership_inputs, present_in_logs
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.rosters import following_members
-from bloomish.runtime.node.sessions import insert_start, with_sessions
+from bloomish.runtime.node.sessions import insert_start, with_doubts, with_sessions
 from bloomish.runtime.node.snapshots import giving_in_steps
 from bloomish.runtime.node.suspended import SuspendedViews, suspendable
 from bloomish.runtime.node.trials import MigrationTrial
@@ -149,17 +150,12 @@ def make_node(
 
 def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with the rules that the runtime adds, and the views that it may suspend."""
-    program = giving_in_steps(following_members(with_sessions(program)))
+    program = giving_in_steps(following_members(with_doubts(with_sessions(program))))
     return suspendable(with_pauses(program))
 
 
-def node_program(file: ClusterFile, name: str, data: Path | None = None) -> Loaded:
-    """Load the program of a node.  `data` is the folder of its store."""
-    declared, version = _roles_and_program(file, name, data)
-    return dict(declared.rosters), version
-
-
-def _roles_and_program(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
+def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tuple[Roles, Version]:
+    """Load all roles, and the program of one node.  `data` is the folder of its store."""
     refusal = None
     try:
         target = load_target(file.spec)
@@ -196,7 +192,7 @@ def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Versi
     )
 
 
-async def begin(node: Node) -> None:
+async def begin(node: Node, clocks: ClockWatch | None = None) -> None:
     """Let a node take its first tick.  A new replica first finds out whether it founds its log.
 
     The node must listen already, because the other replicas ask the same.
@@ -214,6 +210,8 @@ async def begin(node: Node) -> None:
                 "\n  help: bloomish members add %s --cluster FILE",
                 node.address,
             )
+    if clocks is not None:
+        await clocks.before_first_tick()
     try:
         node.begin()
     except StoreError as fault:
@@ -308,11 +306,9 @@ async def keep_running(
     `starts` gets the node before it begins.
     """
     # Load once, because somebody may replace the files.
-    declared, newest = _roles_and_program(file, name, options.data)
-    loaded = dict(declared.rosters), newest
-    logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
+    declared, newest = node_program(file, name, options.data)
     while True:
-        node = await _run(file, name, options, loaded, logs, listener, told_to_stop, starts)
+        node = await _run(file, name, options, declared, newest, listener, told_to_stop, starts)
         if told_to_stop.is_set() or not node.next_version:
             return node.stopped or ""
         node.log.info("all replicas switch to another version of the program")
@@ -323,8 +319,8 @@ async def _run(
     file: ClusterFile,
     name: str,
     options: NodeOptions,
-    loaded: Loaded,
-    logs: Sequence[tuple[str, ...]],
+    declared: Roles,
+    newest: Version,
     listener: socket.socket,
     told_to_stop: asyncio.Event,
     starts: Callable[[Node], None],
@@ -332,6 +328,8 @@ async def _run(
     """Run a node until it stops.  The listener stays open, so that nobody is refused meanwhile."""
     loop = asyncio.get_running_loop()
     stopped = asyncio.Event()
+    loaded = dict(declared.rosters), newest
+    logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
     node = make_node(file, name, options, loaded, lambda reason: stopped.set(), logs)
     starts(node)
     assert isinstance(node.transport, Transport)
@@ -342,14 +340,16 @@ async def _run(
 
         watching = HttpServer(node, *options.http)
     ends = [loop.create_task(event.wait()) for event in (told_to_stop, stopped)]
-    beginning = loop.create_task(begin(node))
+    clocks = ClockWatch(node, timekeepers(declared, name))
+    working = [loop.create_task(clocks.run())]
+    beginning = loop.create_task(begin(node, clocks))
     await asyncio.wait([beginning, *ends], return_when=asyncio.FIRST_COMPLETED)
     if beginning.done():
         beginning.result()  # raises what went wrong
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()
-    working = [*_start_tasks(node, loaded[1]), loop.create_task(_adopt_identity(node))]
+    working += [*_start_tasks(node, newest), loop.create_task(_adopt_identity(node))]
     working.append(loop.create_task(compare_for_ever(node)))
     await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
     for task in (*ends, *working):

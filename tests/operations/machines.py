@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from functools import partial
 from heapq import heappop, heappush
-from itertools import count
+from itertools import count, permutations
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +29,8 @@ from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node import logs, membership, start
 from bloomish.runtime.node.checksums import PERIOD
-from bloomish.runtime.node.clocks import clock_status
+from bloomish.runtime.node.clock_watch import SOON
+from bloomish.runtime.node.clocks import TrustedClock, clock_status
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.node import COMMIT_DELAY
@@ -183,6 +184,8 @@ class Machine:
         self.snapshot_at = -1.0
         """When it was last taking a snapshot."""
         self.clock_error = 0.0
+        self.was_misled = False
+        """Whether it has followed its wrong clock, because it had heard no majority yet."""
         self.note = bytearray(NOTE_BYTES)
         self.last_note: bytes | None = None
         """The note at the moment at which a function has ended the process."""
@@ -193,6 +196,11 @@ class Machine:
     @property
     def clock(self) -> float:
         return EPOCH + self.world.now + self.clock_error
+
+    @property
+    def now(self) -> float:
+        """What its rules read."""
+        return self._trusted.read(self.clock, self.world.now)
 
     def start(self) -> None:
         software = self.world.versions.get(self.runs, self.world.software)
@@ -210,13 +218,16 @@ class Machine:
             note=self.note,
             trial=MigrationTrial.of(software.program, offered, self.evaluator),
         )
+        self._trusted, self._has_heard_clocks = TrustedClock(), False
+        if software.program.service is None:
+            self._compare_clocks()
         now = self.clock + self.life * 1e-6  # here, a start takes no time
         insert_start(software.program, self.evaluator, now, str(self.life) * self.disk.is_new)
         if self.disk.is_new:
             if self.disk_name:
                 self.evaluator.insert(software.log + interface.NEW_DISK, [(self.disk_name,)])
         else:
-            self.core.load(self.disk.stored(software.program))
+            self.core.load(self.disk.stored(software.program), now)
         self.evaluator.insert(software.log + interface.RUNS, [(self.runs,)])
         self.evaluator.insert(software.log + interface.OFFERS, [(self.installed,)])
         self._tick_wanted = self._sync_wanted = False
@@ -281,6 +292,19 @@ class Machine:
         world.happened["differs"] += bool(mine.differences)
         world.after(COMPARE / 3, self._compare, on=self)
 
+    def _compare_clocks(self) -> None:
+        """Do what `clock_watch.py` does."""
+        world = self.world
+        keepers = self.core.members or world.all.keys()
+        heard = [
+            one
+            for name, one in world.all.items()
+            if name in keepers and one.up and world.cut.isdisjoint(permutations((name, self.name)))
+        ]
+        self._trusted.hear([one.clock - world.now for one in heard], len(keepers))
+        self._has_heard_clocks |= 2 * sum(not one.clock_error for one in heard) > len(keepers)
+        world.after(SOON, self._compare_clocks, on=self)
+
     def _wake(self) -> None:
         if not self._tick_wanted:
             self._tick_wanted = True
@@ -292,7 +316,8 @@ class Machine:
         self._tick_wanted = False
         world, core = self.world, self.core
         troubles.CALLS[:] = [partial(world.on_function, self)]
-        ready = core.tick(self.clock, lambda done: bool(done.shown))
+        self.was_misled |= bool(self.clock_error) and not self._has_heard_clocks
+        ready = core.tick(self.now, lambda done: bool(done.shown))
         troubles.CALLS.clear()
         if self.last_note is not None:
             self.note[:], self.last_note = self.last_note, None
@@ -382,7 +407,7 @@ class Machine:
             "disk_free_bytes": None,
             "identity": self.identity,
             "unreachable": [to for sender, to in self.world.cut if sender == self.name],
-            "undecided_seconds": self.core.logs.waited(self.clock),
+            "undecided_seconds": self.core.logs.waited(self.now),
             "logs": [asdict(log) for log in self.core.logs.states()],
             "differences": self.core.checksums.differences,
             "outvoted": self.core.checksums.is_outvoted,

@@ -5,7 +5,7 @@ jumps, a function fails at it, or a bit of its tables flips.  Beside all that `r
 run fails unless `status` names what needs a cure, and ends healthy after the cure that it gives.
 
 An acknowledged write may be lost only in the cases that the manual names: the old disk
-has voted before it was found, or has taken a write beside the log; or a damaged row has spread.
+has voted before it was found, or a damaged row has spread.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class Careless(Run):
         self._retire_among_the_living(machine)
 
         machine.crash()
-        machine.disk, machine.runs, before = copy, version, set(self.acknowledged)
+        machine.disk, machine.runs = copy, version
         workload = self.workload
         if story == "unwitnessed":
             self.workload = replace(workload, has_locks=False)  # a token may be given twice
@@ -114,8 +114,6 @@ class Careless(Run):
             self._restore_from(chance.choice([witness, third]))
         else:
             self._retire(machine.name)
-            if not self.workload.pending:
-                self._forgive(lambda word, write: write.is_local and word not in before)
             machine.crash()
             self._join(machine.name)
         for one in self._machines():
@@ -184,6 +182,13 @@ class Careless(Run):
         world.run(chance.uniform(1, 4))
         machine.clock_error = 0.0
         world.run(3)  # until no message with the wrong time is under way
+        if machine.was_misled and not self.workload.pending:
+            self._calm()
+            if self._says("the agreed time"):
+                world.happened["wrong clock at a start"] += 1
+                self.back_up()
+                self.restore()
+        machine.was_misled = False
         self._wait("health", self._is_healthy_or_ahead)
         return None
 

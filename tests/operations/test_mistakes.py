@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections import Counter
+from copy import deepcopy
 from dataclasses import replace
 
 import pytest
@@ -12,9 +13,12 @@ from bloomish import ir
 from bloomish.runtime.machine_faults import FunctionWatch
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node.checksums import Checksums
+from bloomish.runtime.node.clocks import TrustedClock
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.service_status import service_status
 from bloomish.runtime.node.stalls import Stalls
+from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
+from tests.operations import runs
 from tests.operations.__main__ import main
 from tests.operations.machines import Software
 from tests.operations.mistakes import Careless, play
@@ -22,7 +26,7 @@ from tests.operations.test_commands import Site
 from tests.operations.test_escrow import Sale, software, tickets
 from tests.operations.test_health import A, B, C
 from tests.operations.test_runs import LOST
-from tests.operations.workloads import coordinated, coordinated_with_function, service
+from tests.operations.workloads import coordinated, coordinated_with_function, service, shared_state
 from tests.runtime.nodes.support import async_test
 
 SEEDS = 200
@@ -48,6 +52,7 @@ def test_status_names_each_wrong_disk_and_its_cure_works() -> None:
         ("failing_function", "service_with_function", 3, "failing function"),
         ("flipped_bit", "service", 2, "differs"),
         ("clock_jump", "service", 1, "clock jump"),
+        ("clock_jump", "coordinated_with_time", 4, "clock jump"),
     ],
 )
 def test_a_machine_that_goes_wrong_loses_nothing(story, name, seeds, wanted) -> None:
@@ -106,6 +111,44 @@ def test_status_lists_the_calls_that_the_copy_of_a_replaced_disk_has_answered() 
     assert f"members have changed: {service['lost'][0]}" in found.problems[0]
 
 
+@pytest.mark.slow
+def test_shared_state_keeps_what_an_older_copy_takes_and_nothing_that_was_deleted() -> None:
+    run = Careless(shared_state(), runs.software("shared_state"), 1)
+    run.faulty = run.writing = False
+    run.found()
+    first, machine, _ = run._machines()
+
+    def does(input: str, *row: object) -> None:
+        machine.insert(input, (str(next(run.world.names)), *row))
+        run.world.run(1)
+
+    def restart(disk: SimulatedDisk) -> None:
+        machine.crash()
+        machine.disk = disk
+        machine.start()
+
+    does("counter.add", "visits", 1)
+    does("set.add", "tags", "deleted")
+    copy = deepcopy(machine.disk)
+    restart(machine.disk)
+    run.world.run(1)
+    for _ in range(3):
+        does("counter.add", "visits", 10)
+    does("set.remove", "tags", "deleted")
+    assert len(first.evaluator.contents("counter.shared.rows")) == 1, "a restart costs a row"
+    restart(copy)
+    does("counter.add", "visits", 2)  # before the members have found out, and after
+    does("counter.add", "visits", 3)
+    does("set.add", "tags", "new")
+    assert run._says("its disk is an older copy")
+    machine.crash()
+    run._join(B)
+    run.world.run(1)
+    for one in run._machines():
+        assert one.evaluator.contents("counter.total") == [("visits", 36)]
+        assert one.evaluator.contents("set.member") == [("tags", "new")]
+
+
 def reads(rule: ir.Rule, name: str) -> bool:
     return any(getattr(one, "collection", "").endswith(name) for one in rule.body)
 
@@ -148,10 +191,12 @@ def test_a_mistake_does_harm_without_each_repair(fault: str) -> None:
     with pytest.raises(AssertionError, match=symptom):
         for seed in range(SEEDS):
             Careless(make(), planted, seed).run()
+    print(f"{fault}: found with seed {seed}")
 
 
 TAKEN_OUT = {
     "identities": (Origin, "is_foreign_to", "coordinated", "report of the foreign disk"),
+    "trusted clocks": (TrustedClock, "hear", "coordinated_with_time", "moved the agreed time"),
     "checksums": (Checksums, "compare", "coordinated", "report of the difference"),
     "stalls": (Stalls, "is_fault", "coordinated_with_function", f"{LOST}|other rows"),
     "the sync after a function": (
@@ -173,6 +218,7 @@ def test_a_mistake_does_harm_without_each_part_of_the_node(repair: str, monkeypa
     with pytest.raises(AssertionError, match=symptom):
         for seed in range(SEEDS):
             play(workload, seed)
+    print(f"no {repair}: found with seed {seed}")
 
 
 @pytest.mark.slow

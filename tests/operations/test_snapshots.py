@@ -41,7 +41,7 @@ class Giver:
         self.core = Core(made.program, self.node, REPLICAS, stream, has_disk=False, send_early=id)
         ahead = {"floor": [(7,)], "applied": [(20,)], "current": [(9, 20)]}
         self.core.load(
-            {**ahead, "store": [*store, ("", "v")], "disk": [("",)], "running": [(0, "")]}
+            {**ahead, "store": [*store, ("", "v")], "disk": [("",)], "running": [(0, "")]}, 0.0
         )
         self.hears("fetch")
 

@@ -118,6 +118,12 @@ def coordinated_with_function() -> Workload:
     return Workload(_version(f"{HERE}/weighed.py:program", True), (write,), calls_function=write)
 
 
+@cache
+def coordinated_with_time() -> Workload:
+    write = Write("take", lambda word: (word, word), "dates", 0)
+    return Workload(_version(f"{HERE}/dated.py", True), (write,))
+
+
 WORKLOADS = {
     one.__name__: one
     for one in (
@@ -126,5 +132,6 @@ WORKLOADS = {
         service,
         service_with_function,
         coordinated_with_function,
+        coordinated_with_time,
     )
 }

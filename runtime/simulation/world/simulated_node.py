@@ -142,7 +142,7 @@ class SimulatedNode:
         self.waiting_frames.clear()
         self.evaluator.restore(self._fresh)
 
-    def restart(self, disk_lost: bool) -> None:
+    def restart(self, now: int, disk_lost: bool) -> None:
         """Start again from the durable tables, as the last tick committed them."""
         self.up = True
         self.incarnation += 1
@@ -150,4 +150,4 @@ class SimulatedNode:
             self._disk = SimulatedDisk()
         self._new_core()
         if not self._disk.is_new:
-            self._core.load(self._disk.stored(self.member.program))
+            self._core.load(self._disk.stored(self.member.program), self.clock(now))

@@ -416,7 +416,7 @@ class World:
     def _restart(self, node: SimulatedNode, disk_lost: bool) -> None:
         if node.up or node.never_returns:
             return
-        node.restart(disk_lost)
+        node.restart(self.now, disk_lost)
         self._test_claims([Crashed(node.name, disk_lost)] if disk_lost else [])
         for name in membership_inputs(node.member.program, NEW_DISK) if disk_lost else ():
             node.evaluator.insert(name, [(f"disk of {self.now}",)])
@@ -430,7 +430,7 @@ class World:
         if node.incarnation == incarnation and node.up and not node.paused:
             program = node.member.program
             node.crash()
-            node.restart(disk_lost=False)
+            node.restart(self.now, disk_lost=False)
             # Only the disk has what was installed in the last tick.
             newest = [self.rows(node.name, name) for name in membership_inputs(program, NEWEST)]
             for name in membership_inputs(program, RUNS):

@@ -69,7 +69,7 @@ async def test_both_sides_use_batches_only_if_the_other_one_knows_them(
     if other == "in Python":
         monkeypatch.setattr(questions.Questions, "take", lambda *_: 0)
     if other.startswith("an old"):
-        monkeypatch.setattr(connection, "hello", lambda *said, batches: hello(*said))
+        monkeypatch.setattr(connection, "hello", lambda *said, **more: hello(*said))
     if other == "an old node":
         welcome = InboundConnection._welcome
         monkeypatch.setattr(InboundConnection, "_welcome", lambda s, batches, **k: welcome(s, **k))

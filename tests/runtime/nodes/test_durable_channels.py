@@ -80,6 +80,7 @@ def test_each_message_takes_effect_once_on_any_network(seed: int) -> None:
     disks: dict[str, dict[str, set[StoredRow]]] = {"shop": {}, "stock": {}}
     ends = {name: started(name, "first") for name in disks}
     frames: list[tuple[str, str, bytes]] = []
+    clock = itertools.count()
     sent: list[int] = []
     taken: list[object] = []
 
@@ -91,7 +92,7 @@ def test_each_message_takes_effect_once_on_any_network(seed: int) -> None:
 
     def crash(name: str) -> None:
         ends[name] = started(name, str(chance.random()))
-        ends[name].load({table: list(rows) for table, rows in disks[name].items()})
+        ends[name].load({table: list(rows) for table, rows in disks[name].items()}, next(clock))
 
     def send() -> None:
         ends["shop"].keep([("stock", pack([1, "shop", {"order": [["stock", len(sent)]]}]))])

@@ -12,7 +12,6 @@ import pytest
 
 from bloomish import ir
 from bloomish.lattices.values import Values
-from bloomish.runtime.client import client
 from bloomish.runtime.evaluator import Tick
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
@@ -175,14 +174,15 @@ def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Foun
     }
 
     @asynccontextmanager
-    async def connect(name: str, **_: object) -> AsyncIterator[SimpleNamespace]:
+    async def dialled(context: Context, name: str, *_: float) -> AsyncIterator[SimpleNamespace]:
         async def introduce(replica: str, disk: str) -> tuple[str, bool, str]:
             return founders[name].introduced(replica, disk)
 
         origin = founders[name]._context.origin
         yield SimpleNamespace(introduce=introduce, identity=origin.identity, origin=origin)
 
-    monkeypatch.setattr(client, "connect", connect)
+    for module in ("founding", "peers"):
+        monkeypatch.setattr(f"bloomish.runtime.node.{module}.dialled", dialled)
     return founders
 
 

@@ -100,7 +100,8 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "pending": False, "rejected_rows": 0, "clients": 0, "why_not_ready": "", "logs": [],
         "store_bytes": 0, "disk_free_bytes": None, "identity": None, "suspended": [],
         "undecided_seconds": 0.0, "certificate_days": None, "service": None,
-        "checksums": {}, "differences": {}, "outvoted": False, "repairs": [],
+        "checksums": {}, "checksum_seconds": 0.0, "differences": {}, "outvoted": False,
+        "repairs": [],
     }  # fmt: skip
     node.wake()
     assert node.status()["pending"]

@@ -123,11 +123,14 @@ def counts_on(cluster: SimulatedCluster) -> bool:
     return values == [8]
 
 
+NEW_DISK = "notin(disk(_)) & notin(Doubt.doubted_disk(_))"
+
+
 @pytest.mark.parametrize(
     ("right", "bug"),
     [
         (partial(recovers, "counter"), "- hello(node, here) <~ replicas(node) & (node != here)"),
-        (counts_on, "- me((here, now())) <= notin(disk(_))\n+ me((here, 0.0)) <= notin(disk(_))"),
+        (counts_on, f"- me((here, now())) <= {NEW_DISK}\n+ me((here, 0.0)) <= {NEW_DISK}"),
     ],
 )
 def test_a_planted_bug_is_found(right: Callable[[SimulatedCluster], bool], bug: str) -> None:
