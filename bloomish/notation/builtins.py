@@ -111,7 +111,7 @@ def field(value: Any, place: int, type: Any) -> Term:
         fail(
             "TYP11",
             f"`field({shown}, {place!r}, ...)`: the position must be a number, not `{place!r}`",
-            f"write a number: `field({shown}, 0, int)`; `each(x, {shown})` ranges over all items",
+            f"write a number: `field({shown}, 0, int)`; `each(item, {shown})` ranges over items",
         )
     if place < 0:
         fail(

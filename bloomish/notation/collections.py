@@ -216,8 +216,9 @@ class Collection(Declared, Operand):
         fail(
             "PYT11",
             "Python's `len` cannot be part of a rule",
-            f"the size of a roster is `size({self.name})`; to count rows write "
-            f"`n(count()) <= {self.name}(...)`",
+            f"write `size({self.name})`"
+            if self._data.kind == "roster"
+            else f"to count rows write `n(count()) <= {self.name}(...)`",
         )
 
     def facts_at(self, tick: int) -> FactsAt:
@@ -249,7 +250,7 @@ class Collection(Declared, Operand):
             fail(
                 "FAC03",
                 f"`{right!r}` is neither a list of rows nor a collection",
-                f'write facts as a list of rows: `{self.name} <= [("a", "b")]`',
+                f"write facts as a list of rows: `{self.name} <= [(...)]`",
             )
         operator(op, "")
         if isinstance(right, dict):

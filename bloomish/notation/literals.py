@@ -355,7 +355,10 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
         or (isinstance(body_value, tuple) and not body_value)
     ):
         row = ", ".join(map(expr_text, head._args)) + "," * (len(head._args) == 1)
-        fail("FAC02", "a rule without a body", f"write it as a fact: `{name} <= [({row})]`")
+        fix = f"write it as a fact: `{name} <= [({row})]`"
+        if head._collection._data.kind not in ("table", "const"):
+            fix = "put the row into a const, and derive it from there"
+        fail("FAC02", "a rule without a body", fix)
     body = as_body(body_value)
     operator_ = operator(op, body._mark)
     inside = scope.required("a rule")

@@ -122,7 +122,7 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = ()) -> None:
         fail(
             "PRO02",
             f"`{collection!r}` is not a collection",
-            f'write `assume("{kind}", link, key="src")`',
+            f'write `assume("{kind}", link, key="src", ...)`',
         )
     collection._needs_name()
     keys, values = _columns(collection, key), _columns(collection, value)

@@ -48,6 +48,29 @@ def test_a_page_has_codes_of_its_own_in_order(page: Path) -> None:
     assert f"| `{codes[0][:3]}` | [" in index and f"](errors/{page.name})" in index
 
 
+HELPS = Path(__file__).with_name("helps.txt")
+CODE = re.compile(r"\w[(=]| (=|[<>=!*][-+~=]*) [\w(\[]")
+"""What tells code from a name or an operator."""
+ANY_NAME = "head|body|literal|first|condition|collection|a|b|n|Name|MyProgram|Other|A"
+"""What stands for a name of the reader's program."""
+
+
+def test_the_code_in_each_help_loads() -> None:
+    source, namespace = HELPS.read_text(), {"__name__": __name__}
+    exec(compile(source, HELPS, "exec"), namespace)
+    classes = [one for one in namespace.values() if getattr(one, "__module__", "") == __name__]
+    assert [one.ir for one in classes if hasattr(one, "ir")]
+
+    helps = (line for case in CASES for line in re.findall("help: .*", case.message))
+    shown = {one for line in helps for one in re.findall("`(.+?)`", line) if CODE.search(one)}
+    patterns = {
+        one: re.sub(rf"\\\.\\\.\\\.|\b({ANY_NAME})\b", ".*", re.escape(one)) for one in shown
+    }
+    assert len(shown) > 100
+    missing = "\n".join(one for one in sorted(shown) if not re.search(patterns[one], source))
+    assert not missing, f"add this code to {HELPS.name}:\n{missing}"
+
+
 def without_code(path: Path) -> Iterator[str]:
     """Yield the places that raise a ProgramError without a code."""
     for node in ast.walk(ast.parse(path.read_text())):
