@@ -19,8 +19,8 @@ Line = tuple[int, str]
 """A line with its number."""
 
 _OPENING = re.compile(' *"')
-_INSIDE = re.compile(r'(?:[^"]++|"")*+')
-_BY_SPREADSHEET = re.compile(r'"(?:[^"]*+"")++[^"]*+"')
+_INSIDE = re.compile(r'(?>(?:[^"]++|"")*)')
+_BY_SPREADSHEET = re.compile(r'"(?>(?:[^"]*+"")+)[^"]*+"')
 _SPACE = re.compile(r"\s*")
 _PADDING = " \t\r\n\u00a0"
 _TOO_WIDE = f"the row has more than the limit of {limits.CELLS:,} cells"

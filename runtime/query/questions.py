@@ -33,7 +33,7 @@ SECONDS = 30.0
 PAUSE = 0.2
 """The least number of seconds between two looks at an answer that is followed."""
 SQL = re.compile(
-    r"(\s|--.*|/\*(?s:.*?)\*/)*+(select|with|insert|update|delete|drop|create|alter)[\s*]", re.I
+    r"(?>(\s|--.*|/\*(?s:.*?)\*/)*)(select|with|insert|update|delete|drop|create|alter)[\s*]", re.I
 )
 _FILTER = re.compile(r"\s*(\w+)\s*(==|!=|<>|<=|>=|=|<|>)\s*(.*?)\s*", re.DOTALL)
 _SECOND_FILTER = re.compile(r"(?:\s(?:and|or)\s|[&,])\s*(\w+)\s*[=!<>]", re.IGNORECASE)

@@ -19,7 +19,7 @@ _SIGNS = {
 }  # fmt: skip
 """What gives away the database that a script is for."""
 _FLAGS = re.I | re.M
-_VERSIONED = r"/\*M?!\d*+(?P<code>(?:'(?:[^'\\]|\\.)*+'|(?!\*/)(?s:.))*+)\*/"
+_VERSIONED = r"/\*M?!\d*+(?P<code>(?>(?:'(?>(?:[^'\\]++|\\.)*)'|(?!\*/)(?s:.))*))\*/"
 _UNDO = re.compile(
     r"^--\s*(?:\+goose down|\+migrate down|migrate:down|//@UNDO)\b(?s:.*)", _FLAGS
 )  # the half of a migration that takes it back
@@ -27,7 +27,7 @@ _RETURN = re.compile(r'^CREATE RULE "_RETURN" AS(\s+)ON SELECT TO (\S+) DO INSTE
 """How older versions of pg_dump turn a table into a view."""
 _GO = r"^[ \t]*GO(?:[ \t]+\d+)?[ \t]*;?[ \t]*(?:--[^\n]*)?$"
 _SLASH = r"^[ \t]*/[ \t]*$"
-_SPACE = re.compile(r"(?:\s++|(?:--|\#)[^\n]*+|/\*(?s:.*?)(?:\*/|\Z))*+")
+_SPACE = re.compile(r"(?>(?:\s++|(?:--|\#)[^\n]*+|/\*(?s:.*?)(?:\*/|\Z))*)")
 _INCLUDE = re.compile(
     r"(?:\\(?:ir?|include\w*|\.)[ \t]|@@?|:r[ \t]|\.read[ \t]|source[ \t]).*", re.I
 )
@@ -55,7 +55,7 @@ _WITH_INSERT = re.compile(r"(?:WITH|MERGE|GRANT|DENY|REVOKE)\b", re.I)
 _ANY_NEXT = rf"\b(?:{_NEXT}|(?:INSERT|UPDATE|DELETE|MERGE|TRUNCATE|SELECT|DROP|SET|WITH)\b)"
 _EXECUTED = re.compile(
     r"EXEC(?:UTE)?\s*(?:\(|[\w.\[\]]*sp_executesql\]?\s+(?:@\w+\s*=\s*)?)\s*N?'"
-    r"(?P<code>(?:[^']++|'')*+)'\s*\)?\s*$",
+    r"(?P<code>(?>(?:[^']++|'')*))'\s*\)?\s*$",
     re.I,
 )
 _STDIN = re.compile(r"COPY\b[^;]*\bFROM\s+STDIN\b", re.I)

@@ -22,15 +22,15 @@ _VARIABLE = re.compile(
 @cache
 def not_code(dialect: str) -> str:
     """Return a pattern for a `comment`, a quoted `name` or a `literal`, even if it never ends."""
-    escaped = r"'(?:[^'\\]++|\\.|'')*+'?"
+    escaped = r"'(?>(?:[^'\\]++|\\.|'')*)'?"
     literals = [
-        escaped if dialect in _BACKSLASHES else r"'(?:[^']++|'')*+'?",
+        escaped if dialect in _BACKSLASHES else r"'(?>(?:[^']++|'')*)'?",
         rf"(?<!\w)[Ee]{escaped}",
         r"(?<![\w$])(?P<tag>\$(?:[^\W\d]\w*+)?\$)(?!\{).*?(?:(?P=tag)|\Z)",
     ]
     comments = [r"--[^\n]*+", r"/\*.*?(?:\*/|\Z)"]
     comments += [r"\#[^\n]*+"] if dialect in (*_MYSQL, "bigquery") else []
-    names = [r'"(?:[^"\\]++|\\.)*+"?' if dialect in _BACKSLASHES else r'"[^"]*+"?', "`[^`]*+`?"]
+    names = [r'"(?>(?:[^"\\]++|\\.)*)"?' if dialect in _BACKSLASHES else r'"[^"]*+"?', "`[^`]*+`?"]
     names += [r"\[[^\]]*+\]?"] if dialect in ("tsql", "fabric") else []
     kinds = {"comment": comments, "name": names, "literal": literals}
     return "(?s:" + "|".join(f"(?P<{kind}>{'|'.join(one)})" for kind, one in kinds.items()) + ")"

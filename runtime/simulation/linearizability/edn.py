@@ -13,7 +13,7 @@ from typing import Any
 _TOKEN = re.compile(
     r"""[\s,]+ | ;[^\n]*                    # spaces and remarks
     | ( \#_ | \#\{ | [\[\](){}]
-      | "(?:\\.|[^"\\])*+"                  # a text
+      | "(?>(?:\\.|[^"\\]++)*)"              # a text
       | \\(?:\w+|.)                         # a character
       | [^\s,()\[\]{}";]+ )                 # a number, a keyword, a symbol or a tag""",
     re.VERBOSE | re.DOTALL,

@@ -118,8 +118,13 @@ class _Side(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
+        asyncio.get_running_loop().call_soon(self._begin)
+
+    def _begin(self) -> None:
+        """Stop reading.  Python 3.11.2 undoes a pause that comes within `connection_made`."""
         self.made = True
-        transport.pause_reading()
+        if not self.transport.is_closing():
+            self.transport.pause_reading()
         self.connection.changed()
 
     def data_received(self, data: bytes) -> None:
