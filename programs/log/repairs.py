@@ -20,7 +20,7 @@ beats, giver, number, parts, position, reached, source, taker, times = variables
 class Repairs(Log):
     """The runtime or an operator inserts into `repair_from`."""
 
-    protocol(by=("the log", "one snapshot at a time"))
+    protocol(by=("the log", "a repair takes the state of one member"))
 
     # --- a state that has reached a position
 

@@ -22,7 +22,7 @@ WITNESSES = (
 )
 """The tables that know about the old disks."""
 PROMISES = ("renounced", "given_up", "waived")
-"""The tables that know about the stalls of the old log."""
+"""The tables that know about the stalls of the old log.  A bare `Log` has none."""
 
 
 def has_state(log: str, tables: Tables) -> bool:
@@ -47,7 +47,7 @@ def new_epoch(
         APPLIED: [(number,)],
         "floor": [(slot,)],
         "log": [],
-        **{name: [] for name in (*WITNESSES, *PROMISES)},
+        **{name: [] for name in (*WITNESSES, *PROMISES) if log + name in tables},
         "vote": [row for row in tables[f"{log}vote"] if row[0] == 0],
         RUNNING: [(0, version)],
         NEWEST: [(0, version)],

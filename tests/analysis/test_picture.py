@@ -182,6 +182,7 @@ def test_the_picture_opens_with_the_whole_path_to_blame(
 def test_a_large_program_is_opened_part_by_part(browser: Any, tmp_path: Path) -> None:
     opened(browser, picture_of("bloomish.programs.multipaxos"), tmp_path)
     assert len(browser.find_elements("css selector", ".box")) < 40
+    browser.find_element("id", "fit").click()
     box(browser, "replica/Versions").click()
     assert "switch" in box(browser, "replica.switch").get_attribute("textContent")
     assert browser.execute_script(OVERLAPS) == []
