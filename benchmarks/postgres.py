@@ -47,6 +47,15 @@ def programs() -> Path:
 @asynccontextmanager
 async def replicated(connections: int) -> AsyncIterator[list[Any]]:
     """Run a primary and its standby, and yield so many connections of asyncpg to the primary."""
+    async with servers(connections) as (_, opened):
+        yield opened
+
+
+@asynccontextmanager
+async def servers(
+    connections: int, standby: bool = True
+) -> AsyncIterator[tuple[dict[str, str], list[Any]]]:
+    """Do the same, and also yield the variables with which another process finds the primary."""
     import asyncpg
 
     tools, (port, standby_port), password = programs(), free_ports(2), token_hex(16)
@@ -69,7 +78,8 @@ async def replicated(connections: int) -> AsyncIterator[list[Any]]:
         options = {"cwd": folder, "env": environment, "stdout": subprocess.DEVNULL, **user}
 
         def serve(name: str, port: int) -> None:
-            settings = [f"--{key}={value}" for key, value in (SETTINGS | {"port": port}).items()]
+            own = {"port": port} | ({} if standby else {"synchronous_standby_names": ""})
+            settings = [f"--{key}={value}" for key, value in (SETTINGS | own).items()]
             command = [tools / "postgres", "-D", name, *settings]
             quiet = {"stderr": subprocess.DEVNULL, "start_new_session": True}
             server = stack.enter_context(subprocess.Popen(command, **options, **quiet))
@@ -83,10 +93,12 @@ async def replicated(connections: int) -> AsyncIterator[list[Any]]:
         opened = [await connected() for _ in range(connections)]
         for one in opened:
             stack.callback(one.terminate)
-        copy = "-D standby --write-recovery-conf --checkpoint fast"
-        subprocess.run([tools / "pg_basebackup", *copy.split()], check=True, **options)
-        serve("standby", standby_port)
-        async with asyncio.timeout(PATIENCE):
-            while await opened[0].fetchval("SELECT sync_state FROM pg_stat_replication") != "sync":
-                await asyncio.sleep(0.1)
-        yield opened
+        if standby:
+            copy = "-D standby --write-recovery-conf --checkpoint fast"
+            subprocess.run([tools / "pg_basebackup", *copy.split()], check=True, **options)
+            serve("standby", standby_port)
+            state = "SELECT sync_state FROM pg_stat_replication"
+            async with asyncio.timeout(PATIENCE):
+                while await opened[0].fetchval(state) != "sync":
+                    await asyncio.sleep(0.1)
+        yield environment, opened

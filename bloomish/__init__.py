@@ -52,6 +52,9 @@ __all__ = [
     "RowsRejected",
     "Service",
     "SessionLost",
+    "CursorExpired",
+    "RowChange",
+    "FeedSnapshot",
     "StartFailed",
     "TimedOut",
     "Token",
@@ -68,6 +71,7 @@ __all__ = [
     "at",
     "avg",
     "caller",
+    "change_feed",
     "channel",
     "check",
     "choose",
@@ -200,6 +204,7 @@ if TYPE_CHECKING:
     from bloomish.notation.promises import assume, converged, ghost, protocol
     from bloomish.notation.references import reference
     from bloomish.notation.service import (
+        change_feed,
         counter,
         migration,
         operation,
@@ -232,7 +237,15 @@ if TYPE_CHECKING:
     from bloomish.runtime.cluster.launcher import StartFailed
     from bloomish.runtime.node.join import join
     from bloomish.runtime.service.acting import Acting
-    from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+    from bloomish.runtime.service.answers import (
+        CursorExpired,
+        Failed,
+        FeedSnapshot,
+        Ok,
+        Refused,
+        RowChange,
+        SessionLost,
+    )
     from bloomish.runtime.service.tokens import Token
     from bloomish.runtime.simulation.explore.checking import check
     from bloomish.runtime.simulation.random.testing import simulate
@@ -248,7 +261,10 @@ _TOOLS = {
     "StartFailed": "bloomish.runtime.cluster.launcher",
     "Token": "bloomish.runtime.service.tokens",
     "Acting": "bloomish.runtime.service.acting",
-    **dict.fromkeys(["Failed", "Ok", "Refused", "SessionLost"], "bloomish.runtime.service.answers"),
+    **dict.fromkeys(
+        ["CursorExpired", "Failed", "Ok", "Refused", "RowChange", "SessionLost", "FeedSnapshot"],
+        "bloomish.runtime.service.answers",
+    ),
     "simulate": "bloomish.runtime.simulation.random.testing",
     **dict.fromkeys(
         [
@@ -286,7 +302,7 @@ _WORDS = {
     ),
     "bloomish.notation.program": "Program Service compile",
     "bloomish.notation.service": (
-        "counter migration operation partition query remember task time_limit timer"
+        "change_feed counter migration operation partition query remember task time_limit timer"
     ),
     "bloomish.notation.promises": "assume converged ghost protocol",
     "bloomish.notation.references": "reference",

@@ -51,7 +51,7 @@ OF_PROGRAMS = {
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
-    *"caller stale".split(),
+    *"caller stale change_feed".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -102,8 +102,13 @@ def _own(node):
             return {kind: True, "late": late, "ordered": ordered, "first": first, **limits}
         case ir.Counter(escrow=escrow):
             return {"counter": True, "escrow": escrow}
-        case ir.Service(partition=partition, seconds=seconds, stale=stale):
-            return {"partition": partition, "time_limit": seconds, "stale": stale}
+        case ir.Service(partition=partition, seconds=seconds, stale=stale, feed=feed):
+            return {
+                "partition": partition,
+                "time_limit": seconds,
+                "stale": stale,
+                "change_feed": feed,
+            }
     return {}
 
 

@@ -76,7 +76,7 @@ def exec(
 
 
 async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> int:
-    await editor.attempt()
+    await editor.catch_up()
     draft = await _drafted(editor, texts)
     pairs, fingerprint = draft.pairs(), draft.fingerprint()
     for table, some in pairs.items():

@@ -590,6 +590,9 @@ class Service:
     seconds: float = 0.0
     stale: tuple[tuple[str, float], ...] = ()
     migrations: tuple[Migration, ...] = field(default=(), repr=False)
+    feed: tuple[str, ...] = ()
+    """The tables whose changes clients can follow.  These are kept for `feed_hours`."""
+    feed_hours: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

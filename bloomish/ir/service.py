@@ -32,6 +32,8 @@ REPLY = f"{SERVING}.reply"
 """The output of a compiled service that answers every request."""
 VERSION = f"{SERVING}.version"
 """The const with a hash of the service's rules, and of which ones are free."""
+FEED_ORIGIN = f"{SERVING}.feed_origin"
+"""The table that says where the feed has begun.  Without its row, the feed begins anew."""
 EDITED = f"{SERVING}.edited"
 """The output that says who has changed rows with `load` or `exec`."""
 FEATURE_TABLES = frozenset(
@@ -39,9 +41,10 @@ FEATURE_TABLES = frozenset(
     for name in (
         *("legal", "numbers", "bundle", "pending", "lost", "overtaken", "last_edit", "floors"),
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
+        *("changes", "feed_origin", "change_span"),
     )
 )
-"""The durable tables that come with free calls, escrow, a number of attempts, or stale tables.
+"""The durable tables that come with free calls, escrow, attempts, stale tables, or a feed.
 
 A version without the feature has no use for their rows.  An upgrade waits until no call is pending.
 """

@@ -48,7 +48,7 @@ _PARTS = {
     FAILED: "only a task with a number of attempts has it: `task(...).limits(attempts=5)`",
 }
 _REMEMBER, _PARTITION = "_bloomish_remember", "_bloomish_partition"
-_TIME_LIMIT = "_bloomish_time_limit"
+_TIME_LIMIT, _FEED = "_bloomish_time_limit", "_bloomish_change_feed"
 MOST_GROUPS = 256
 MOST_CONCURRENCY = 1000
 _INT, _STR = ir.Plain("int"), ir.Plain("str")
@@ -347,6 +347,24 @@ def time_limit(*, seconds: float) -> None:
     inside[_TIME_LIMIT] = float(seconds)
 
 
+def change_feed(*tables: Collection, hours: float = 24) -> None:
+    """Let clients follow the changes of these tables, which the service keeps for some hours."""
+    inside = scope.required("`change_feed`")
+    are_tables = all(isinstance(one, Collection) and one.kind == "table" for one in tables)
+    if not (tables and are_tables and type(hours) in (int, float) and 0 < hours < 1e6):
+        fail(
+            "SRV06",
+            "`change_feed` needs some tables, and a positive number of hours",
+            "write `change_feed(orders, guests, hours=24)`",
+        )
+    if _FEED in inside:
+        fail("SRV06", "a service has only one feed", "name all tables in one `change_feed`")
+    for one in tables:
+        one._needs_name()
+    names = tuple(sorted({one.name for one in tables}))
+    inside[_FEED] = (names, float(hours), span_at(user_frame()))
+
+
 def partition(*, by: str, groups: int) -> None:
     """Split the tables whose first column is `by` among groups of replicas, each with its own log.
 
@@ -385,6 +403,8 @@ def service_of(cls: type[Any]) -> ir.Service:
     )
     split, seconds = getattr(cls, _PARTITION, (None,))[0], getattr(cls, _TIME_LIMIT, 0.0)
     stale = tuple((one.name, one._stale) for one in declared if _is_stale(one))
+    feed, hours, _ = getattr(cls, _FEED, ((), 0.0, None))
+    service = replace(service, feed=feed, feed_hours=hours)
     return replace(service, partition=split, seconds=seconds, stale=stale)
 
 
@@ -432,6 +452,16 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
         what = f"`partition` belongs in a service, but {cls.__name__} is a Program"
         fix = f"write `class {cls.__name__}(Service):`; a Program is split with `--shards`"
         raise ProgramError(span, what, fix, code="SRV08")
+    fed, _, feed_span = getattr(cls, _FEED, ((), 0.0, span))
+    if fed and not is_service:
+        what = f"`change_feed` belongs in a service, but {cls.__name__} is a Program"
+        fix = f"write `class {cls.__name__}(Service):`, or let clients watch an output"
+        raise ProgramError(feed_span, what, fix, code="SRV08")
+    for name in set(fed).difference(
+        c.name for c in result.program.collections if c.kind == "table"
+    ):
+        what = f"`change_feed` names `{name}`, which is no table of {cls.__name__}"
+        raise ProgramError(feed_span, what, "name only its own tables", code="SRV06")
     if not is_service:
         for rule in (rule for rule in result.program.rules if READS_CALLER in rule.body):
             what = f"`caller()` belongs in a service, but {cls.__name__} is a Program"

@@ -30,6 +30,7 @@ CORE = (
 FEATURES = {
     "Trials": ("core.trials:TrialRules",),
     "StaleReads": ("core.stale_reads:StaleReadRules",),
+    "Feeds": ("core.feeds:FeedRules",),
     "FreeCalls": (
         "free.audits:AuditRules",
         "free.early_calls:EarlyCallRules",

@@ -48,6 +48,8 @@ PASSED = "the trial has passed"
 """Why an edit is refused that only asks whether it would succeed."""
 CHANGED = "(changed) "
 """With the name of a table: why an edit is refused if an old row is not there. It sorts first."""
+BLOCK = 1000
+"""The changes of a feed are read and forgotten in blocks of so many numbers."""
 PATIENCE = 60.0
 """After this many seconds, no client waits for an answer any more."""
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, overload
@@ -43,6 +43,7 @@ from bloomish.runtime.state.objects import SharedState
 
 if TYPE_CHECKING:
     from bloomish.runtime.service.acting import Acting
+    from bloomish.runtime.service.answers import FeedSnapshot, RowChange
     from bloomish.runtime.service.caller import Caller
 
 __all__ = [
@@ -271,8 +272,29 @@ class RemoteNode(SharedState):
 
         return self._session.watch(collection, limit, rows)
 
-    def changes(self, collection: str, *, limit: int = WATCH_LIMIT) -> Watch[Change]:
-        """Watch the changes of an output: like `watch`, but with the rows that a view loses."""
+    @overload
+    def changes(self, collection: str, *, limit: int = WATCH_LIMIT) -> Watch[Change]: ...
+
+    @overload
+    def changes(self, *, after: str | None = None) -> AsyncIterator[RowChange]: ...
+
+    def changes(
+        self, collection: str | None = None, *, limit: int = WATCH_LIMIT, after: str | None = None
+    ) -> Any:
+        """Watch the changes of an output: like `watch`, but with the rows that a view loses.
+
+        Without an output, follow the `change_feed` of a service: yield each `RowChange` after a
+        cursor once, in the order of the log.  Without a cursor, begin at the empty tables.  Raise
+        `CursorExpired` if the service lacks some of these changes.
+        """
+        if collection is None:
+            from bloomish.runtime.service import changes as feed  # most clients never need it
+
+            return feed.changes(self, after)
+        if after is not None:
+            raise RequestFailed(
+                "a cursor belongs to the whole feed\n  help: write `changes(after=cursor)`"
+            )
         decode = self._known(collection).received
 
         def changes(tick: int, added: Any, removed: Any, first: bool) -> Iterable[Change]:
@@ -280,6 +302,23 @@ class RemoteNode(SharedState):
             return gone + [Change(row, True, tick, first) for row in decode(added)]
 
         return self._session.watch(collection, limit, changes)
+
+    async def snapshot(self) -> FeedSnapshot:
+        """Return the rows of all tables in the `change_feed` of a service, with a cursor."""
+        from bloomish.runtime.service import changes as feed  # most clients never need it
+
+        return await feed.snapshot(self)
+
+    async def _of_role(self, role: str) -> RemoteNode:
+        """Return a new connection to a group of the same partitioned service."""
+        if not (isinstance(self._dial, Dialer) and self._dial.has_cluster):
+            raise RequestFailed(
+                "this needs a connection to each group\n"
+                '  help: connect with the cluster file: `connect("cluster.toml")`'
+            )
+        other = RemoteNode(self._dial.of_role(role), self._dial.timeout)
+        await other.open()
+        return other
 
     # -- looking around
 

@@ -47,6 +47,11 @@ class Dialer:
         self._file: ClusterFile | None = None
         """The cluster file, as it was when it could last be read."""
 
+    @property
+    def has_cluster(self) -> bool:
+        """Whether it knows the other nodes of the cluster."""
+        return self._cluster is not None
+
     def of_role(self, role: str) -> Dialer:
         """Return a dialer for the replicas of a role in the same cluster."""
         other = Dialer(role, self._cluster, self._tls, self.timeout)

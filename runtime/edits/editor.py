@@ -17,7 +17,6 @@ from bloomish.programs.serving.records import (
     CHANGED,
     EDIT,
     PART,
-    PASSED,
     TRIAL,
     WRITE,
     Edit,
@@ -29,7 +28,6 @@ from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.query.source import Source
 from bloomish.runtime.service.answers import Refused
-from bloomish.runtime.service.wire import Attempts, Signature
 
 SHOWN = 3
 """How many rows a message names."""
@@ -103,16 +101,13 @@ class Editor:
         """Make all these changes, or none.  Raise what a call of the service raises."""
         await self._send(WRITE, changes, note)
 
-    async def attempt(self, changes: Sequence[TableChange] = ()) -> None:
-        """Raise Refused if the changes would be refused now.
+    async def attempt(self, changes: Sequence[TableChange]) -> None:
+        """Raise Refused if the changes would be refused now."""
+        await self._send(TRIAL, changes, note_of(""))
 
-        Afterwards, the replica has all that the log had before.
-        """
-        try:
-            await self._send(TRIAL, changes, note_of(""))
-        except Refused as refusal:
-            if refusal.reason != PASSED:
-                raise
+    async def catch_up(self) -> None:
+        """Return when the replica has all that the log has now."""
+        await self.node.calls.catch_up(self.patience)
 
     async def _send(self, kind: str, changes: Sequence[TableChange], note: Note) -> None:
         parts = []
@@ -127,9 +122,7 @@ class Editor:
         await self._call(Edit(kind, self.version, note, changes, parts))
 
     async def _call(self, edit: Edit) -> str:
-        calls, signature = self.node.calls, Signature(EDIT, self.node.collections)
-        attempts = Attempts(signature, (edit,), calls.token, os.urandom(16).hex())
-        return (await calls.retry(attempts, self.patience)).id
+        return await self.node.calls.edit(edit, self.patience)
 
     def explained(self, refusal: Refused) -> str:
         """Return why an edit was refused."""

@@ -137,7 +137,7 @@ class Load:
     async def _new_keys(self, editor: Editor, file: File, numbers: Sequence[int]) -> list[int]:
         """Return the numbers of the rows whose keys the table lacks."""
         size = editor.service.key_size(file.table)
-        await editor.attempt()
+        await editor.catch_up()
         taken = {pack(row[:size]) for row in await editor.node.contents(file.table)}
         new = [one for one in numbers if pack(file.rows[one][:size]) not in taken]
         self.skipped += len(numbers) - len(new)

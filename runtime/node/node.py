@@ -80,6 +80,8 @@ FEW_NODES = 5
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
 
+ERASE_DELAY = 300.0
+"""So many seconds after a commit, a service begins to erase the bytes of deleted rows."""
 TIDY_DELAY, TIDY_PAUSE = 5.0, 0.02
 """Seconds from a commit to the first step towards a smaller store, and between two steps."""
 LOOK_AGAIN = 0.1
@@ -170,7 +172,7 @@ class Node:
         self._last_progress = time.monotonic()
         self._commit_scheduled = False
         self._commits_when_scheduled = 0
-        self._tidy_scheduled = False
+        self._tidy_scheduled = self._erase_scheduled = False
         self._suspended: set[str] = set()
         """The views that the log has called suspended."""
         self._retry: asyncio.TimerHandle | None = None
@@ -526,11 +528,11 @@ class Node:
         """Commit the pending changes.  Without `wait`, a slow disk works in the background."""
         before = self.counters.commits
         acknowledgements = self._commits.commit(wait or self._trace is not None)
-        if not self._tidy_scheduled and (
-            self.counters.commits > before or self._commits.is_syncing
-        ):
-            self._tidy_scheduled = True
-            self._loop.call_later(TIDY_DELAY, self._tidy)
+        if self.counters.commits > before or self._commits.is_syncing:
+            self._tidy_soon()
+            if not self._erase_scheduled and self.program.service is not None:
+                self._erase_scheduled = True
+                self._loop.call_later(ERASE_DELAY, self._erase)
         if acknowledgements and self.stopped is None:
             self._send(acknowledgements)
 
@@ -567,6 +569,17 @@ class Node:
             self._commit(wait)
         except StoreError as fault:
             self.stop(f"cannot commit: {fault}")
+
+    def _erase(self) -> None:
+        self._erase_scheduled = False
+        if self._store is not None:
+            self._store.erase()
+            self._tidy_soon()
+
+    def _tidy_soon(self) -> None:
+        if not self._tidy_scheduled:
+            self._tidy_scheduled = True
+            self._loop.call_later(TIDY_DELAY, self._tidy)
 
     def _tidy(self) -> None:
         """Give disk space back, in steps between which the node goes on."""

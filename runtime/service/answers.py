@@ -73,3 +73,28 @@ class SessionLost(RequestFailed):
     def __init__(self, message: str, token: Token = NEW) -> None:
         super().__init__(message)
         self.token = token
+
+
+class RowChange(NamedTuple):
+    """A key of a table has had the row `old`, and now has `new`.  None stands for no row.
+
+    `cursor` names the place after this change.  `ends_round` says that the tables are now as some
+    call has left them, so it is the moment to commit a copy.
+    """
+
+    table: str
+    old: Any
+    new: Any
+    cursor: str
+    ends_round: bool
+
+
+class FeedSnapshot(NamedTuple):
+    """The `rows` of each table of a feed, and the `cursor` of the changes that follow them."""
+
+    rows: dict[str, list[Any]]
+    cursor: str
+
+
+class CursorExpired(RequestFailed):
+    """A feed lacks some changes after a cursor.  `snapshot()` gives all rows, and a new cursor."""

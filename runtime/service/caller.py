@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import suppress
 from os import urandom
 from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
-from bloomish.programs.serving.records import OK, OUTDATED
+from bloomish.programs.serving.records import EDIT, OK, OUTDATED, PASSED, TRIAL, Edit, Note
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
@@ -258,6 +259,21 @@ class Caller:
         given = {key: one for key, one in named.items() if key not in options}
         arguments = signature.arguments(values, given, named.get(CALLER, ""))
         return self._session.changed(name, arguments)
+
+    async def edit(self, edit: Edit, timeout: float) -> str:
+        """Send an edit of an operator, and return its id.  A trial that passes raises nothing."""
+        signature, id_ = Signature(EDIT, self._collections()), urandom(16).hex()
+        try:
+            await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)
+        except Refused as refusal:
+            if refusal.reason != PASSED:
+                raise
+        return id_
+
+    async def catch_up(self, timeout: float) -> None:
+        """Return when the replica has all that the log has now.  An edit without rows does that."""
+        with suppress(Refused):  # it names no version
+            await self.edit(Edit(TRIAL, "", Note("", "", "", ""), (), ()), timeout)
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""

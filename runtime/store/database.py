@@ -25,6 +25,7 @@ from bloomish import ir
 from bloomish.ir.json import stored_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store import erasing
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.net import NetChanges
@@ -313,6 +314,10 @@ class Database:
         self._db.execute("COMMIT")
         with suppress(sqlite3.Error):  # the log keeps what does not fit into the file
             self._db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def start_rewriting(self) -> futures.Future[None]:
+        """Let another thread write the file anew.  Nobody may use the file until that has ended."""
+        return self._thread.submit(erasing.rewrite, self._db, self.path)
 
     def _undo(self) -> None:
         if self._db.in_transaction:

@@ -77,6 +77,8 @@ class Journal:
         """By serial number: where the file has each long value, and the checksum of that."""
         self.room = ROOM
         """How many bytes are left until the next commits should go to another journal."""
+        self.must_erase = False
+        """Whether `clear` must leave no old byte in the file."""
 
     @property
     def size(self) -> int:
@@ -133,6 +135,9 @@ class Journal:
         self._end, self.room = 0, ROOM
         self.contents.clear()
         self.long.clear()
+        if self.must_erase:
+            os.ftruncate(self.file, 0)
+            self._size, self.must_erase = 0, False
         if self._size > 2 * ROOM:  # after long values, or a very long commit
             os.ftruncate(self.file, STEP)
             self._size = STEP

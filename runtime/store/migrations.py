@@ -22,7 +22,7 @@ from bloomish.ir.migrations import (
     stored_name,
     written_table,
 )
-from bloomish.ir.service import Written
+from bloomish.ir.service import FEED_ORIGIN, Written
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row, TickFailed
@@ -59,6 +59,8 @@ def migrated(
     finished = {name for (name,) in tables.get(FINISHED, ())}
     state = _Migrating(old, new, tables, externals)
     state.run([one for one in wanted if one.name not in finished])
+    if old.service and not state.changed.isdisjoint(old.service.feed):
+        state.rows[FEED_ORIGIN] = []  # no change tells of these rows, so all cursors must end
     state.shapes[FINISHED] = durable_tables(new)[FINISHED]
     state.rows[FINISHED] = [(name,) for name in finished | {one.name for one in wanted}]
     return state.program(), state.rows
@@ -96,7 +98,7 @@ class _Migrating:
     ) -> None:
         self._old, self._new, self._externals = old, new, externals
         self._has_rows = tables is not None
-        self._changed: set[str] = set()
+        self.changed: set[str] = set()
         self.shapes = durable_tables(old)
         self.rows: dict[str, Iterable[Row]] = dict(tables or {})
 
@@ -111,10 +113,10 @@ class _Migrating:
     def program(self) -> ir.Program:
         """Return the old program with the present tables."""
         old, service = self._old, self._old.service
-        if not self._changed and self.shapes == durable_tables(old):
+        if not self.changed and self.shapes == durable_tables(old):
             return old
         if service and service.source:  # for the check that rows stay in their groups
-            stay = (one for one in service.source.collections if one.name not in self._changed)
+            stay = (one for one in service.source.collections if one.name not in self.changed)
             service = replace(service, source=replace(service.source, collections=tuple(stay)))
         others = (one for one in old.collections if one.name not in durable_tables(old))
         return replace(old, collections=(*self.shapes.values(), *others), service=service)
@@ -141,7 +143,7 @@ class _Migrating:
             name = stored_name(table.name)
             self.shapes[name] = replace(table, name=name, durable=True)
             self.rows[name] = derived.get(table.name, [])
-        self._changed |= gone | {stored_name(one.name) for one in written}
+        self.changed |= gone | {stored_name(one.name) for one in written}
 
     def _declared(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
         """Return the rows of a table whose old shape a migration declares."""
@@ -166,7 +168,7 @@ class _Migrating:
             return True
         was, first = stored.columns[0], table.columns[0]
         is_split = first.name == new.partition.by
-        by = new.partition.by if stored.name in self._changed else old.partition.by
+        by = new.partition.by if stored.name in self.changed else old.partition.by
         return (was.name == by) == is_split and (was.type == first.type or not is_split)
 
     def _kept(self, table: ir.Collection) -> Iterable[Row]:

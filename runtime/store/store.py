@@ -25,6 +25,7 @@ import shutil
 import sqlite3
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import ExitStack
 from hashlib import blake2b
 from pathlib import Path
@@ -92,6 +93,9 @@ class Store:
         """A bit for each of the last syncs."""
         self._moving: Moving | None = None
         """Moves what is in the other journal to SQLite."""
+        self._must_rewrite = False
+        self._rewriting: Future[None] | None = None
+        """Writes the SQLite file anew.  Meanwhile, the journal takes all commits."""
         first = blake2b(address.encode(), digest_size=CHECKSUM_BYTES).digest()
         self._last = CommitId(number, first)
         try:
@@ -272,19 +276,45 @@ class Store:
             self._marker.write(commit)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
+        if self._is_rewriting:
+            return
         if self._journal.room <= 0:
-            self._finish_moving()
-            self._journal, self._other = self._other, self._journal
-            self._moving = Moving(self._other, self._database, commit, self._journal)
+            self._change_journals()
         elif self._moving is not None:
             self._moving.go_on(weight, self._journal.early_room)
 
+    @property
+    def _is_rewriting(self) -> bool:
+        return self._rewriting is not None and not self._rewriting.done()
+
+    def _change_journals(self) -> None:
+        self._finish_moving()
+        self._journal, self._other = self._other, self._journal
+        self._moving = Moving(self._other, self._database, self._last, self._journal)
+
     def _finish_moving(self) -> None:
         """Empty the other journal.  Raise StoreError if that has failed."""
+        if self._rewriting is not None:
+            self._rewriting.result()
         if self._moving is not None:
             self._moving.finish()
         if self._other.contents:
             raise StoreError(f"{self.path}: earlier commits could not be written to it")
+
+    def erase(self) -> None:
+        """Let `tidy` remove from all files the bytes of the rows that are deleted by now."""
+        self._must_rewrite = self._journal.must_erase = self._other.must_erase = True
+
+    def _erase_journals(self) -> None:
+        """Take a step towards journals without old bytes.  The other one must be empty."""
+        if self._other.must_erase:
+            self._other.clear()
+        elif self._syncing is not None:
+            self._journal.room = 0  # the commit that is under way changes the journals
+        elif self._journal.contents:
+            self._change_journals()
+        else:
+            self._journal.clear()
 
     def tidy(self) -> bool:
         """Take a short step towards smaller files.  Return whether another one is due.
@@ -292,10 +322,17 @@ class Store:
         Commits move a full journal along, but after a large deletion there may be no more commits.
         """
         try:
-            if self._moving is not None and self._other.contents:
+            if self._is_rewriting:
+                pass
+            elif self._moving is not None and self._other.contents:
                 self._moving.hurry(TIDY_STEP)
-                return True
-            return shrinking.shrink(self._database.connection, self.path)
+            elif self._journal.must_erase or self._other.must_erase:
+                self._erase_journals()
+            elif self._must_rewrite:
+                self._must_rewrite, self._rewriting = False, self._database.start_rewriting()
+            else:
+                return shrinking.shrink(self._database.connection, self.path)
+            return True
         except (sqlite3.Error, OSError) as fault:
             raise store_error(self.path, fault) from fault
 

@@ -11,6 +11,7 @@ from bloomish import (
     Service,
     SetUnion,
     _,
+    change_feed,
     counter,
     invariant,
     notin,
@@ -38,6 +39,8 @@ class Library(Service):
     tags = table(book=Key(int), tags=SetUnion(str))
     visits = counter(book=int)
 
+    change_feed(authors, books, prices, volumes, tags, visits)
+
     known_author = reference(books, "author", to=authors)
     known_series = reference(volumes, "series", to=series)
     empty_series = invariant(series=int)
@@ -56,6 +59,7 @@ class Branches(Service):
     branches = table(branch=Key(int), name=str)
     shelves = table(branch=int, shelf=int)
     settings = table(name=Key(str), value=int)
+    change_feed(branches, settings)
     known_branch = reference(shelves, "branch", to=branches)
 
     rename = operation(branch=int, name=str)

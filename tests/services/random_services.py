@@ -199,6 +199,7 @@ def source(seed, kind=""):
         names = sorted({*names, chance.choice("acm")})  # one table at least must be split
         lines.append(f'partition(by="k", groups={chance.choice((2, 2, 3))})')
     lines += [f"{name} = {tables[name][0]}" for name in names]
+    lines += [f"change_feed({', '.join(names)})"] * (seed % 3 != 0)
     lines += ["u <= [(0, 0, 0), (1, 0, 0)]"] * ("u" in names)
     if names == ["a", "u"] and seed % 4 < 2:
         lines.append(f'of_u = reference(a, "k", to=u, cascade={seed % 4 == 0})')

@@ -204,6 +204,7 @@ VIOLATIONS = [
 class Writer:
     def __init__(self, seed, kind):
         self.chance = chance = random.Random(f"typed service/{seed}")
+        self.has_feed = seed % 2 == 1
         self.is_split = kind == "groups"
         self.key = chance.choice(SPLITTING if self.is_split else list(TYPES))
         self.value = chance.choice(list(TYPES))
@@ -227,6 +228,7 @@ class Writer:
         lines = ['partition(by="k", groups=2)'] * self.is_split
         lines += ["time_limit(seconds=5)"] * (chance.random() < 0.2)
         lines += [f"{name} = {self.typed(text)}" for name, text in self.tables.items()]
+        lines += [f"change_feed({', '.join(self.tables)})"] * self.has_feed
         lines += [f'of_{t} = reference({t}, "k", to=rows, cascade=True)' for t in self.referring]
         if self.has_callers:
             both = "both = scratch(k={key}, v={value}); both(k, v) <= pairs(k, v) & rows(k, _)"

@@ -10,6 +10,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 | `reading.py`, `views.py`, `states.py` | how these rules read tables and scratches |
 | `writes.py`, `invariants.py` | what a call changes, and whether it may |
 | `edits.py` | what an operator changes, and whether that is allowed |
+| `feeds.py` | what a round does to the tables that have a feed |
 | `escrow.py` | which escrow rights a call needs |
 | `indexes.py` | which rules read a table in the order of a column |
 | `trials.py` | which calls a replica tries before it logs them |

@@ -60,6 +60,7 @@ def protocol_of(service: Written, **more: object) -> type:
         "Trials": any(
             one.kind != "query" and may_take_long(service, views, one.name) for one in operations
         ),
+        "Feeds": service.service.feed,
         "Timers": any(one.kind == "timer" for one in operations),
         "Tasks": any(one.kind == "task" for one in operations),
         "Attempts": any(one.attempts for one in operations),

@@ -29,6 +29,7 @@ from bloomish.analysis.services.compiler.builder import (
 )
 from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.edits import add_edit_keys, add_edits
+from bloomish.analysis.services.compiler.feeds import add_feed
 from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, all_rows
@@ -61,6 +62,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     start = frame.start(service, protocol, frozenset(), "replica")
     out = Builder(start, Values(start.lattices, externals.lattices))
     keys = Partitioning(service)
+    add_feed(out, service)
     _Compiler(out, service, keys).run()
     _add_groups(out, roles)
     frame.add_inputs(out, service, serving("client_request"))

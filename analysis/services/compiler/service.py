@@ -19,6 +19,7 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.calls import Calls
 from bloomish.analysis.services.compiler.edits import add_edits, early_tables
 from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
+from bloomish.analysis.services.compiler.feeds import add_feed
 from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
@@ -54,6 +55,7 @@ def compile_service(
     start = frame.start(service, protocol, free, role or source.program.name.lower())
     start = with_escrow(start, escrow)
     out = Builder(start, Values(start.lattices, externals.lattices))
+    add_feed(out, service)
     _Compiler(out, service, free, escrowed(service, escrow)).run()
     frame.add_inputs(out, service)
     frame.add_facts(out, service, free)

@@ -54,17 +54,29 @@ def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.Tuple
     return ir.TupleExpr((ir.Const(table), ir.Const(kind), *values))
 
 
+def fed(table: str, name: str) -> str:
+    """Return the name of a scratch from which `feeds.py` derives the changes of a table."""
+    return serving(f"feeding.{table}.{name}")
+
+
 def apply(
     out: Builder, service: Written, table: str, changes: Changes, tag: ir.Expr, *guard: ir.Literal
 ) -> None:
     """Add the rules that change a table of the base."""
     row = fresh("v", len(service.collections[table].columns))
-    stored = atom(table, *row)
+    stored, key = atom(table, *row), row[: service.key_size(table)]
+    has_feed, noted_key = table in service.service.feed, atom(fed(table, "going"), ALL, *key)
     if (going := changes.dropped if changes.replaces else changes.masked) is not None:
-        key = row[: service.key_size(table)]
         out.rule(stored, going(tag, *key), *guard, stored, op="<-")
+        if has_feed:
+            out.rule(noted_key, going(tag, *key), *guard)
     if changes.rows is not None:
-        out.rule(stored, changes.rows(tag, *row), *guard, op="<+-" if changes.replaces else "<+")
+        coming = (changes.rows(tag, *row), *guard)
+        out.rule(stored, *coming, op="<+-" if changes.replaces else "<+")
+        if has_feed:
+            out.rule(atom(fed(table, "coming"), ALL, *row), *coming)
+        if has_feed and changes.replaces:
+            out.rule(noted_key, *coming)
 
 
 def with_cells(

@@ -44,6 +44,7 @@ class Answers(Program):
     task_result = table(id=str, durable=True)           # this stored answer is that of a task
     held_batch = scratch(pinned=bool, position=int)     # it has expired, and must stay
     futile_batch = scratch(pinned=bool, position=int)   # it is overdue, and a round would hold it
+    sweep_wish = scratch(yes=bool)          # at a beat: something waits for a round to forget it
 
 
 class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
@@ -119,10 +120,13 @@ class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
         & batch(given, pinned, number, time, position) & Answers.lifetime(given, seconds)
         & Clocks.clock_correction(offset) & (time + seconds <= now() + offset)
     )
-    sweep(number, now() + offset) <= (
+    Answers.sweep_wish(True) <= (
         Answers.overdue_batch(pinned, position) & notin(Answers.futile_batch(pinned, position))
-        & LogPort.leader(here) & LogPort.serving_epoch(_) & Clocks.trusted_clock(offset, until)
-        & (now() <= until) & LogPort.position(number) & notin(last_sweep(_, number))
+    )
+    sweep(number, now() + offset) <= (
+        Answers.sweep_wish(_) & LogPort.leader(here) & LogPort.serving_epoch(_)
+        & Clocks.trusted_clock(offset, until) & (now() <= until) & LogPort.position(number)
+        & notin(last_sweep(_, number))
     )
     LogPort.new_command(Command(TIME, name, me, clock, ())) <= (
         sweep(_, clock) & Catalog.version(name) & LogPort.sender(me)

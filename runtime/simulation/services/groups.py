@@ -32,10 +32,11 @@ def call_of(machine: Machine, row: Sequence[Any], time: float) -> Call | None:
 def united(parts: Iterable[Tables]) -> Tables:
     """Return the tables that have the rows of all parts."""
     whole: dict[str, list[Any]] = {}
+    parts = list(parts)
     for tables in parts:
         for name, rows in tables.items():
             whole.setdefault(name, []).extend(rows)
-    return whole
+    return {name: rows for name, rows in whole.items() if all(name in one for one in parts)}
 
 
 def whole_bases(groups: Sequence[Mapping[str, Tables]]) -> Iterator[tuple[str, Tables]]:

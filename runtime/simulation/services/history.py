@@ -11,6 +11,8 @@ from bloomish.runtime.evaluator import Row
 from bloomish.runtime.simulation.services.machine import Call, Outcome
 
 Tables = Mapping[str, list[Row]]
+FEED = "the feed"
+"""Beside the tables of a replica: its stored changes, unless it has forgotten some."""
 
 
 class Finding(NamedTuple):

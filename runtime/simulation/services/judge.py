@@ -4,6 +4,7 @@
 - A query equals the replay up to its replica's position, followed by the pending calls there.
 - A session sees all that it has done or seen.  A `latest` query sees all that was answered.
 - No answer rests on old rows of a stale table for longer than its bound.
+- A feed has each change of the replay, once and in order.
 - The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
 
 The log of a partitioned service has the calls of all groups.  For all points but the first, it must
@@ -15,14 +16,16 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from itertools import chain, zip_longest
+from itertools import chain, pairwise, zip_longest
 from typing import NamedTuple
 
+from bloomish.ir.order import order_key
 from bloomish.runtime.reference.relation import Conflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
 from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel
 from bloomish.runtime.simulation.services.history import (
+    FEED,
     Answer,
     Entry,
     Exchange,
@@ -69,6 +72,7 @@ def judge(machine: Machine, history: ServiceHistory) -> Verdict:
     """Judge a history that has come to rest: only lost calls are still missing from the log."""
     replay = _Replay(machine, history)
     findings = [*replay.findings, *replay.bases(), *replay.answers(), *replay.stale_rows()]
+    findings += replay.feeds()
     findings += () if history.is_partitioned else replay.sessions()
     decided = True
     if history.is_partitioned:
@@ -265,6 +269,28 @@ class _Replay:
             if pending.id not in logged or len(self.done[pending.id]) > 1:
                 state = self.early(state, pending).state
         return self.machine.run(state, replace(call, time=sight.time))
+
+    def feeds(self) -> Iterator[Finding]:
+        """Check that the feed of each replica ends with all changes of each key, in order."""
+        last = {node: (position, rows) for node, position, rows in self.history.bases}
+        for node, (position, rows) in last.items():
+            states = self._states[: bisect_right(self._positions, position) + 1]
+            for name in self.machine.feed if FEED in rows else ():
+                schema = self.machine.schemas[name]
+                found: dict[object, list[object]] = {}
+                for *_, old, new, _ in (one for one in rows[FEED] if one[3] == name):
+                    pair = [None if row is None else schema.row(row) for row in (old, new)]  # type: ignore[arg-type]
+                    key = schema.key(next(filter(None, pair)))
+                    found.setdefault(key, []).append(order_key(tuple(pair)))
+                wanted: dict[object, list[object]] = {}
+                for before, after in pairwise(one.tables[name].rows for one in states):
+                    for key in before.keys() | after.keys():
+                        if order_key(before.get(key)) != order_key(after.get(key)):
+                            change = order_key((before.get(key), after.get(key)))
+                            wanted.setdefault(key, []).append(change)
+                if found != wanted:
+                    text = f"{node} has the changes {found} of {name}; one machine has {wanted}"
+                    yield Finding("a wrong feed", text)
 
     # ---------------------------------------------------------------- what clients see
 

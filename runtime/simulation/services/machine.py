@@ -127,6 +127,7 @@ class Machine:
             last = len(schema.types) - 1
             schema.key_places, schema.plain_places = tuple(range(last)), (last,)
         self.escrow = {one.name for one in program.service.counters if one.escrow}
+        self.feed = program.service.feed
         self.partition = program.service.partition
         self.moment = Moment("", 0, {})
         expressions = Expressions(program, externals, self.values, self.moment)

@@ -12,7 +12,7 @@ from typing import Any
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.programs.serving import records
-from bloomish.runtime.simulation.services.history import Entry, Finding, ServiceHistory, Sight
+from bloomish.runtime.simulation.services.history import FEED, Entry, Finding, ServiceHistory, Sight
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
@@ -84,7 +84,10 @@ class Replicas:
         return int(self._value(node, f"{LOG}.applied", 0))
 
     def _tables(self, node: str) -> dict[str, list[Any]]:
-        return {name: self.world.rows(node, name) for name in self.machine.first.tables}
+        tables = {name: self.world.rows(node, name) for name in self.machine.first.tables}
+        if self.machine.feed and not self._value(node, "current_span", 0):  # none is forgotten
+            tables[FEED] = self.rows(node, "changes")
+        return tables
 
     def _running(self, nodes: Sequence[str]) -> list[str]:
         return [node for node in nodes if self.world.nodes[node].up]

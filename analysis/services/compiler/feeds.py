@@ -1,0 +1,67 @@
+"""Says what a round does to each key of a table with a feed: see `programs/serving/core/feeds.py`.
+
+All writes of the base pass `states.apply`, which notes the keys that go and the rows that come.
+The calls of one round touch different keys, so each key has one row before, and one after.
+"""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    INT,
+    WILD,
+    Builder,
+    absent,
+    atom,
+    fresh,
+    serving,
+    test,
+    unkeyed,
+)
+from bloomish.analysis.services.compiler.states import ALL, fed
+from bloomish.ir.service import Written
+from bloomish.ir.text import type_text
+
+_TAG, _NONE = ir.Column("all", INT), ir.Const(None)
+
+
+def add_feed(out: Builder, service: Written) -> None:
+    """Add the rules of the feed, if the service has one.  Call this before any write is applied."""
+    tables = service.service.feed
+    shape = [
+        (table, [(c.name, c.key, type_text(c.type)) for c in service.collections[table].columns])
+        for table in tables
+    ]
+    if tables:
+        digest = blake2b(repr(shape).encode(), digest_size=8).hexdigest()
+        out.state("feed_shape", (digest, service.service.feed_hours * 3600))
+    for table in tables:
+        _add_table(out, service, table)
+
+
+def _add_table(out: Builder, service: Written, table: str) -> None:
+    columns, size = unkeyed(service.collections[table].columns), service.key_size(table)
+    going = out.scratch(fed(table, "going"), (_TAG, *columns[:size]))
+    coming, before, after = (
+        out.scratch(fed(table, name), (_TAG, *columns)) for name in ("coming", "before", "after")
+    )
+    row, name = fresh("v", len(columns)), ir.Const(table)
+    key, rest = row[:size], (WILD,) * (len(row) - size)
+    other = (*key, *fresh("w", len(rest)))
+    out.rule(before(ALL, *row), going(ALL, *key), atom(table, *row))
+    out.rule(before(ALL, *row), coming(ALL, *key, *rest), atom(table, *row))
+    out.rule(after(ALL, *row), coming(ALL, *row))
+    if service.merges(table):
+        out.rule(after(ALL, *row), before(ALL, *row), absent(going(ALL, *key)))
+
+    change, whole = serving("new_change"), ir.TupleExpr(row)
+    out.rule(atom(change, name, _NONE, whole), after(ALL, *row), absent(before(ALL, *key, *rest)))
+    out.rule(atom(change, name, whole, _NONE), before(ALL, *row), absent(after(ALL, *key, *rest)))
+    if rest:
+        new = ir.TupleExpr(other)
+        differ = test("!=", whole, new)
+        out.rule(atom(change, name, whole, new), before(ALL, *row), after(ALL, *other), differ)
+    any_row = atom(table, *(WILD for _ in row))
+    out.rule(atom(serving("filled_table"), name), atom(serving("new_origin"), WILD), any_row)

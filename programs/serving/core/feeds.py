@@ -1,0 +1,117 @@
+"""Keeps the changes of some tables for a while, so that clients can follow them at any replica.
+
+Compiled rules say what a round does to each key. These changes get the next numbers, and are part
+of the base. A cursor names a number, and the *origin* of the feed: the round with which it has
+begun. The feed begins anew when its tables or their columns change, because that changes rows
+without a round.
+"""
+
+from bloomish import (
+    Any, Key, Max, Program, _, const, count, index, notin, now, scratch, table, variables,
+)
+from bloomish.programs.log.port import LogPort
+from bloomish.programs.serving.core.answers import Answers
+from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.rounds import Rounds
+from bloomish.programs.serving.names import known_as
+from bloomish.programs.serving.records import BLOCK
+
+block, clock, cluster, end, first, last, name, new, number, offset, old, origin, rank = variables(
+    "block clock cluster end first last name new number offset old origin rank"
+)
+seconds, shape, start, time, whole = variables("seconds shape start time whole")
+
+SLACK = 1.0
+"""For how many seconds a change may be overdue, so that not every round looks for such changes."""
+
+
+class Feeds(Program):
+    # --- provides
+
+    # A row has replaced another one; either may be None. `last` says that this ends its round.
+    stored_change = known_as("changes", table(
+        block=Key(int), number=Key(int), time=float, table=str, old=Any, new=Any, last=bool,
+        durable=True,
+    ))
+    # The feed has the changes from `first` up to `end`, and has begun at the change `start`.
+    # `whole` says that its tables were empty then.
+    feed_span = known_as("feed", scratch(
+        cluster=str, origin=int, start=int, whole=bool, first=int, end=int
+    ))
+    new_origin = scratch(position=int)      # the feed begins with this round
+
+    # --- accepts
+
+    feed_shape = const(shape=str, seconds=float)    # a hash of its tables; how long changes stay
+    new_change = scratch(table=str, old=Any, new=Any)   # this round makes it
+    filled_table = scratch(table=str)       # the feed begins, and this table has rows already
+
+
+class FeedRules(Answers, Clocks, Feeds, Rounds, LogPort):
+    # The feed of this shape has begun in the round before `position`.
+    feed_origin = table(one=Key(int), shape=str, position=int, start=int, whole=bool, durable=True)
+    # The numbers of the first stored change, and of the next one, unless both are 0.
+    change_span = table(first=Max(int), end=Max(int), durable=True)
+    current_span = scratch(first=int, end=int)      # the same, in any case
+    current_origin = scratch(position=int, start=int, whole=bool)   # it has this version's shape
+
+    BASE = (Feeds.stored_change, feed_origin, change_span)
+
+    current_span(first, end) <= change_span(first, end)
+    current_span(0, 0) <= notin(change_span(_, _))
+    current_origin(origin, start, whole) <= (
+        feed_origin(_, shape, origin, start, whole) & Feeds.feed_shape(shape, _)
+    )
+    Feeds.new_origin(origin) <= Rounds.round_end(origin) & notin(current_origin(_, _, _))
+    feed_origin(0, shape, origin, start, True) <+- (
+        Feeds.new_origin(origin) & Feeds.feed_shape(shape, _) & current_span(_, start)
+        & notin(Feeds.filled_table(_))
+    )
+    feed_origin(0, shape, origin, start, False) <+- (
+        Feeds.new_origin(origin) & Feeds.feed_shape(shape, _) & current_span(_, start)
+        & Feeds.filled_table(_)
+    )
+    Feeds.feed_span(cluster, origin, start, whole, first, end) <= (
+        LogPort.identity(cluster) & current_origin(origin, start, whole) & current_span(first, end)
+    )
+
+    # --- number the changes of a round
+
+    ranked_change = scratch(rank=int, table=str, old=Any, new=Any)      # its place in the round
+    change_count = scratch(changes=int)                                 # how many the round has
+
+    ranked_change(index((name, old, new)), name, old, new) <= Feeds.new_change(name, old, new)
+    change_count(count()) <= Feeds.new_change(_, _, _)
+    Feeds.stored_change(number // BLOCK, number, time, name, old, new, last) <+ (
+        ranked_change(rank, name, old, new) & current_span(_, start) & (number == start + rank)
+        & change_count(end) & (last == (rank + 1 == end)) & Rounds.round_time(time)
+    )
+    change_span(0, start + end) <+ current_span(_, start) & change_count(end)
+
+    # --- a round forgets the expired changes of one block. An idle service needs a round for that
+
+    first_change = scratch(block=int, until=float)      # the oldest one, and when it is overdue
+    expired_block = scratch(block=int, time=float)      # its changes up to this time go
+    expired_change = scratch(block=int, number=int)     # this round forgets it
+
+    first_change(block, time + seconds + SLACK) <= (
+        current_span(first, _) & (block == first // BLOCK) & Feeds.feed_shape(_, seconds)
+        & Feeds.stored_change(block, first, time=time)
+    )
+    expired_block(block, clock - seconds) <= (
+        Rounds.round_time(clock) & first_change(block, time) & (time <= clock)
+        & Feeds.feed_shape(_, seconds)
+    )
+    expired_change(block, number) <= (
+        expired_block(block, clock) & Feeds.stored_change(block, number, time=time)
+        & (time <= clock)
+    )
+    Feeds.stored_change(block, number, time, name, old, new, last) <- (
+        expired_change(block, number)
+        & Feeds.stored_change(block, number, time, name, old, new, last)
+    )
+    change_span(number + 1, 0) <+ expired_change(_, number)
+    Answers.sweep_wish(True) <= (
+        LogPort.beat(_) & first_change(_, time) & Clocks.clock_correction(offset)
+        & (time <= now() + offset)
+    )
