@@ -110,6 +110,12 @@ def answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(core, "regained_tables", lambda program: frozenset(_durable(program)))
 
 
+def unwitnessed_answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
+    """Let no member notice that a crash has taken votes."""
+    answers_before_the_sync(patch)
+    patch.setattr(sessions, "STARTED", "no input")
+
+
 def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(durable_delivery.DurableDelivery, "drop", lambda self, nodes: None)
 
@@ -141,7 +147,8 @@ def _durable(program: ir.Program) -> list[str]:
         (tokens_begin_again, "shared_state", 2, "fencing token"),
         (health_counts_no_votes, "coordinated", 3, "a member has no vote"),
         (any_member_may_lead, "coordinated", 3, "is no member"),
-        (answers_before_the_sync, "coordinated", 20, f"{LOST}|older copy"),
+        (answers_before_the_sync, "coordinated", 8, "older copy"),
+        (unwitnessed_answers_before_the_sync, "coordinated", 20, LOST),
         (messages_wait_for_who_has_left, "shared_state", 19, "those who have left"),
         (no_view_is_suspended, "coordinated", 2, "total"),
         (views_resume_by_the_clock, "coordinated", 126, "no agreement"),
