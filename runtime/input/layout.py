@@ -71,7 +71,8 @@ class Names:
         missing = sorted(name for name, found in places.items() if not found)
         if missing and (any(extra) or not self.suffice(cells)):
             unknown = f"; no such column: {listed(extra)}" if any(extra) else ""
-            raise ValueError(f"missing: {listed(missing)}{unknown}")
+            why = "; a default applies only if all names are known" * self.suffice(cells)
+            raise ValueError(f"missing: {listed(missing)}{unknown}{why}")
         if twice := [name for name, found in places.items() if len(found) > 1]:
             raise ValueError(f"named twice: {listed(twice)}")
         return [found[0] if found else ABSENT for found in places.values()], extra

@@ -58,7 +58,7 @@ class BadRow(BloomishError):
 class RowReader:
     """Reads the lines of one source as rows of one collection.
 
-    The source `for_table` may have no rows, and may leave out columns that have a default.
+    The source `for_table` may have only a header, and may leave out columns that have a default.
     """
 
     def __init__(
@@ -109,8 +109,9 @@ class RowReader:
                 raise row
             else:
                 report(row)
-        if empty and not self._for_table:
-            raise BadRow(f"{self._source}: there are no rows\n  help: leave out its `--feed`")
+        if empty and not (self._for_table and head):
+            fix = "leave out this file" if self._for_table else "leave out its `--feed`"
+            raise BadRow(f"{self._source}: there are no rows\n  help: {fix}")
 
     def bad(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""

@@ -101,6 +101,7 @@ def test_a_refused_load_goes_on_after_the_repair_and_may_keep_changed_rows(site,
 def test_a_misspelt_column_does_not_get_its_default(site):
     status, said = site.load(authors="author,name,bron\n1,ann,1970")
     assert status == 2 and "missing: born; no such column: bron" in said
+    assert "there are no rows" in site.load(authors="")[1]
     assert site.load(authors="author,name\n") == (0, "loaded 0 rows into authors\n")
 
 
