@@ -14,7 +14,7 @@ import click
 
 from bloomish.cli.editing import PATIENCE, why_not_done
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.sources import CLUSTER, NODE, Place
+from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.service import GROUPS, Written
 from bloomish.programs.serving.partitions.keys import group_of_key
@@ -31,6 +31,7 @@ REPORT = 5.0
 @click.argument("pairs", metavar="TABLE FILE [TABLE FILE]...", nargs=-1, required=True)
 @CLUSTER
 @NODE
+@PROGRAM
 @click.option(
     "--skip-existing",
     is_flag=True,
@@ -38,7 +39,12 @@ REPORT = 5.0
 )
 @PATIENCE
 def load(
-    pairs: Sequence[str], cluster_file: str | None, node: str, skip_existing: bool, patience: float
+    pairs: Sequence[str],
+    cluster_file: str | None,
+    node: str,
+    program: str | None,
+    skip_existing: bool,
+    patience: float,
 ) -> int:
     """Put the rows of files into the tables of a running service.
 
@@ -58,7 +64,9 @@ def load(
             f"{pairs[-1]} has no partner\n  help: name a table and a file: `guests guests.csv`"
         )
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
-    return asyncio.run(_run(Place(cluster_file, node), paths, skip_existing, patience))
+    return asyncio.run(
+        _run(Place(cluster_file, node, None, program), paths, skip_existing, patience)
+    )
 
 
 async def _run(place: Place, paths: Sequence[tuple[str, str]], skips: bool, patience: float) -> int:

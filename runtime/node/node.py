@@ -172,7 +172,8 @@ class Node:
         self._last_progress = time.monotonic()
         self._commit_scheduled = False
         self._commits_when_scheduled = 0
-        self._tidy_scheduled = self._erase_scheduled = False
+        self._tidy_scheduled = False
+        self._erasure: asyncio.TimerHandle | None = None
         self._suspended: set[str] = set()
         """The views that the log has called suspended."""
         self._retry: asyncio.TimerHandle | None = None
@@ -270,6 +271,8 @@ class Node:
         await self.transport.close(patience)
         self._commit_or_stop()
         self._commits.close()
+        if self._erasure is not None:
+            self._erasure.cancel()  # it would keep all rows of this node in memory
         store, self._store = self._store, None
         if store is not None:
             store.close()
@@ -530,9 +533,8 @@ class Node:
         acknowledgements = self._commits.commit(wait or self._trace is not None)
         if self.counters.commits > before or self._commits.is_syncing:
             self._tidy_soon()
-            if not self._erase_scheduled and self.program.service is not None:
-                self._erase_scheduled = True
-                self._loop.call_later(ERASE_DELAY, self._erase)
+            if self._erasure is None and self.program.service is not None:
+                self._erasure = self._loop.call_later(ERASE_DELAY, self._erase)
         if acknowledgements and self.stopped is None:
             self._send(acknowledgements)
 
@@ -571,7 +573,7 @@ class Node:
             self.stop(f"cannot commit: {fault}")
 
     def _erase(self) -> None:
-        self._erase_scheduled = False
+        self._erasure = None
         if self._store is not None:
             self._store.erase()
             self._tidy_soon()

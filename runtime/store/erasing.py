@@ -28,5 +28,7 @@ def rewrite(db: sqlite3.Connection, path: Path) -> None:
                 db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
                 return
         except (sqlite3.Error, OSError, MemoryError) as fault:
+            if getattr(fault, "sqlite_errorcode", None) == sqlite3.SQLITE_INTERRUPT:
+                return  # the store closes, and the next start erases again
             problem = str(fault)
     log.warning("%s: the bytes of deleted rows may stay in it: %s", path, problem)

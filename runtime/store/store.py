@@ -364,6 +364,8 @@ class Store:
 
     def close(self) -> None:
         """Close the files.  Changes that were not committed are lost."""
+        if self._is_rewriting:
+            self._database.connection.interrupt()
         try:
             self.finish_commit()
             self._finish_moving()

@@ -18,16 +18,18 @@ from itertools import islice
 import pytest
 
 from benchmarks import postgres
-from bloomish import CursorExpired, Key, Program, RequestFailed, connect, table
+from bloomish import CursorExpired, Key, Program, RequestFailed, connect, remember, table
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.node import node as node_module
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.store.changes import pack_changes
 from tests.edits.sites import site_of
+from tests.operations.notes import Notes
 from tests.pages import ROOT, blocks
 from tests.runtime.nodes.test_requests import stored
 from tests.services import random_services
 from tests.services.simulated import cluster_of, under_all_faults
+from tests.services.transcripts import transcript
 
 pytestmark = pytest.mark.slow
 HOTEL, MIRROR = (one.text for one in blocks(ROOT / "docs/how-to/follow-changes.md"))
@@ -282,6 +284,24 @@ def test_a_deleted_row_leaves_the_folder_of_each_replica(tmp_path, monkeypatch, 
         until(lambda: all(secrets_in(one) == {2} for one in folders))
         with pytest.raises(CursorExpired, match="older than the changes"):
             taken(node, 1, cursor)
+
+
+class Brief(Notes):
+    remember(hours=5 / 3600)
+
+
+def test_an_idle_service_forgets_a_backlog_of_answers_without_waiting_for_beats():
+    """Otherwise, the answers of a busy hour would stay for hours after they have expired."""
+    _, run = transcript(
+        cluster_of(Brief, frozenset()), "", "", "partition a|b,c 5.0-12.0; partition b|a,c 5.0-12.0"
+    )
+    for number in range(160):
+        run.call("a", "claim", "one word", idempotency_key=f"{number}")
+        run.go(0.02)
+    while len(run.rows("a", "serving.answers")) == 160:
+        run.go(0.05)
+    run.go(0.4)
+    assert not run.rows("a", "serving.answers")
 
 
 class Secrets(Program):

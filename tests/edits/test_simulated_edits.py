@@ -49,7 +49,7 @@ def results(cluster, seeds):
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.sample("escrow", "stale", "groups", "random-2", "typed-lattices-1")
+@pytest.mark.sample("escrow", "stale", "groups", "escrow-4", "typed-lattices-1")
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_edits_keep_all_promises(name):
     succeeded = set()

@@ -44,7 +44,7 @@ class Answers(Program):
     task_result = table(id=str, durable=True)           # this stored answer is that of a task
     held_batch = scratch(pinned=bool, position=int)     # it has expired, and must stay
     futile_batch = scratch(pinned=bool, position=int)   # it is overdue, and a round would hold it
-    sweep_wish = scratch(yes=bool)          # at a beat: something waits for a round to forget it
+    sweep_wish = scratch(yes=bool)          # something waits for a round that forgets it
 
 
 class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
@@ -122,6 +122,11 @@ class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
     )
     Answers.sweep_wish(True) <= (
         Answers.overdue_batch(pinned, position) & notin(Answers.futile_batch(pinned, position))
+    )
+    # A round has forgotten all that it may, so the next one need not wait for a beat.
+    Answers.sweep_wish(True) <+ (
+        expired_kind(given, pinned, first)
+        & forgotten_batch(given, pinned, first + FORGOTTEN_AT_ONCE - 1, _)
     )
     sweep(number, now() + offset) <= (
         Answers.sweep_wish(_) & LogPort.leader(here) & LogPort.serving_epoch(_)

@@ -54,6 +54,7 @@ class Replicas:
         self.nodes = [node for group in groups for node in group]
         service = world.cluster.member(self.nodes[0]).program.service
         free = service.free if service else ()
+        self._has_rights = bool(service and service.escrow)
         self.history = ServiceHistory(free=frozenset(free))
         self.findings: list[Finding] = []
         self.asked: dict[str, Call] = {}
@@ -143,7 +144,7 @@ class Replicas:
             self.history.moments.setdefault(position, self.world.now / SECOND)
             tables = self._tables(node)
             self.history.bases.append((node, position - 1, tables))
-            if self.machine.escrow:
+            if self._has_rights:
                 self._check_rights(node, tables)
 
     def _check_rights(self, node: str, tables: Mapping[str, list[Any]]) -> None:
