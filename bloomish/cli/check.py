@@ -71,6 +71,11 @@ LARGE = 15
     type=click.Path(path_type=Path),
     help="Draw the schedules that --witness finds, as an HTML page.",
 )
+@click.option(
+    "--against",
+    metavar="OLD",
+    help="Say what an upgrade to TARGET would do. OLD is a source, a backup or a cluster file.",
+)
 @coordinated
 def check(
     target: TargetSpec,
@@ -83,6 +88,7 @@ def check(
     witness: bool,
     states: int,
     page: Path | None,
+    against: str | None,
 ) -> int:
     """Say which outputs are right without coordination, and why the others are not.
 
@@ -94,6 +100,7 @@ def check(
         bloomish check models/
         bloomish check programs/kvs.py --witness --page kvs.html
         bloomish check programs/cart.py:destructive --coordinate
+        bloomish check hotel.py --against monday.backup
 
     For a service, say which operations are free and which are ordered, with a counterexample for
     each ordered one.
@@ -103,8 +110,16 @@ def check(
     SQL may come in several files, in a folder, or from standard input (`-`). The report says which
     views never take a row back, and which ones depend on chance or on when they run.
 
-    Exit status: 0 if nothing needs coordination, 1 if something does.
+    Exit status: 0 if nothing needs coordination, 1 if something does. With --against, it is 1 if
+    the upgrade would be refused or called off, break old clients, or leave rows that violate a new
+    invariant.
     """
+    if against is not None:
+        if witness or page is not None or dialect or more:
+            raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
+        from bloomish.cli.against import check_against
+
+        return check_against(target, against, form)
     if target.coordinate and (witness or page is not None or dialect):
         raise click.UsageError(
             "--coordinate cannot be combined with --witness, --page or --dialect."

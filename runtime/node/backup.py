@@ -330,15 +330,10 @@ def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
 
     A backup may also be the store of a stopped replica, or what `bloomish data export` wrote.
     """
-    with TemporaryDirectory() as folder, _without_warnings(), backup.open("rb") as content:
+    with TemporaryDirectory() as folder, without_warnings(), backup.open("rb") as content:
         copy = Path(folder) / "copy.sqlite"
         if is_store := content.read(len(SQLITE)) == SQLITE:
-            if backup.with_suffix(".mark").exists():
-                saved_note(backup, "node")  # refuses the store of a node that runs
-            shutil.copyfile(backup, copy)
-            for ending in (".sqlite-wal", ".1.journal", ".2.journal", ".mark"):
-                if backup.suffix == ".sqlite" and backup.with_suffix(ending).exists():
-                    shutil.copyfile(backup.with_suffix(ending), copy.with_suffix(ending))
+            copy = copied_store(backup, Path(folder))
         else:
             import_rows(copy, version.program, TABLES, file_lines(backup))
         source = saved_note(copy, "node")
@@ -353,8 +348,20 @@ def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
             store.close()
 
 
+def copied_store(store: Path, folder: Path) -> Path:
+    """Copy a backup, or all files of the store of a stopped node, into a folder."""
+    copy = folder / "copy.sqlite"
+    if store.with_suffix(".mark").exists():
+        saved_note(store, "node")  # refuses the store of a node that runs
+    shutil.copyfile(store, copy)
+    for ending in (".sqlite-wal", ".1.journal", ".2.journal", ".mark"):
+        if store.suffix == ".sqlite" and store.with_suffix(ending).exists():
+            shutil.copyfile(store.with_suffix(ending), copy.with_suffix(ending))
+    return copy
+
+
 @contextmanager
-def _without_warnings() -> Iterator[None]:
+def without_warnings() -> Iterator[None]:
     """Keep a store from warning that its commit marker is missing.  A backup has none."""
     log = logging.getLogger("bloomish.store")
     log.disabled = True

@@ -197,7 +197,12 @@ def _unchanged(declared: Declared, wanted: str, present: Sequence[Any]) -> Any:
         at_path = []
     if at_path and declared.path.startswith(OURS):
         return at_path[0]
-    for found in (*at_path, *present):
+    return with_digest(declared, wanted, (*at_path, *present))
+
+
+def with_digest(declared: Declared, wanted: str, candidates: Sequence[Any]) -> Any:
+    """Return the first of some functions and classes that has this digest, or None."""
+    for found in candidates:
         if wanted.startswith(PREFIX):
             if wanted in known_digests(found):
                 return found

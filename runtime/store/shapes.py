@@ -7,6 +7,7 @@ from itertools import chain, repeat
 from operator import itemgetter
 
 from bloomish import ir
+from bloomish.ir.differences import columns_text
 from bloomish.ir.meaning import fits, former_names, misread
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Misfit, Values
@@ -17,6 +18,11 @@ from bloomish.runtime.store.tables import row_key
 
 class UpgradeRefused(StoreError):
     """The new program cannot hold the data of the old one; the text says what to do."""
+
+    def __init__(self, text: str, problems: Iterable[str] = ()) -> None:
+        super().__init__(text)
+        self.problems = [*problems] or [text]
+        """Each reason with its help, without the name of the file."""
 
 
 def durable_tables(program: ir.Program) -> dict[str, ir.Collection]:
@@ -60,9 +66,7 @@ def keeps_key(old: ir.Collection, new: ir.Collection) -> bool:
 
 def declaration(table: ir.Collection) -> str:
     """Return the declaration of a table, without defaults and former names."""
-    types = ((one, type_text(one.type)) for one in table.columns)
-    columns = (f"{one.name}={f'Key({text})' if one.key else text}" for one, text in types)
-    return f"table({', '.join(columns)})"
+    return f"table({columns_text(table.columns, defaults=False)})"
 
 
 def migration_help(table: ir.Collection) -> str:

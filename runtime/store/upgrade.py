@@ -311,7 +311,8 @@ def check_keys(old: ir.Program, new: ir.Program, store: Store, path: Path) -> No
 def _refuse(problems: Sequence[str], path: Path) -> None:
     if problems:
         text = "\n".join(dict.fromkeys(problems))
-        raise UpgradeRefused(f"{path} was written by another version of the program:\n{text}")
+        text = f"{path} was written by another version of the program:\n{text}"
+        raise UpgradeRefused(text, problems)
 
 
 def _gone(table: ir.Collection, why: str, instead: str) -> str:

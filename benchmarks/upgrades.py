@@ -1,0 +1,157 @@
+"""How long calls pause when three replicas with many rows get a new version.
+
+`python -m benchmarks change` runs this.  One client calls an ordered operation all the time.  The
+pause is the longest time between two answers, from the restart of the last replica to the switch.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import subprocess
+import sys
+import time
+from collections.abc import Iterable
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import psutil
+
+from benchmarks import postgres
+from benchmarks.embedded import free_ports
+from benchmarks.row import Row, at_most, beside
+from bloomish import RemoteNode, RequestFailed, connect
+
+log = logging.getLogger(__name__)
+NAMES = ("hotel-0", "hotel-1", "hotel-2")
+AT_ONCE, PATIENCE = 10_000, 600.0
+SOURCE = """
+from bloomish import *
+from bloomish import _
+cents, n, numbers = variables("cents n numbers")
+class Hotel(Service):
+    bookings = table(n=Key(int), guest=str, cents={cents}{column})
+    calls = counter(one=int)
+    fill = operation(numbers=list[int], ordered=True)
+    call = operation(ordered=True).returns(version=int)
+    bookings(n, formatted("guest {{}}", n % 9000), n * {price}) <+ fill(numbers) & each(n, numbers)
+    calls.add(0, 1) <+ call()
+    call.answer({version}) <= call()
+{migration}
+cluster = Cluster(hotel=Hotel * 3)
+"""
+MIGRATION = """
+    euros = migration(bookings=table(n=Key(int), guest=str, cents=int, adults=int))
+    bookings(n, numbers, cents / 100, 2) <+ euros.bookings(n, numbers, cents, _)
+"""
+FIRST = {"cents": "int", "price": "3", "column": "", "migration": ""}
+WIDER = FIRST | {"column": ", adults=Default(int, 2)"}
+VERSIONS = {
+    "changed rules": FIRST,
+    "a new column": WIDER,
+    "a migration": WIDER | {"cents": "float", "price": "0.03", "migration": MIGRATION},
+}
+
+
+def figures(quick: bool) -> Iterable[Row]:
+    """Yield the pauses, and the memory during a migration."""
+    size = 10**5 if quick else 10**6
+    with TemporaryDirectory() as folder, ExitStack() as stack:
+        found = asyncio.run(_Replicas(Path(folder), stack).upgrades(size))
+    for name in ("changed rules", "a new column"):
+        yield at_most(f"longest pause, {name}, {size:,} rows", "s", found[name][0], 1)
+    pause, usual, most = found["a migration"]
+    log.info("PostgreSQL")
+    name, altered = f"longest pause, a migration of {size:,} rows", asyncio.run(_altered(size))
+    yield beside(name, "s", pause, "PostgreSQL, ALTER TABLE", altered, at_most=5)
+    yield beside("memory during that migration", "MB", most, "before it", usual, at_most=2)
+
+
+class _Replicas:
+    def __init__(self, folder: Path, stack: ExitStack) -> None:
+        self._folder, self._stack, self._file = folder, stack, folder / "cluster.toml"
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        pairs = zip(NAMES, free_ports(3), strict=True)
+        nodes = "".join(f'{name} = "127.0.0.1:{port}"\n' for name, port in pairs)
+        self._file.write_text(f'program = "hotel.py"\n[nodes]\n{nodes}')
+
+    def _install(self, version: int, parts: dict[str, str]) -> None:
+        (self._folder / "hotel.py").write_text(SOURCE.format(version=version, **parts))
+
+    def _start(self, name: str) -> None:
+        if name in self._processes:
+            self._processes[name].terminate()
+            self._processes[name].wait()
+        command = [sys.executable, "-m", "bloomish", "node", name, "--cluster", "cluster.toml"]
+        with (self._folder / f"{name}.log").open("a") as output:
+            process = subprocess.Popen([*command, "--data", name], cwd=self._folder, stderr=output)
+        self._processes[name] = self._stack.enter_context(process)
+        self._stack.callback(process.kill)
+
+    async def _call(self, name: str) -> None:
+        async with connect(name, cluster=self._file, timeout=PATIENCE) as node:
+            await _version(node)
+
+    async def upgrades(self, size: int) -> dict[str, tuple[float, float, float]]:
+        """Return the pause of each upgrade, and the megabytes of a replica before and during it."""
+        self._install(0, FIRST)
+        for name in NAMES:
+            self._start(name)
+        log.info("%s rows", f"{size:,}")
+        async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
+            for first in range(0, size, AT_ONCE):
+                await node.ask("fill", [*range(first, first + AT_ONCE)], timeout=60)
+        found = {}
+        for version, (title, parts) in enumerate(VERSIONS.items(), 1):
+            log.info("%s", title)
+            self._install(version, parts)
+            for name in NAMES[:2]:
+                self._start(name)
+                await self._call(name)
+            found[title] = await self._switch(version)
+            for name in NAMES:
+                await self._call(name)
+        return found
+
+    async def _switch(self, version: int) -> tuple[float, float, float]:
+        replica = psutil.Process(self._processes[NAMES[0]].pid)
+        sizes, pause = [replica.memory_info().rss / 1e6], 0.0
+
+        async def watch_memory() -> None:
+            while True:
+                await asyncio.sleep(0.02)
+                sizes.append(replica.memory_info().rss / 1e6)
+
+        async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
+            await asyncio.to_thread(self._start, NAMES[2])
+            running, watching = await _version(node), asyncio.create_task(watch_memory())
+            while running != version:
+                began, running = time.monotonic(), await _version(node)
+                pause = max(pause, time.monotonic() - began)
+                await asyncio.sleep(0.01)
+        watching.cancel()
+        return pause, sizes[0], max(sizes)
+
+
+async def _version(node: RemoteNode) -> int:
+    """Call until there is an answer.  Return the version that has given it."""
+    async with asyncio.timeout(PATIENCE):
+        while True:
+            with suppress(RequestFailed):
+                return int((await node.ask("call", timeout=60)).rows[0].version)
+            await asyncio.sleep(0.01)
+
+
+async def _altered(size: int) -> float:
+    async with postgres.replicated(1) as (connection,):
+        await connection.execute(
+            "CREATE TABLE bookings (n bigint PRIMARY KEY, guest text, cents bigint, adults bigint);"
+            "INSERT INTO bookings SELECT n, 'guest ' || n % 9000, 3 * n, 2 "
+            f"FROM generate_series(1, {size}) AS n"
+        )
+        began = time.monotonic()
+        await connection.execute(
+            "ALTER TABLE bookings ALTER cents TYPE double precision USING cents / 100.0"
+        )
+        return time.monotonic() - began

@@ -1,0 +1,53 @@
+"""`bloomish check --against`: prints what an upgrade would do."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from textwrap import indent
+
+import click
+
+from bloomish.ir.errors import counted
+from bloomish.runtime.node.preview import Preview, preview
+from bloomish.targets.spec import TargetSpec
+
+
+def check_against(target: TargetSpec, old: str, form: str) -> int:
+    """Print the report, and return the exit status."""
+    if form not in ("text", "json"):
+        raise click.UsageError("--against prints only text or json.")
+    found = preview(target, old)
+    if form == "json":
+        click.echo(json.dumps(vars(found) | {"is_safe": found.is_safe}, indent=2))
+    else:
+        click.echo("\n".join(_lines(found)))
+    return 0 if found.is_safe else 1
+
+
+def _lines(found: Preview) -> Iterator[str]:
+    fix = "help: put back the old function, and give the new one another name"
+    sections = {
+        "tables": found.tables,
+        "calls": found.calls,
+        "classes": found.classes,
+        "migrations that run": found.migrations,
+        "rows afterwards": [f"{name}: {count:,}" for name, count in found.rows.items()],
+        "notes": found.notes,
+        "refused": found.refused,
+        "functions that were changed in place, or are gone": [*found.functions, fix]
+        * bool(found.functions),
+        "old clients break": found.clients,
+        "invariants that the rows violate": [
+            f"{name}: {counted(count, 'row')}" for name, count in found.violations.items()
+        ],
+    }
+    for title, lines in sections.items():
+        if lines:
+            yield from (f"{title}:", *(indent(line, "  ") for line in lines))
+    if not found.is_safe:
+        yield "the upgrade is not safe"
+    elif found.has_tried:
+        yield "the upgrade is safe for these rows"
+    else:
+        yield "the upgrade is safe, as far as the source tells; a backup also tries the rows"

@@ -1,0 +1,110 @@
+"""Describes, one line each, how two versions of a program differ."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from bloomish import ir
+from bloomish.ir.meaning import fits, former_names
+from bloomish.ir.service import Written, services_of
+from bloomish.ir.signatures import Parameters
+from bloomish.ir.text import type_text, value_text
+from bloomish.ir.upgraded_calls import answer_columns
+
+
+def columns_text(columns: Sequence[ir.Column], defaults: bool = True) -> str:
+    """Return columns as they are declared, without their former names."""
+
+    def declared(column: ir.Column) -> str:
+        text = type_text(column.type)
+        if defaults and column.default:
+            text = f"Default({text}, {value_text(column.default[0])})"
+        return f"Key({text})" if column.key else text
+
+    return ", ".join(f"{one.name}={declared(one)}" for one in columns)
+
+
+def _changes(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
+    """Yield the declarations that go and come, as a diff does."""
+    for name in old | new:
+        if old.get(name) != new.get(name):
+            yield from [f"- {name} = {old[name]}"] if name in old else ()
+            yield from [f"+ {name} = {new[name]}"] if name in new else ()
+
+
+def changed_tables(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield the durable tables and the invariants that differ, except those of protocols."""
+
+    def declared(program: ir.Program) -> dict[str, str]:
+        source = program.service.source if program.service else None
+        stored = (one for one in program.collections if one.kind == "table" and one.durable)
+        invariants = (one for one in (source or program).collections if one.kind == "invariant")
+        own = (one for one in (*stored, *invariants) if "." not in one.name)
+        return {one.name: f"{one.kind}({columns_text(one.columns)})" for one in own}
+
+    return _changes(declared(old), declared(new))
+
+
+def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield the operations, queries, timers and tasks whose declarations or rules differ."""
+
+    def declared(service: Written, name: str) -> str:
+        parameters, answer = Parameters.of(service, name), answer_columns(service, name)
+        text = f"{service.operations[name].kind}({columns_text(parameters.columns)})"
+        text += f".returns({columns_text(answer)})" if answer else ""
+        return text + ", with caller()" * parameters.has_caller
+
+    def rules(service: Written, name: str) -> set[object]:
+        return {(one.head, one.op, one.args, one.body) for one in service.rules_of(name)}
+
+    if services := services_of(old, new):
+        before, after = ({name: declared(one, name) for name in one.operations} for one in services)
+        yield from _changes(before, after)
+        for name in (name for name in after if before.get(name) == after[name]):
+            if rules(services[0], name) != rules(services[1], name):
+                yield f"~ {name} has other rules"
+
+
+def changed_classes(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield the operations that become free, escrow or ordered."""
+
+    def classes(service: ir.Service | None) -> dict[str, str]:
+        if service is None:
+            return {}
+        found = {one.name: "ordered" for one in service.operations if one.kind == "operation"}
+        return found | dict.fromkeys(service.free, "free") | dict.fromkeys(service.escrow, "escrow")
+
+    before, after = classes(old.service), classes(new.service)
+    for name, word in after.items():
+        if before.get(name, word) != word:
+            yield f"{name} was {before[name]}, and is {word}"
+
+
+def broken_clients(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield why calls of an old client would end in an error."""
+    if (services := services_of(old, new)) is None:
+        return
+    before, after = services
+    for name, operation in before.operations.items():
+        if operation.kind not in ("operation", "query"):
+            continue
+        if name not in after.operations:
+            yield f"{name} is gone"
+            continue
+        if after.operations[name].kind != operation.kind:
+            yield f"{name} is no {operation.kind} any more"
+        earlier, present = Parameters.of(before, name), Parameters.of(after, name)
+        if present.has_caller and not earlier.has_caller:
+            yield f"{name} needs a caller"
+        names = former_names(earlier.columns, present.columns)
+        known = dict(zip(names, present.columns, strict=True))
+        for one in earlier.columns:
+            if (other := known.pop(one.name, None)) is None:
+                yield f"{name} takes no `{one.name}` any more"
+            elif not fits(one.type, other.type):
+                yield f"{name} takes {type_text(other.type)} as `{other.name}`"
+            elif one.default and not other.default:
+                yield f"{name} needs `{other.name}`"
+        yield from (f"{name} needs `{one.name}`" for one in known.values() if not one.default)
+        for one in answer_columns(before, name)[len(answer_columns(after, name)) :]:
+            yield f"the answer of {name} lacks `{one.name}`"
