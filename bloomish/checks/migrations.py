@@ -97,7 +97,12 @@ class _Check:
         self.heads = {written_table(service, rule.head) for rule in migration.rules}
 
     def run(self) -> None:
+        old = self.own | self.earlier | self.later
         for rule in self.migration.rules:
+            for name in {rule.head, *_read(rule)} - old:
+                if "." in name and self.declared[name].kind == "table":
+                    what = f"uses `{name}`, which is a table of an embedded program"
+                    raise self.error(rule, what, "copy its rows with a timer")
             self.body(rule)
             self.head(rule)
             if self.service.partition is not None:

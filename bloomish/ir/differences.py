@@ -26,7 +26,7 @@ def columns_text(columns: Sequence[ir.Column], defaults: bool = True) -> str:
 
 def _changes(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
     """Yield the declarations that go and come, as a diff does."""
-    for name in old | new:
+    for name in {**old, **new}:
         if old.get(name) != new.get(name):
             yield from [f"- {name} = {old[name]}"] if name in old else ()
             yield from [f"+ {name} = {new[name]}"] if name in new else ()

@@ -15,6 +15,9 @@ command, disk, entry, epoch, low, message, name, number, other, rank, reached = 
 )
 current, replica, session = variables("current replica session")
 
+CATCH_UP, NEAR = 50, 10
+"""For how many beats a replica may catch up after its start, and to within how many slots."""
+
 
 class LogPort(Program):
     """A replica of a log that also sends commands. It applies one round in a tick."""
@@ -56,6 +59,7 @@ class LogPort(Program):
     leader = order.log.detector.leader      # (replica): it seems to lead
     leadership = order.log.ready            # (ballot): a majority has accepted this replica
     suspect = order.log.detector.suspect    # (replica): it seems to be down
+    start_backlog = scratch(yes=bool)       # at a beat: it has just started, and may be far behind
 
     # --- provides: snapshots and upgrades
 
@@ -88,6 +92,15 @@ class LogPort(Program):
     serving_epoch(epoch) <= voting_epoch(epoch) & notin(order.log.halted(_))
     configuration(as_record(current, Configuration)) <= order.log.configuration(current)
     member(as_record(entry, Member)) <= configuration(current) & each(entry, current.members)
+
+    start_backlog(True) <= (
+        beat(number) & (number <= CATCH_UP) & order.log.peers(replica)
+        & notin(order.log.heard(replica, _)) & notin(suspect(replica))
+    )
+    start_backlog(True) <= (
+        beat(number) & (number <= CATCH_UP) & order.log.heard(_, other) & order.log.current(low, _)
+        & (other > low + NEAR)
+    )
 
     next_version(name) <= order.log.newest(_, name) & order.log.in_use(other) & (name != other)
     dissenter(replica) <= (

@@ -265,8 +265,11 @@ class Node:
         self.clients.node_stops(reason or f"{self.address} has been stopped")
         self._on_stop(reason)
 
-    async def close(self, patience: float = 1.0) -> None:
-        """Stop, wait up to `patience` seconds until queued rows are sent, and close everything."""
+    async def close(self, patience: float = 1.0, keep_store: bool = False) -> None:
+        """Stop, wait up to `patience` seconds until queued rows are sent, and close everything.
+
+        With `keep_store`, whoever has given the node its store must close it.
+        """
         self.stop()
         await self.transport.close(patience)
         self._commit_or_stop()
@@ -274,7 +277,7 @@ class Node:
         if self._erasure is not None:
             self._erasure.cancel()  # it would keep all rows of this node in memory
         store, self._store = self._store, None
-        if store is not None:
+        if store is not None and not keep_store:
             store.close()
         if self._trace is not None:
             self._trace.close()

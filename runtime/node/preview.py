@@ -22,7 +22,7 @@ from bloomish.analysis.load import load_target
 from bloomish.ir.differences import broken_clients, changed_calls, changed_classes, changed_tables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import new_migrations
-from bloomish.ir.service import Written, services_of
+from bloomish.ir.service import SERVING, Written, services_of
 from bloomish.ir.signatures import changed_signatures, forgotten_keys
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.client.client import RequestFailed, connect
@@ -46,6 +46,9 @@ from bloomish.runtime.store.upgrade import (
 from bloomish.targets.externals import find_external
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
+
+OWN = (f"{SERVING}.", *(table.name for table in TABLES))
+"""How the names of bloomish's own tables begin."""
 
 
 @dataclass
@@ -202,7 +205,7 @@ def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, lis
     try:
         between, moved = new.restored(old, tables)
         rows = upgraded(between, new.program, moved, new.values, Path())
-        after = {name: list(some) for name, some in rows.items() if "." not in name}
+        after = {name: list(some) for name, some in rows.items() if not name.startswith(OWN)}
         violations = _violations(old, new, after)
     except UpgradeRefused as refusal:
         _extend(found.refused, refusal.problems)

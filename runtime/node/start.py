@@ -32,6 +32,7 @@ from bloomish.programs.log.interface import (
     RUNS,
     SUGGESTED,
 )
+from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.context import Context, Limits
@@ -50,7 +51,7 @@ from bloomish.runtime.node.sessions import insert_start, with_doubts, with_sessi
 from bloomish.runtime.node.snapshots import giving_in_steps
 from bloomish.runtime.node.suspended import SuspendedViews, suspendable
 from bloomish.runtime.node.trials import MigrationTrial
-from bloomish.runtime.node.versions import Version, open_version, version_of
+from bloomish.runtime.node.versions import Version, open_version, switch_store, version_of
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
@@ -60,6 +61,8 @@ from bloomish.targets.roles import Roles, roles
 
 LINGER = 3.0
 """For how many seconds a process that has run tasks may outlive its node."""
+LAST_WORDS = 0.1
+"""For how many seconds a replica tries to send its queued rows before it switches."""
 DESCRIPTORS = 1 << 15
 """How many open files the process of a node asks for."""
 
@@ -87,6 +90,18 @@ Loaded = tuple[dict[str, tuple[str, ...]], Version]
 """The nodes of each role, and the program of a node with its Python functions."""
 
 
+@dataclass
+class Handover:
+    """What a replica prepares for the version that it offers, so that the switch is short."""
+
+    old: ir.Program | None = None
+    store: Store | None = None
+    """It stays open.  So it is not checked again, and only the tables that change are written."""
+    trial: MigrationTrial | None = None
+    evaluator: tuple[Evaluator, SuspendedViews] | None = None
+    """That of the new version, before its first tick."""
+
+
 def make_node(
     file: ClusterFile,
     name: str,
@@ -94,13 +109,19 @@ def make_node(
     loaded: Loaded,
     on_stop: Callable[[str], None] = lambda reason: None,
     logs: Sequence[tuple[str, ...]] = (),
+    handover: Handover | None = None,
 ) -> Node:
     """Return a node of a cluster, ready to begin.  Raise BloomishError if that is impossible.
 
-    `logs` has the replicas of each role that keeps a log.
+    `logs` has the replicas of each role that keeps a log.  `handover` has what the node before has
+    left, and gets what this one leaves.
     """
     declared, newest = loaded
-    version, store = _open_store(newest, name, options)
+    handover, prepared = handover or Handover(), None
+    if handover.store is None:
+        version, store = _open_store(newest, name, options)
+    else:
+        version, prepared, store = newest, handover.evaluator, _take_store(handover, newest)
     program = version.program
     context = Context(
         name,
@@ -110,16 +131,24 @@ def make_node(
         Credentials.of(file.tls, name) if file.tls else None,
         log_rows=options.log_rows,
     )
-    rules, suspended = rules_of_node(program)
-    evaluator = make_evaluator(
-        rules,
-        version.externals,
-        node=name,
-        rosters=declared,
-        seed=options.seed,
-        which=options.evaluator,
-        plans=SharedPlans(declared, version.name),
-    )
+
+    def evaluator_of(one: Version) -> tuple[Evaluator, SuspendedViews]:
+        rules, suspended = rules_of_node(one.program)
+        made = make_evaluator(
+            rules,
+            one.externals,
+            node=name,
+            rosters=declared,
+            seed=options.seed,
+            which=options.evaluator,
+            plans=SharedPlans(declared, one.name),
+        )
+        return made, suspended
+
+    evaluator, suspended = prepared or evaluator_of(version)
+    handover.trial = trial = MigrationTrial.of(program, newest, evaluator)
+    if version is not newest:
+        handover.old, handover.store, handover.evaluator = program, store, evaluator_of(newest)
     if store is None and program.service is None:  # watched queries follow the changes of tables
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
@@ -142,10 +171,23 @@ def make_node(
         store=store,
         founding=Founding(context, replicas, store, version.name, logs) if keeps_log else None,
         suspended=suspended,
-        trial=MigrationTrial.of(program, newest, evaluator),
+        trial=trial,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
         on_stop=on_stop,
     )
+
+
+def _take_store(handover: Handover, newest: Version) -> Store:
+    """Return the store of the version before, with the tables of the newest one."""
+    old, store, migrate = handover.old, handover.store, (handover.trial or newest).switched
+    assert old is not None and store is not None
+    handover.old = handover.store = handover.evaluator = handover.trial = None
+    try:
+        switch_store(store, old, newest, migrate)
+    except StoreError as fault:
+        store.close()
+        raise BloomishError(str(fault)) from fault
+    return store
 
 
 def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
@@ -307,31 +349,37 @@ async def keep_running(
     """
     # Load once, because somebody may replace the files.
     declared, newest = node_program(file, name, options.data)
+    loaded = dict(declared.rosters), newest
+    logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
+    handover, stopped = Handover(), asyncio.Event()
     while True:
-        node = await _run(file, name, options, declared, newest, listener, told_to_stop, starts)
-        if told_to_stop.is_set() or not node.next_version:
+        stopped.clear()
+        node = make_node(file, name, options, loaded, lambda _: stopped.set(), logs, handover)
+        empty = node.evaluator.snapshot()
+        starts(node)
+        await _run(node, declared, newest, options, listener, told_to_stop, stopped)
+        goes_on = bool(node.next_version) and not told_to_stop.is_set()
+        keeps_store = goes_on and node.next_version == newest.name
+        await node.close(LAST_WORDS if goes_on else 1.0, keeps_store and handover.store is not None)
+        if not goes_on:
             return node.stopped or ""
         node.log.info("all replicas switch to another version of the program")
         options = replace(options, version=node.next_version)
+        handover = handover if keeps_store else Handover()
+        node.evaluator.restore(empty)  # timers keep the node for a while, but not its rows
 
 
 async def _run(
-    file: ClusterFile,
-    name: str,
-    options: NodeOptions,
+    node: Node,
     declared: Roles,
     newest: Version,
+    options: NodeOptions,
     listener: socket.socket,
     told_to_stop: asyncio.Event,
-    starts: Callable[[Node], None],
-) -> Node:
+    stopped: asyncio.Event,
+) -> None:
     """Run a node until it stops.  The listener stays open, so that nobody is refused meanwhile."""
     loop = asyncio.get_running_loop()
-    stopped = asyncio.Event()
-    loaded = dict(declared.rosters), newest
-    logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
-    node = make_node(file, name, options, loaded, lambda reason: stopped.set(), logs)
-    starts(node)
     assert isinstance(node.transport, Transport)
     await node.transport.listen(listener.dup())
     watching = None
@@ -340,7 +388,7 @@ async def _run(
 
         watching = HttpServer(node, *options.http)
     ends = [loop.create_task(event.wait()) for event in (told_to_stop, stopped)]
-    clocks = ClockWatch(node, timekeepers(declared, name))
+    clocks = ClockWatch(node, timekeepers(declared, node.address))
     working = [loop.create_task(clocks.run())]
     beginning = loop.create_task(begin(node, clocks))
     await asyncio.wait([beginning, *ends], return_when=asyncio.FIRST_COMPLETED)
@@ -357,8 +405,6 @@ async def _run(
     await asyncio.gather(*working, return_exceptions=True)
     if watching is not None:
         watching.close()
-    await node.close()
-    return node
 
 
 def _start_tasks(node: Node, newest: Version) -> list[asyncio.Task[None]]:

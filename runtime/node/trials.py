@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.migrations import FINISHED, new_migrations
+from bloomish.ir.migrations import CLOSING, new_migrations
 from bloomish.ir.service import SERVING
 from bloomish.runtime.evaluator import Evaluator, Row, RowRefused
 from bloomish.runtime.node.versions import Version
-from bloomish.runtime.store.migrations import migrated
+from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated
 from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
 from bloomish.runtime.store.upgrade import upgraded
 
@@ -27,6 +28,7 @@ class MigrationTrial:
         ((mark,),) = next(facts).rows
         evaluator.insert(f"{SERVING}.migration_offer", [(offered.name, mark)])
         self._tried: set[Row] = set()
+        self._result: _Result | None = None
 
     @staticmethod
     def of(running: ir.Program, offered: Version, evaluator: Evaluator) -> MigrationTrial | None:
@@ -38,27 +40,35 @@ class MigrationTrial:
         """Try the migrations if the rules want that.  Return whether a result waits for a tick."""
         wanted = set(self._evaluator.contents(f"{SERVING}.wanted_trial")) - self._tried
         for (attempt,) in wanted:
-            self._evaluator.insert(f"{SERVING}.trial_result", [(attempt, self._problem())])
+            self._evaluator.insert(f"{SERVING}.trial_result", [(attempt, self._problem(attempt))])
         self._tried |= wanted
+        if self._result and not wanted and not self._evaluator.count(CLOSING):
+            self._result = None  # another group has called it off
         return bool(wanted)
 
-    def _problem(self) -> str:
-        names = (name for name in durable_tables(self._old) if "." not in name or name == FINISHED)
-        tables = {name: _Rows(self._evaluator, name) for name in names}
-        new = self._new
+    def _problem(self, attempt: object) -> str:
+        new, self._result = self._new, None
+        tables = {name: LazyRows.of(self._evaluator, name) for name in durable_tables(self._old)}
         try:
             between, rows = migrated(self._old, new.program, tables, new.externals)
             upgraded(between, new.program, rows, new.values, Path("the data"))
         except (UpgradeRefused, RowRefused, MemoryError) as fault:
             return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
+        derived = {name: some for name, some in rows.items() if some is not tables.get(name)}
+        self._result = _Result(attempt, between, derived, tables.keys() - rows.keys())
         return ""
 
+    def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Do what `Version.switched` does, but with the rows that the trial has derived."""
+        result, self._result = self._result, None
+        if result is None or result.attempt != decided_attempt(tables, self._new.name):
+            return self._new.switched(old, tables)
+        kept = {name: rows for name, rows in tables.items() if name not in result.dropped}
+        return result.program, {**kept, **result.derived, CLOSING: []}
 
-class _Rows:
-    """The rows of a table, which are copied only if somebody reads them."""
 
-    def __init__(self, evaluator: Evaluator, table: str) -> None:
-        self._evaluator, self._table = evaluator, table
-
-    def __iter__(self) -> Iterator[Row]:
-        return iter(self._evaluator.contents(self._table))
+class _Result(NamedTuple):
+    attempt: object
+    program: ir.Program
+    derived: Tables
+    dropped: set[str]

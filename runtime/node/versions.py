@@ -33,9 +33,11 @@ from bloomish.runtime.store.shapes import UpgradeRefused
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
+    Migrate,
     check_keys,
     check_upgrade,
     open_store,
+    rewrite_store,
     saved_note,
     saved_program,
 )
@@ -145,6 +147,12 @@ def open_version(
     store.set_note(FUNCTIONS, json.dumps(ours | _our_digests(newest)))
     store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
     return version, store
+
+
+def switch_store(store: Store, old: ir.Program, newest: Version, migrate: Migrate) -> None:
+    """Do to an open store what `open_version` does when the log demands the newest version."""
+    notes = {OFFERED: json.dumps({newest.name: newest.text})}
+    rewrite_store(store, old, newest.program, newest.values, TABLES, migrate, notes)
 
 
 def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:

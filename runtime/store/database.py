@@ -19,7 +19,7 @@ from functools import partial
 from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json import stored_text
@@ -39,6 +39,9 @@ from bloomish.runtime.store.tables import (
 )
 from bloomish.version import __version__
 
+if TYPE_CHECKING:
+    from bloomish import _engine
+
 log = logging.getLogger("bloomish.store")
 FORMAT = "3"
 META = "-bloomish"
@@ -57,7 +60,7 @@ RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
 _META = quoted(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
-_SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
+SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
 
 
 class Omitted(NamedTuple):
@@ -91,6 +94,16 @@ class Database:
         own: Sequence[ir.Collection],
     ) -> None:
         self.path = path
+        self._describe(address, program, values, own)
+        self._digests = dict.fromkeys(self.tables, 0)
+        self._found: dict[str, tuple[int, Iterator[Row]]] = {}
+        """The tables that the engine has read from a copy of the file: their digest and rows."""
+        self._thread = futures.ThreadPoolExecutor(1, "commit")
+        self._db: sqlite3.Connection
+
+    def _describe(
+        self, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
+    ) -> None:
         durable = [c for c in program.collections if c.kind == "table" and c.durable]
         names = sql_names([c.name for c in (*durable, *own)])
         self.tables = {c.name: stored_table(c, names[c.name], values) for c in (*durable, *own)}
@@ -100,11 +113,6 @@ class Database:
         schemas = {name: self.tables[name].schema for name in sorted(c.name for c in durable)}
         self._meta = {"format": FORMAT, "node": address, "schema": json.dumps(schemas)}
         self._program = (PROGRAM, stored_text(program))
-        self._digests = dict.fromkeys(self.tables, 0)
-        self._found: dict[str, tuple[int, Iterator[Row]]] = {}
-        """The tables that the engine has read from a copy of the file: their digest and rows."""
-        self._thread = futures.ThreadPoolExecutor(1, "commit")
-        self._db: sqlite3.Connection
 
     # -- reading and checking
 
@@ -151,7 +159,7 @@ class Database:
             )
             raise self._error("its columns are not those that were created", ", ".join(wrong))
         last, digests, omitted = self._parse_state(meta)
-        file = _in_memory(db)
+        file = in_memory(db)
         for name, table in self.tables.items():
             if table.sql_name in missing:
                 self._compare(table, 0, digests[name])
@@ -196,23 +204,27 @@ class Database:
 
         If not, SQLite decides.
         """
+        with suppress(ValueError):
+            pages = self._pages(db, file, table)
+            if pages.digest(progress_of("loaded", table)) == digest:
+                return pages
+        return None
+
+    def _pages(self, db: sqlite3.Connection, file: bytes, table: StoredTable) -> _engine.Pages:
+        """Return the engine's reader of a table.  Raise ValueError if there is no copy to read."""
         if not file:
-            return None
+            raise ValueError("the file is too large")
         found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
         (root,) = found.fetchone()
         error = partial(self._error, table=table.name)
-        pages = table.pages(file, root, _progress("checked", table), error)
-        with suppress(ValueError):
-            if pages.digest(_progress("loaded", table)) == digest:
-                return pages
-        return None
+        return table.pages(file, root, progress_of("checked", table), error)
 
     def _selected(
         self, db: sqlite3.Connection, table: StoredTable, digest: int, wanted: bool
     ) -> Iterator[list[Row]]:
         """Let SQLite read a table, many rows at a time.  Raise StoreError if some differ."""
         found = count = 0
-        progress = _progress("loaded" if wanted else "checked", table)
+        progress = progress_of("loaded" if wanted else "checked", table)
         try:
             cursor = db.execute(table.select)
             while rows := cursor.fetchmany(MANY):
@@ -267,9 +279,9 @@ class Database:
         for name in self._schemas.keys() - there:
             run(self._schemas[name])
         if content is None:
-            self._db.executemany(_SET_META, [*self._meta.items(), ("state", self._state(last))])
-        run(_SET_META, self._program)
-        run(_SET_META, (RELEASE, __version__))
+            self._db.executemany(SET_META, [*self._meta.items(), ("state", self._state(last))])
+        run(SET_META, self._program)
+        run(SET_META, (RELEASE, __version__))
         run("COMMIT")
         # The last process may have been killed before it synced its last commit.  We have read
         # this commit, so others may hear of it, and the marker will name it: sync it now.
@@ -290,7 +302,7 @@ class Database:
                 change = self._write_rows(self.tables[name], removed, added)
                 self._digests[name] = (self._digests[name] + change) % DIGESTS
                 yield
-            self._db.execute(_SET_META, ("state", self._state(last, omitted)))
+            self._db.execute(SET_META, ("state", self._state(last, omitted)))
             yield from self._commit()
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._undo()
@@ -367,9 +379,7 @@ class Database:
             name: rows for name, (digest, rows) in found.items() if digest == self._digests[name]
         }
         try:
-            file = (
-                _in_memory(self._db) if len(same) < len(found) else b""
-            )  # a journal has changed it
+            file = in_memory(self._db) if len(same) < len(self.tables) else b""
             return {name: same.get(name) or self._rows(name, file) for name in self.tables}
         except sqlite3.Error as fault:
             raise self._error(fault) from fault
@@ -391,7 +401,7 @@ class Database:
     def set_note(self, name: str, text: str) -> None:
         """Save a text on disk."""
         try:
-            self._db.execute(_SET_META, (name, text))
+            self._db.execute(SET_META, (name, text))
         except (sqlite3.Error, OSError) as fault:
             raise self._error(fault) from fault
 
@@ -406,13 +416,13 @@ def _note(omitted: Omitted | None) -> str:
     return f" omits {omitted.until} {omitted.rows.hex()}" if omitted else ""
 
 
-def _in_memory(db: sqlite3.Connection) -> bytes:
+def in_memory(db: sqlite3.Connection) -> bytes:
     """Return a copy of the file, with what its log holds.  Return nothing if that is of no use."""
     (size,) = db.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size")
     return db.serialize() if ENGINE and size[0] <= IN_MEMORY else b""
 
 
-def _progress(done: str, table: StoredTable) -> Callable[[int], None]:
+def progress_of(done: str, table: StoredTable) -> Callable[[int], None]:
     """Return what logs a number of rows, if the last report was long ago."""
     told = time.monotonic()
 

@@ -27,6 +27,7 @@ from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row, TickFailed
 from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.shapes import (
     UpgradeRefused,
     converted,
@@ -38,6 +39,7 @@ from bloomish.runtime.store.shapes import (
 )
 
 Tables = Mapping[str, Iterable[Row]]
+"""The rows of some tables.  Each can be read more than once."""
 _KEPT, _AMOUNTS = "kept rows of ", "amounts for "
 
 
@@ -76,14 +78,22 @@ def at_switch(
     """
     if not new_migrations(old, new):
         return old, dict(tables)
-    closings, outcomes = list(tables.get(CLOSING, ())), list(tables.get(OUTCOME, ()))
-    tables = {**tables, CLOSING: [], OUTCOME: outcomes}
-    if any(version == to and (attempt, mark, "") in outcomes for _, attempt, mark, to in closings):
+    attempt, tables = decided_attempt(tables, version), {**tables, CLOSING: []}
+    if attempt is not None:
         return migrated(old, new, tables, externals)
     program = migrated_program(old, new)
     empty: Tables = {name: [] for name in durable_tables(program) if "." not in name}
     own = {name: rows for name, rows in tables.items() if "." in name or name not in _names(old)}
     return program, {**own, **empty, VOID: [(True,)]}
+
+
+def decided_attempt(tables: Tables, version: str) -> object:
+    """Return the attempt in which the migration to a version has succeeded on these tables."""
+    outcomes = set(tables.get(OUTCOME, ()))
+    for _, attempt, mark, new in tables.get(CLOSING, ()):
+        if new == version and (attempt, mark, "") in outcomes:
+            return attempt
+    return None
 
 
 def _names(program: ir.Program) -> set[str]:
@@ -187,8 +197,7 @@ class _Migrating:
     def _as(self, name: str, table: ir.Collection) -> Iterable[Row]:
         if not self._has_rows:
             return []
-        self.rows[name] = rows = list(self.rows.get(name, ()))
-        return converted(self.shapes[name], table, rows, self._values)
+        return converted(self.shapes[name], table, self.rows.get(name, ()), self._values)
 
     @property
     def _values(self) -> Values:
@@ -196,7 +205,7 @@ class _Migrating:
 
     def _derived(
         self, migration: ir.Migration, written: Sequence[ir.Collection], given: Tables
-    ) -> dict[str, list[Row]]:
+    ) -> Tables:
         evaluator = make_evaluator(_as_program(self._new, migration, written), self._externals)
         evaluator.keep_to_itself()
         evaluator.load(given)
@@ -204,7 +213,7 @@ class _Migrating:
             evaluator.tick()
         except TickFailed as failure:
             raise UpgradeRefused(f"the migration `{migration.name}` fails: {failure}") from None
-        return {one.name: evaluator.contents(one.name) for one in written}
+        return {one.name: LazyRows.of(evaluator, one.name) for one in written}
 
 
 def _as_program(

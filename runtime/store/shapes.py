@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from itertools import chain, repeat
+from itertools import chain
 from operator import itemgetter
 
 from bloomish import ir
@@ -13,6 +13,7 @@ from bloomish.ir.text import type_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.lazy_rows import Rearranged
 from bloomish.runtime.store.tables import row_key
 
 
@@ -113,26 +114,32 @@ def converted(
     sources = [None if one is None else old.columns.index(one) for one in _sources(old, new)]
     if old.columns == new.columns and sources == list(range(len(sources))):
         return rows
-    rows = list(rows)
-
-    def cells(column: ir.Column, place: int | None) -> Iterable[object]:
-        form = values.conform(column.type)
-        if place is None:
-            return repeat(form(column.default[0]), len(rows))
-        stored = map(itemgetter(place), rows)
-        return stored if old.columns[place].type == column.type else map(form, stored)
-
+    keys = [place for place, column in enumerate(new.columns) if column.key]
+    retyped = {
+        place: values.conform(column.type)
+        for place, (column, source) in enumerate(zip(new.columns, sources, strict=True))
+        if source is not None and old.columns[source].type != column.type
+    }
+    is_same_key = [sources[place] for place in keys] == [
+        place for place, column in enumerate(old.columns) if column.key
+    ] and retyped.keys().isdisjoint(keys)
     try:
-        result = list(zip(*map(cells, new.columns, sources), strict=True))
+        constants = tuple(
+            values.conform(column.type)(column.default[0]) if source is None else None
+            for column, source in zip(new.columns, sources, strict=True)
+        )
+        rearranged = Rearranged(rows, sources, constants)
+        if is_same_key and not retyped:
+            return rearranged
+        result = [
+            tuple(retyped[at](value) if at in retyped else value for at, value in enumerate(row))
+            for row in rearranged
+        ]
     except Misfit as misfit:
         raise UpgradeRefused(
             f"a row of {new.name} does not fit its columns: {misfit}\n"
             "  help: declare that column as `Any`"
         ) from None
-    keys = [place for place, column in enumerate(new.columns) if column.key]
-    is_same_key = [(sources[at], new.columns[at].type) for at in keys] == [
-        (place, column.type) for place, column in enumerate(old.columns) if column.key
-    ]
     if keys and not is_same_key and len(set(map(itemgetter(*keys), result))) < len(result):
         raise UpgradeRefused(
             f"several rows of {new.name} have the same key now\n"

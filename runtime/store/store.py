@@ -24,13 +24,14 @@ import os
 import shutil
 import sqlite3
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack
 from hashlib import blake2b
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.ir.json import stored_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store import shrinking
@@ -42,12 +43,13 @@ from bloomish.runtime.store.commit_marker import (
     MarkerDamaged,
     read_marker,
 )
-from bloomish.runtime.store.database import Content, Database
+from bloomish.runtime.store.database import Content
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.journal import Journal, next_commit, read_journal
 from bloomish.runtime.store.moving import Moving
 from bloomish.runtime.store.net import NetChanges
+from bloomish.runtime.store.rewriting import RewritableDatabase
 from bloomish.runtime.store.syncer import Syncer
 
 log = logging.getLogger("bloomish.store")
@@ -83,7 +85,7 @@ class Store:
         self.path = Path(path)
         self.marker_path = self.path.with_suffix(".mark")
         self._journal_paths = [self.path.with_suffix(f".{n}.journal") for n in (1, 2)]
-        self._database = Database(self.path, address, program, values, own)
+        self._database = RewritableDatabase(self.path, address, program, values, own)
         self._pending: list[Mapping[str, bytes]] = []
         """The changes since the last commit."""
         self._syncer: Syncer | None = None
@@ -338,10 +340,37 @@ class Store:
 
     def copy(self) -> bytes:
         """Return an SQLite file that has all commits."""
+        self._empty_journals()
+        return self._database.connection.serialize()
+
+    def _empty_journals(self) -> None:
         self.finish_commit()
         self._finish_moving()
         Moving(self._journal, self._database, self._last).finish()
-        return self._database.connection.serialize()
+
+    def rewrite(
+        self,
+        program: ir.Program,
+        values: Values,
+        own: Sequence[ir.Collection],
+        convert: Callable[[Mapping[str, Iterable[Row]]], Mapping[str, Iterable[Row]]],
+        notes: Mapping[str, str],
+    ) -> None:
+        """Go on with another program, and with the tables that `convert` makes of the present ones.
+
+        A crash leaves the old tables or the new ones.  After a failure, only `close` may follow.
+        """
+        assert not self._pending, "the changes are those of the old tables"
+        self._empty_journals()
+        rows = convert(self._database.lazy_rows())
+        # It counts as a commit, so that no later journal fits a copy of the old file.
+        commit = next_commit(self._last, stored_text(program).encode())
+        self._database.rewrite(program, values, own, rows, commit, notes)
+        self._last, self.is_new = commit, False
+        try:
+            self._marker.write(commit)
+        except OSError as fault:
+            raise store_error(self.path, fault) from fault
 
     def notes(self) -> dict[str, str]:
         """Return all texts that `set_note` has saved, by name."""
@@ -367,9 +396,7 @@ class Store:
         if self._is_rewriting:
             self._database.connection.interrupt()
         try:
-            self.finish_commit()
-            self._finish_moving()
-            Moving(self._journal, self._database, self._last).finish()
+            self._empty_journals()
         except StoreError as fault:
             log.warning("%s\n  The journals keep the last commits until the next start", fault)
         self._files.close()

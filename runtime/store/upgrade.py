@@ -1,9 +1,9 @@
 """Opens the store of a node whose program has changed since the file was written.
 
-The file holds the program that wrote it.  If that program has other durable tables, their rows are
-copied into a new file, which then replaces the old one.  New tables get the program's facts, and
+The file holds the program that wrote it.  If that program has other durable tables, those that
+differ are rewritten in one transaction.  New tables get the program's facts, and
 new columns their defaults.  Nothing is dropped silently: what the new program cannot hold is a
-reason to refuse the start.  A file of an older format is copied in the same way.
+reason to refuse the start.  A file of an older format is copied into a new one.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import os
 import re
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -135,14 +135,33 @@ def open_store(
         _refuse(_all_misfits(saved, program), path)  # equal types may have other names
         saved = None
     if saved is not None:
-        with closing(Store(path, address, saved, values, own)) as old:
-            number, notes, tables = old.number, old.notes(), old.tables()
-        rows = None
-        if tables is not None:
-            between, moved = migrate(saved, tables) if migrate else (saved, tables)
-            rows = upgraded(between, program, moved, values, path)
-        replace_store(path, address, program, values, own, rows, number, notes)
+        with ExitStack() as stack:
+            store = stack.enter_context(closing(Store(path, address, saved, values, own)))
+            if not store.is_new:
+                rewrite_store(store, saved, program, values, own, migrate, {})
+                stack.pop_all()
+                return store
+            number, notes = store.number, store.notes()
+        replace_store(path, address, program, values, own, None, number, notes)
     return Store(path, address, program, values, own)
+
+
+def rewrite_store(
+    store: Store,
+    old: ir.Program,
+    new: ir.Program,
+    values: Values,
+    own: Sequence[ir.Collection],
+    migrate: Migrate | None,
+    notes: Mapping[str, str],
+) -> None:
+    """Give an open store the tables of a new program, and these notes."""
+
+    def convert(tables: Tables) -> Tables:
+        between, moved = migrate(old, tables) if migrate else (old, tables)
+        return upgraded(between, new, moved, values, store.path)
+
+    store.rewrite(new, values, own, convert, notes)
 
 
 def _migrate(

@@ -77,7 +77,10 @@ class DrainingRules(Draining, Progress, LogPort):
     Draining.leave_permit(request) <= (
         Draining.leave_request(request) & notin(LogPort.voting_epoch(_))
     )
-    drain_notice(member.replica, here, epoch) <~ drained_epoch(epoch) & LogPort.member(member)
+    # A replica that is behind at a switch needs a snapshot. So the last one catches up first.
+    drain_notice(member.replica, here, epoch) <~ (
+        drained_epoch(epoch) & LogPort.member(member) & notin(LogPort.start_backlog(_))
+    )
     # A new member with the next version has no calls.
     closed_epoch(epoch) <+ LogPort.older_member(epoch, _)
     drain_notice(replica, here, epoch) <~ LogPort.older_member(epoch, replica)

@@ -46,11 +46,11 @@ class Migrations(Program):
     outcome = known_as("migration_outcome", table(
         attempt=Key(int), mark=str, problem=str, durable=True
     ))
-    last_attempt = scratch(attempt=int)  # the last one with an outcome, or 0
-    open_closing = scratch(attempt=int, mark=str)  # it has a closing, and no outcome yet
+    last_attempt = scratch(attempt=int)     # the last one with an outcome, or 0
+    open_closing = scratch(attempt=int, mark=str)   # it has a closing, and no outcome yet
     ready_mark = scratch(mark=str)  # at a beat of the leader: the group could close for it
     own_result = scratch(attempt=int, problem=str)  # at a beat of the leader: how its trial ended
-    wanted_trial = table(attempt=int)  # the runtime tries the migration once for each
+    wanted_trial = table(attempt=int)   # the runtime tries the migration once for each
     last_problem = known_as("migration_problem", scratch(problem=str))  # of the offered version
 
     # --- accepts
@@ -61,18 +61,18 @@ class Migrations(Program):
     finished_migration = table(name=str, durable=True)  # the rows have been through it
     # This replica has missed a migration, so the runtime has emptied its tables.
     void_base = table(yes=bool, durable=True)
-    waiting_group = scratch(yes=bool)  # it must not close or migrate on its own word
-    led_group = scratch(yes=bool)  # another group decides all outcomes
-    closing_wish = scratch(attempt=int, mark=str)  # the leader shall log the closing
+    waiting_group = scratch(yes=bool)   # it must not close or migrate on its own word
+    led_group = scratch(yes=bool)   # another group decides all outcomes
+    closing_wish = scratch(attempt=int, mark=str)   # the leader shall log the closing
     outcome_wish = scratch(attempt=int, mark=str, problem=str)  # or the outcome
 
 
 class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Rounds, LogPort):
     # --- in the base. A closing counts only in the epoch in which the members have drained
 
-    starting_attempt = scratch(closing=MigrationClosing)  # this round makes it
-    new_outcome = scratch(outcome=MigrationOutcome)  # this round ends an attempt
-    round_epoch = scratch(epoch=int)  # that of this round
+    starting_attempt = scratch(closing=MigrationClosing)    # this round makes it
+    new_outcome = scratch(outcome=MigrationOutcome)     # this round ends an attempt
+    round_epoch = scratch(epoch=int)    # that of this round
 
     BASE = (
         Migrations.closing, Migrations.outcome, Migrations.finished_migration, Migrations.void_base
@@ -90,14 +90,14 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
         & (body == as_record(command.body, MigrationOutcome))
         & notin(Migrations.outcome(body.attempt, _, _))
     )
-    Migrations.closing(0, body.attempt, body.mark, body.version) < +starting_attempt(body)
-    Migrations.outcome(body.attempt, body.mark, body.problem) < +new_outcome(body)
-    Migrations.closing(one, attempt, mark, version) < -(
+    Migrations.closing(0, body.attempt, body.mark, body.version) <+ starting_attempt(body)
+    Migrations.outcome(body.attempt, body.mark, body.problem) <+ new_outcome(body)
+    Migrations.closing(one, attempt, mark, version) <- (
         new_outcome(body) & (body.problem != "") & (attempt == body.attempt)
         & Migrations.closing(one, attempt, mark, version)
     )
 
-    halted_call = scratch(id=str)  # this round has it, and the group is closed
+    halted_call = scratch(id=str)   # this round has it, and the group is closed
 
     halted_call(call.id) <= (
         Migrations.closing(_, _, _, _) & LoggedCalls.delivered_call(_, _, call, _, _, _)
@@ -112,8 +112,8 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
 
     # --- close
 
-    offered_migration = table(version=str, mark=str)  # this process offers that version
-    past_attempt = scratch(attempt=int)  # it has an outcome, or is 0
+    offered_migration = table(version=str, mark=str)    # this process offers that version
+    past_attempt = scratch(attempt=int)     # it has an outcome, or is 0
 
     offered_migration <= Migrations.migration_offer
     LogPort.upgrade_blocker(here) <= offered_migration(_, _)
@@ -142,13 +142,13 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
 
     # --- try. It begins at a beat, so that the others have heard of the closing
 
-    finished_trial = table(attempt=int, problem=str)  # this process has tried the migration
+    finished_trial = table(attempt=int, problem=str)    # this process has tried the migration
 
     finished_trial <= Migrations.trial_result
     Migrations.open_closing(attempt, mark) <= (
         Migrations.closing(_, attempt, mark, _) & notin(Migrations.outcome(attempt, _, _))
     )
-    Migrations.wanted_trial(attempt) < +(
+    Migrations.wanted_trial(attempt) <+ (
         offered_migration(version, _) & LogPort.beat(_) & Migrations.open_closing(attempt, _)
         & Migrations.closing(_, attempt, _, version)
     )
@@ -179,7 +179,7 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
     LogPort.version_wish(version) <= (
         Migrations.closing(_, attempt, _, version) & Migrations.outcome(attempt, _, "")
     )
-    Draining.dropped_version(version) < +(
+    Draining.dropped_version(version) <+ (
         new_outcome(body) & (body.problem != "") & offered_migration(version, body.mark)
     )
     Migrations.last_problem(problem) <= (

@@ -45,20 +45,20 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
 
     # --- in the other groups
 
-    heard_closing = table(one=Key(int), closing=(int, str))  # the last notice, until a beat
+    heard_closing = table(one=Key(int), closing=(int, str))     # the last notice, until a beat
 
     Migrations.led_group(True) <= Contacts.own_group(me) & (me != 0)
     Migrations.waiting_group(True) <= Migrations.led_group(_)
-    ready_notice(node, here, me, mark, last) < ~(
+    ready_notice(node, here, me, mark, last) <~ (
         Migrations.ready_mark(mark) & Contacts.foreign_node(0, node) & Contacts.own_group(me)
         & Migrations.last_attempt(last)
     )
-    result_notice(node, here, me, attempt, problem) < ~(
+    result_notice(node, here, me, attempt, problem) <~ (
         Migrations.own_result(attempt, problem) & Contacts.foreign_node(0, node)
         & Contacts.own_group(me)
     )
-    heard_closing(0, max_((attempt, mark))) < +-closing_notice(_, attempt, mark)
-    heard_closing(0, last) < -(
+    heard_closing(0, max_((attempt, mark))) <+- closing_notice(_, attempt, mark)
+    heard_closing(0, last) <- (
         heard_closing(0, last) & LogPort.beat(_) & notin(closing_notice(_, _, _))
     )
     Migrations.closing_wish(attempt, mark) <= (
@@ -71,27 +71,27 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
     # --- in group 0
 
     ready_group = table(group=Key(int), mark=Key(str), time=float)  # it has last said so then
-    group_result = table(group=int, attempt=int, problem=str)  # a notice has brought it
+    group_result = table(group=int, attempt=int, problem=str)   # a notice has brought it
     other_group = scratch(group=int, role=Address)  # this group leads it
-    recent_group = scratch(group=int, mark=str)  # at a beat of the leader: it is ready, too
+    recent_group = scratch(group=int, mark=str)     # at a beat of the leader: it is ready, too
     lacking_group = scratch(attempt=int, role=Address)  # no result of it has come
-    beat_count = table(attempt=Key(int), beats=int)  # for how long some have been lacking
+    beat_count = table(attempt=Key(int), beats=int)     # for how long some have been lacking
 
-    closing_notice(node, attempt, mark) < ~(
+    closing_notice(node, attempt, mark) <~ (
         ready_notice(_, node, _, mark, _) & Migrations.open_closing(attempt, mark)
     )
-    outcome_notice(node, attempt, mark, problem) < ~(
+    outcome_notice(node, attempt, mark, problem) <~ (
         ready_notice(_, node, _, mark, last) & Migrations.outcome(attempt, mark, problem)
         & (attempt > last) & (problem != "")
     )
-    outcome_notice(node, attempt, mark, problem) < ~(
+    outcome_notice(node, attempt, mark, problem) <~ (
         result_notice(_, node, _, attempt, _) & Migrations.outcome(attempt, mark, problem)
     )
 
-    other_group(other, role) <= Contacts.own_group(0) & Contacts.group_role(other, role) & (
-        other > 0
+    other_group(other, role) <= (
+        Contacts.own_group(0) & Contacts.group_role(other, role) & (other > 0)
     )
-    ready_group(other, mark, now()) < +-ready_notice(_, _, other, mark, _)
+    ready_group(other, mark, now()) <+- ready_notice(_, _, other, mark, _)
     recent_group(other, mark) <= (
         Migrations.ready_mark(mark) & ready_group(other, mark, time) & (abs(now() - time) < RECENT)
     )
@@ -99,7 +99,7 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
         Migrations.ready_mark(mark) & other_group(other, _) & notin(recent_group(other, mark))
     )
 
-    group_result(other, attempt, problem) < +result_notice(_, _, other, attempt, problem)
+    group_result(other, attempt, problem) <+ result_notice(_, _, other, attempt, problem)
     lacking_group(attempt, min_(role)) <= (
         Migrations.open_closing(attempt, _) & other_group(other, role)
         & notin(group_result(other, attempt, ""))
@@ -109,8 +109,8 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
         Migrations.own_result(attempt, _) & Migrations.open_closing(attempt, mark)
         & group_result(other, attempt, problem) & (problem != "") & other_group(other, role)
     )
-    beat_count(attempt, 1) < +Migrations.own_result(attempt, _) & notin(beat_count(attempt, _))
-    beat_count(attempt, beats + 1) < +-(
+    beat_count(attempt, 1) <+ Migrations.own_result(attempt, _) & notin(beat_count(attempt, _))
+    beat_count(attempt, beats + 1) <+- (
         Migrations.own_result(attempt, _) & beat_count(attempt, beats)
     )
     Migrations.outcome_wish(attempt, mark, formatted("{} has not tried it in time", role)) <= (

@@ -1,0 +1,76 @@
+"""`check --against` says what an upgrade would do."""
+
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from bloomish.cli.check import check
+from tests.services.test_upgraded_calls import started
+
+OLD = """
+from bloomish import *
+from bloomish import _
+g, n, name = variables("g n name")
+@function
+def price(nights: int) -> int:
+    return 80 * nights
+class Till(Service):
+    guests = table(guest=Key(int), name=str, total=int)
+    add = operation(guest=int, name=str, nights=int, ordered=True)
+    names = query().returns(name=str)
+    guests(guest=g, name=name, total=price(n)) <+ add(guest=g, name=name, nights=n)
+    names.answer(name) <= names() & guests(name=name)
+    # more
+cluster = Cluster(till=Till * 1)
+"""
+UNIQUE = """twice = invariant(name=str)
+    twice(name) <= guests(guest=g, name=name) & guests(guest=n, name=name) & (g < n)"""
+REKEY = """by_name = table(name=Key(str), guest=int)
+    fill = migration(guests=table(guest=Key(int), name=str, total=int))
+    by_name(name, g) <+ fill.guests(g, name, _)"""
+
+
+def report(folder, old, new, against):
+    file = folder / f"new_{len([*folder.glob('*.py')])}.py"
+    file.write_text(OLD.replace(old, new))
+    result = CliRunner().invoke(
+        check, [str(file), "--against", str(against), "--format", "json"], standalone_mode=False
+    )
+    assert result.exception is None, result.exception
+    found = json.loads(result.stdout)
+    assert result.return_value == (not found["is_safe"])
+    return found
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize(
+    ("old", "new", "section", "line", "is_safe"),
+    [
+        ("80 *", "90 *", "functions", "price", False),
+        ("total=int)", "total=int, vip=Default(bool, False))", "tables", "+ guests = table(", True),
+        ("nights=int,", "nights=int, pets=int,", "clients", "add needs `pets`", False),
+        ("guest=int, name=str, n", "name=str, guest=int, n", "refused", "has moved", False),
+        ("# more", REKEY, "migrations", "fill", True),
+    ],
+    ids=["function", "column", "parameter", "moved", "migration"],
+)
+def test_the_old_source_tells_what_changes(tmp_path, old, new, section, line, is_safe):
+    (tmp_path / "old.py").write_text(OLD)
+    found = report(tmp_path, old, new, tmp_path / "old.py")
+    assert found["is_safe"] == is_safe and line in "\n".join(found[section])
+    assert bool(found["functions"]) == (section == "functions")
+
+
+@pytest.mark.slow
+def test_a_cluster_and_a_store_have_rows_to_try(tmp_path):
+    with started(tmp_path, "running.py", OLD) as node:
+        for guest, name in enumerate(["ada", "bob", "ada"]):
+            node.ask("add", guest, name, 1)
+        found = report(tmp_path, "# more", UNIQUE, tmp_path / "cluster.toml")
+        assert found["violations"] == {"twice": 1} and not found["is_safe"]
+    store = tmp_path / "till-0.sqlite"
+    (refusal,) = report(tmp_path, "# more", REKEY, store)["refused"]
+    assert "the migration `fill` fails" in refusal and "ada" in refusal
+    found = report(tmp_path, "# more", REKEY.replace("name=Key(str)", "name=str"), store)
+    assert found["is_safe"] and found["has_tried"] and found["rows"] == {"by_name": 3}
