@@ -11,9 +11,7 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any
 
-import sqlglot
 from sqlglot import exp
-from sqlglot.errors import SqlglotError
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
@@ -21,7 +19,7 @@ from bloomish.runtime.edits.draft import Draft
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.cells import Numbers, cell_parser, holds_json, typed_json
 from bloomish.runtime.input.json_values import shape
-from bloomish.runtime.query.sql import Select
+from bloomish.runtime.query.sql import Select, statements_in
 
 _NUMBER = ir.Column("bloomish_row", ir.Plain("int"))
 _CLAUSES: dict[type, set[str]] = {
@@ -37,13 +35,7 @@ _HELP = (
 
 async def run_statements(draft: Draft, text: str) -> None:
     """Add the changes of some statements to a draft, one after the other."""
-    try:
-        trees = [tree for tree in sqlglot.parse(text, read="sqlite") if tree]
-    except (SqlglotError, RecursionError) as fault:
-        errors = getattr(fault, "errors", None)
-        what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
-        raise BloomishError(f"the statement cannot be read: {what}\n  {_HELP}") from None
-    for tree in trees:
+    for tree in statements_in(text, "statement", _HELP):
         if type(tree) not in _CLAUSES:
             raise BloomishError(
                 f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE\n"

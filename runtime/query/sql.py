@@ -176,13 +176,18 @@ class Select:
         return names, found
 
 
-def _parsed(text: str) -> exp.Query:
+def statements_in(text: str, kind: str = "query", help_: str = _HELP) -> list[exp.Expr]:
+    """Return the statements of a text, or raise BloomishError."""
     try:
-        trees = [tree for tree in sqlglot.parse(text, read="sqlite") if tree]
+        return [tree for tree in sqlglot.parse(text, read="sqlite") if tree]
     except (SqlglotError, RecursionError) as fault:
         errors = getattr(fault, "errors", None)
         what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
-        raise BloomishError(f"the query cannot be read: {what}\n  {_HELP}") from None
+        raise BloomishError(f"the {kind} cannot be read: {what}\n  {help_}") from None
+
+
+def _parsed(text: str) -> exp.Query:
+    trees = statements_in(text)
     if len(trees) != 1 or not isinstance(trees[0], exp.Query):
         raise BloomishError("a query is one SELECT\n  help: `bloomish exec` changes rows")
     return trees[0]

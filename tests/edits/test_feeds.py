@@ -169,6 +169,10 @@ def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp
         rows, cursor = node.snapshot()
         assert rows["guests"][0].n == 3
 
+        assert site.load(guests="guest,email\ncem,c@x")[0] == 0
+        assert taken(node, 1, cursor)[0].new == ("cem", "c@x", 3)
+        rows = node.snapshot().rows
+
         assert site.run("backup", tmp_path / "backup")[0] == 0
         site.stop("replica-0")
         (tmp_path / "replica-0").rename(tmp_path / "lost")
@@ -177,6 +181,7 @@ def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp
         with pytest.raises(CursorExpired, match="before a restore"):
             taken(site.nodes["replica-0"], 1, cursor)
         assert site.nodes["replica-0"].snapshot().rows == rows
+        assert site.run("exec", "DELETE FROM guests", "--yes")[0] == 0 and not site.rows("guests")
 
 
 def test_the_judge_notices_a_feed_that_misses_deletions():

@@ -5,6 +5,7 @@ import random
 import re
 import socket
 import sqlite3
+from dataclasses import replace
 from datetime import date
 from decimal import Decimal
 
@@ -133,6 +134,15 @@ def test_no_row_changes_if_one_has_changed_since_it_was_shown(site, monkeypatch)
     assert site.rows("authors") == [(1, "ann", 1970), (2, "robert", 1980)]
 
 
+def test_rows_that_were_read_before_an_upgrade_are_refused(site, monkeypatch):
+    write = editor.Editor.write
+    monkeypatch.setattr(
+        editor.Editor, "write", lambda self, *given: write(replace(self, version="old"), *given)
+    )
+    status, said = site.load(authors="1,ann,1970")
+    assert status == 1 and "has been upgraded meanwhile" in said and not site.rows("authors")
+
+
 def statement(chance):
     key, other, new = chance.randrange(4), chance.randrange(4), chance.getrandbits(30)
     test = chance.choice((f"book = {key}", f"author < {other}", "pages % 2", f"book > {key}"))
@@ -218,6 +228,7 @@ def test_rules_put_replace_set_and_drop(site):
 
 REFUSED = [
     (["SELECT * FROM authors"], "is no INSERT, UPDATE or DELETE"),
+    (["DELETE FROM authors WHERE ("], "cannot be read"),
     (["DROP TABLE authors"], "is no INSERT, UPDATE or DELETE"),
     (["DELETE FROM authors LIMIT 1"], "not supported: limit"),
     (["INSERT OR REPLACE INTO authors VALUES (1, 'x', 1)"], "not supported"),

@@ -149,6 +149,7 @@ def test_a_running_service_its_store_and_its_trace(
         assert 'stock("tea", 1)  [stored; ' in refused and "n < 0, here -1 < 0" in refused
         assert "now: refused: empty" in ask("why-not", 'buy("bo", {})', *node)
         assert 'writes stock.add("tea", -1)' in ask("why", 'buy("bo", {"tea": 1})', *node)
+        ask("exec", "INSERT INTO stock VALUES ('rum', 4)", "--yes", *node)
         missing = ask("why-not", 'history("Ada").answer(item="tea")', *node)
         assert 'orders(_, "tea", "Ada", _, _)  [FAILS' in missing and '"tea", "ada", 2' in missing
         data = json.loads(
@@ -175,6 +176,7 @@ def test_a_running_service_its_store_and_its_trace(
     past = ask("why", 'stock("tea", 1)', "--trace", trace)
     assert 'buy("ada", {"tea": 2})  [called at shop-0, tick' in past
     assert 'restock("tea", 3)  [called at shop-0, tick' in past
+    assert "[written by an operator" in ask("why", 'stock("rum", 4)', "--trace", trace)
     assert "[succeeds; shop-0" in ask("why", 'buy("ada", {"tea": 2})', "--trace", trace)
     assert '("milk", n, {"tea": 2})  [FAILS]' in ask(
         "why-not", 'orders(item="milk")', "--trace", trace
