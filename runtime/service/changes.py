@@ -6,7 +6,7 @@ import asyncio
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
 from bloomish.ir.json import from_json
@@ -15,17 +15,32 @@ from bloomish.lattices.values import shortened
 from bloomish.programs.serving.records import BLOCK
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.session import Session
+from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 from bloomish.runtime.selection import Comparison, Selection
 from bloomish.runtime.service.answers import CursorExpired, FeedSnapshot, RowChange
-from bloomish.runtime.service.caller import USUAL
-
-if TYPE_CHECKING:
-    from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.service.caller import USUAL, Caller
 
 FEED, CHANGES = f"{SERVING}.feed", f"{SERVING}.changes"
 PAUSE = 0.05
 """Seconds between two looks at a feed without news."""
+
+
+class Client(Protocol):
+    """What a feed needs of a `RemoteNode`."""
+
+    program: str
+    collections: dict[str, CollectionInfo]
+    _session: Session
+
+    @property
+    def calls(self) -> Caller: ...
+    async def contents(self, collection: str) -> list[Row]: ...
+    async def selected(self, selections: Sequence[Selection]) -> list[list[Row]]: ...
+    async def program_text(self) -> str: ...
+    async def close(self) -> None: ...
+    async def _of_role(self, role: str) -> Client: ...
 
 
 class _Place(NamedTuple):
@@ -76,7 +91,7 @@ def _places(cursor: object) -> list[_Place]:
 class _Group:
     """The feed of one log, as some replica has it."""
 
-    def __init__(self, node: RemoteNode) -> None:
+    def __init__(self, node: Client) -> None:
         self._node = node
         self._connection: object = None
         """The collections of the node, of which each connection has its own."""
@@ -187,7 +202,7 @@ def _row_form(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
     return form
 
 
-async def _groups(node: RemoteNode, stack: AsyncExitStack) -> list[_Group]:
+async def _groups(node: Client, stack: AsyncExitStack) -> list[_Group]:
     """Return the feed of each group, over connections that the stack closes."""
     if REPLY not in node.collections:
         raise RequestFailed(
@@ -204,7 +219,7 @@ async def _groups(node: RemoteNode, stack: AsyncExitStack) -> list[_Group]:
     return [*map(_Group, others)]
 
 
-async def changes(node: RemoteNode, after: str | None) -> AsyncIterator[RowChange]:
+async def changes(node: Client, after: str | None) -> AsyncIterator[RowChange]:
     """Yield the changes after a cursor, for ever."""
     async with AsyncExitStack() as stack:
         groups = await _groups(node, stack)
@@ -227,7 +242,7 @@ async def changes(node: RemoteNode, after: str | None) -> AsyncIterator[RowChang
                 await asyncio.sleep(PAUSE)
 
 
-async def snapshot(node: RemoteNode) -> FeedSnapshot:
+async def snapshot(node: Client) -> FeedSnapshot:
     """Return the rows of all tables of the feed, and the cursor after them."""
     async with AsyncExitStack() as stack:
         parts = [await one.snapshot() for one in await _groups(node, stack)]
