@@ -2,8 +2,10 @@
 
     python -m tests.error_pages     writes the messages into the pages anew
 
-The first Python block of a page is the program that the mistakes belong to.  After it, each
-heading names a mistake and its code, and each block below is wrong in that way:
+Each heading names a mistake and its code, and each block below is wrong in that way.  A page of the
+manual shows the usual form of a mistake.  The page of the same name in tests/language/more_mistakes
+has further forms.  The blocks belong to the program above the first heading, or else to that of
+docs/reference/errors.md:
 
 - ```` ```python rule ```` continues the class of that program,
 - ```` ```python program ```` continues its imports and variables, unless it has its own imports.
@@ -30,6 +32,8 @@ from bloomish.targets.load import load
 from tests.pages import ROOT, Block, blocks
 
 PAGES = sorted((ROOT / "docs" / "reference" / "errors").glob("*.md"))
+INDEX = ROOT / "docs" / "reference" / "errors.md"
+FURTHER = sorted((ROOT / "tests" / "language" / "more_mistakes").glob("*.md"))
 HEADING = re.compile(r"^## .* \(([A-Z]{3}\d\d)\)$")
 
 
@@ -44,7 +48,7 @@ class Case:
 
     @property
     def file(self) -> str:
-        return f"{self.block.page.stem}_{self.block.line}.py"
+        return f"{self.block.page.parent.name}_{self.block.page.stem}_{self.block.line}.py"
 
     @property
     def before(self) -> str:
@@ -64,9 +68,11 @@ class Case:
 def cases(page: Path) -> Iterator[Case]:
     """Yield the mistakes of a page, in order."""
     lines = page.read_text().splitlines()
-    start, *rest = blocks(page)
+    rest = list(blocks(page))
+    above_it = (*blocks(INDEX.with_suffix("") / page.name), *blocks(INDEX))
+    start = next(one for one in above_it if one.language == "python" and not one.options)
     for position, block in enumerate(rest):
-        if block.language == "python":
+        if block.language == "python" and block.options:
             above = (HEADING.match(line) for line in reversed(lines[: block.line]))
             code = next((heading[1] for heading in above if heading), "")
             after = rest[position + 1] if position + 1 < len(rest) else None
@@ -127,7 +133,7 @@ def rewritten(page: Path, folder: Path) -> str:
 def main() -> None:
     """Write the messages into the pages anew."""
     with tempfile.TemporaryDirectory() as folder:
-        for page in PAGES:
+        for page in (*PAGES, *FURTHER):
             page.write_text(rewritten(page, Path(os.path.realpath(folder))))
 
 

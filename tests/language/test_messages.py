@@ -1,4 +1,4 @@
-"""Every message of the language is on a page of docs/reference/errors, exactly as it is given.
+"""Every code has an entry in docs/reference/errors, with its message exactly as it is given.
 
 `python -m tests.error_pages` writes the messages into the pages anew; read the difference
 before you commit it.
@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.error_pages import HEADING, PAGES, Case, cases, message_of
+from tests.error_pages import FURTHER, HEADING, PAGES, Case, cases, message_of
 from tests.pages import ROOT
 
-CASES = [case for page in PAGES for case in cases(page)]
+CASES = [case for page in (*PAGES, *FURTHER) for case in cases(page)]
 SOURCES = [
     path
     for folder in ("notation", "checks", "targets", "readers/sql")
@@ -36,7 +36,7 @@ def test_every_diagnostic_has_one_entry_with_a_case() -> None:
     lines = [line for page in PAGES for line in page.read_text().splitlines()]
     entries = [heading[1] for line in lines if (heading := HEADING.match(line))]
     assert sorted(entries) == sorted(raised)
-    assert {case.code for case in CASES} == raised
+    assert {case.code for page in PAGES for case in cases(page)} == raised
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
