@@ -8,7 +8,10 @@ A test holds the page to this.
 from __future__ import annotations
 
 import inspect
+import math
 import re
+import textwrap
+from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 from pkgutil import resolve_name
@@ -22,9 +25,9 @@ HEAD = """\
 
 <!-- made by `python -m tests.api_page` -->
 
-This page has the signature and the docstring of each name that `bloomish` exports, and of the
-objects that these return. [The Python API](python.md) and [the language](language.md) show how
-they work together.
+This page has the signature and the docstring of the functions and classes of `bloomish`, and of
+the objects that these return. A `target` is as on [the command line](command-line.md).
+[Use a cluster from Python](../how-to/embed.md) and [the language](language.md) have examples.
 """
 RETURNED = [
     "bloomish.analysis.result:Report",
@@ -50,12 +53,16 @@ RETURNED = [
     ),
 ]
 """Classes that users get from a function, and need not import."""
-VALUES = {
-    "_": "Any value, in a column of a literal.",
-    "here": "The address of this node.",
-    "Any": "The type of a column that may hold any value. It is `typing.Any`.",
+WORDS = """\
+[The language](language.md), [types](types.md), [lattices](lattices.md), [modules](modules.md),
+[services](services.md) and [claims](claims.md) explain these names:"""
+PLUMBING = {
+    "Ok": "with_rows",
+    "RemoteNode": "copy_of_store drain introduce program_text selected",
+    "Token": "sendable without",
+    "Watch": "begins begins_again fail updated",
 }
-"""Names without a docstring of their own."""
+"""Methods that only bloomish itself calls."""
 WIDTH = 100
 
 
@@ -72,9 +79,16 @@ def page() -> str:
     }
     objects = exported | {name.partition(":")[2]: resolve_name(name) for name in RETURNED}
     parts = [HEAD.strip()]
+    described: dict[Any, str] = {}
     for title, inside in sections.items():
         parts.append(f"## {title}")
-        parts += (part for name in inside for part in _entry(name, objects[name]))
+        if title == "Exceptions":
+            parts.append("\n".join(_exception(name, objects[name]) for name in inside))
+        elif title == "Words of the language":
+            words = ", ".join(f"`{_word(name, objects[name])}`" for name in inside)
+            parts += [WORDS, f"{words}."]
+        else:
+            parts += (part for name in inside for part in _entry(name, objects[name], described))
     return "\n\n".join(parts) + "\n"
 
 
@@ -82,38 +96,63 @@ def _is_exception(thing: Any) -> bool:
     return isinstance(thing, type) and issubclass(thing, Exception)
 
 
-def _entry(name: str, thing: Any) -> Iterator[str]:
+def _exception(name: str, thing: type[Exception]) -> str:
+    """Return the item of an exception, with its base class."""
+    return _item(f"{name}({thing.__mro__[1].__name__})", _text(thing, name))
+
+
+def _word(name: str, thing: Any) -> str:
+    """Return a word of the language, with its parameters unless it declares columns."""
+    if not inspect.isfunction(thing):
+        return name
+    return re.sub(r"\(\*args, \*\*\w+\)", "(...)", _signature(name, thing, typed=False))
+
+
+def _is_called(name: str, thing: Any) -> bool:
+    return inspect.isfunction(thing) or (name.islower() and callable(thing))
+
+
+def _item(code: str, text: str) -> str:
+    """Return an item of a list, whose text may have several paragraphs."""
+    return f"- `{code}`: {textwrap.indent(text, '    ').lstrip()}" + "\n" * ("\n\n" in text)
+
+
+def _entry(name: str, thing: Any, described: dict[Any, str]) -> Iterator[str]:
     yield f"### `{name}`"
-    if name in VALUES:
-        yield VALUES[name]
-        return
-    is_word = name in bloomish.LANGUAGE
-    if inspect.isfunction(thing) or (name.islower() and callable(thing)):
-        yield _signature(name, thing, typed=not is_word)
+    if _is_called(name, thing):
+        yield f"```text\n{_signature(name, thing, typed=True, width=WIDTH)}\n```"
     yield _text(thing, name)
-    if _is_exception(thing):
-        yield f"It is a kind of `{thing.__base__.__name__}`."
-    elif isinstance(thing, type) and not is_word:
-        yield from _members(name, thing)
+    if isinstance(thing, type):
+        yield from _members(name, thing, described)
 
 
-def _members(owner: str, kind: type) -> Iterator[str]:
-    """Yield the fields of a class, and its public methods and properties."""
+def _members(owner: str, kind: type, described: dict[Any, str]) -> Iterator[str]:
+    """Yield the fields of a class, and its public methods and properties.
+
+    `described` has the class under which the page has shown each method, so none is shown twice.
+    """
     if fields := getattr(kind, "__dataclass_fields__", {}):
         lines = (f"{name}: {one.type}" for name, one in fields.items() if name[0] != "_")
         yield "\n".join(["```text", *lines, "```"])
+    items, inherited = [], defaultdict(list)
     for name, member in inspect.getmembers_static(kind):
         function = member.fget if isinstance(member, property) else member
-        if name.startswith("_") or not inspect.isfunction(function) or not function.__doc__:
+        if name.startswith("_") or name in PLUMBING.get(owner, "").split():
             continue
-        yield f"#### `{owner}.{name}`"
-        if function is member:
-            yield _signature(name, function, typed=True)
-        yield _text(function, name)
+        if not inspect.isfunction(function) or not function.__doc__:
+            continue
+        if described.setdefault(function, owner) != owner:
+            inherited[described[function]].append(f"`{name}`")
+            continue
+        shown = _signature(name, function, typed=True) if function is member else name
+        items.append(_item(shown, _text(function, name)))
+    items += (f"- {', '.join(names)}: as in `{other}`." for other, names in inherited.items())
+    if items:
+        yield "\n".join(items).rstrip()
 
 
-def _signature(name: str, function: Any, typed: bool) -> str:
-    """Return a call with its parameters.  Words of the language get no types."""
+def _signature(name: str, function: Any, typed: bool, width: float = math.inf) -> str:
+    """Return a call with its parameters, each on a line of its own if they exceed `width`."""
     signature = inspect.signature(function)
     parameters = [
         one.replace(annotation=_Written(one.annotation) if typed else one.empty)
@@ -122,13 +161,13 @@ def _signature(name: str, function: Any, typed: bool) -> str:
         for one in signature.parameters.values()
         if one.name != "self"
     ]
-    parts = re.sub(r" at 0x\w+", "", str(inspect.Signature(parameters)))[1:-1]
+    parts = re.sub(r"= <.*?>+(?=[,)])", "= ...", str(inspect.Signature(parameters)))[1:-1]
     returns = typed and inspect.isfunction(function) and signature.return_annotation
     begin = f"{'await ' if inspect.iscoroutinefunction(function) else ''}{name}("
-    end = f") -> {returns}" if isinstance(returns, str) else ")"
-    if len(begin + parts + end) > WIDTH:
+    end = f") -> {returns}" if isinstance(returns, str) and returns not in ("None", "Any") else ")"
+    if len(begin + parts + end) > width:
         parts = "".join(f"\n    {one}," for one in re.split(r", (?=\*|\w+[:=])", parts)) + "\n"
-    return f"```text\n{begin}{parts}{end}\n```"
+    return begin + parts + end
 
 
 class _Written(str):

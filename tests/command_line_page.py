@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import inspect
 import re
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -25,7 +26,8 @@ HEAD = """\
 `bloomish` and `python -m bloomish` are the same. A TARGET names a program. It is
 `path/to/file.py[:Name]` or `package.module[:Name]`, where Name is a Program class or a Cluster,
 or it is a `.ded`, `.sql` or `.dl` file. Without a Name, it means the Cluster of the module, or its
-only Program. `bloomish --version` says which evaluator runs programs.
+only Program. `bloomish --version` says which evaluator runs programs, and
+`bloomish COMMAND --help` has further examples.
 
 Every command ends with one of these statuses:
 
@@ -40,6 +42,13 @@ Every command ends with one of these statuses:
 | 130, 143 | stopped by Ctrl-C, or by SIGTERM |
 | 141 | the reader of a pipe is gone, as in `bloomish show programs/kvs.py \\| head` |
 """
+SHARED = """
+## Shared options
+
+Several commands have these options. Each command names those that it takes. Defaults are in
+brackets.
+
+"""
 
 
 def commands() -> dict[str, click.Command]:
@@ -51,10 +60,27 @@ def commands() -> dict[str, click.Command]:
 
 def page() -> str:
     """Return the whole page."""
-    return HEAD + "".join(part for item in commands().items() for part in section(*item))
+    found = commands()
+    uses = Counter(option(one) for command in found.values() for one in options(command))
+    lines = [line for line, count in uses.items() if count > 1]
+    # Options of one name may differ between commands.  Only the most frequent one is shared.
+    shared = {name_in(line): line for line in sorted(lines, key=uses.__getitem__)}
+    listed = "".join(shared[name] for name in sorted(shared))
+    sections = (section(name, command, set(shared.values())) for name, command in found.items())
+    return HEAD + SHARED + listed + "".join(part for one in sections for part in one)
 
 
-def section(name: str, command: click.Command) -> Iterator[str]:
+def options(command: click.Command) -> list[click.Option]:
+    """Return the options that the help of a command shows."""
+    return [one for one in command.params if isinstance(one, click.Option) and not one.hidden]
+
+
+def name_in(line: str) -> str:
+    """Return the name of the option in a line of a list."""
+    return re.findall(r"--[\w-]+", line)[0]
+
+
+def section(name: str, command: click.Command, shared: set[str]) -> Iterator[str]:
     """Yield the section of one command: what it does, examples, details and options."""
     arguments = "".join(
         f" {one.make_metavar(click.Context(command))}"
@@ -65,27 +91,30 @@ def section(name: str, command: click.Command) -> Iterator[str]:
     for paragraph in re.split(r"\n\n+", inspect.cleandoc(command.help or "")):
         if paragraph.startswith("\b\n"):
             examples = [line.strip() for line in paragraph.splitlines()[2:]]
+            if all(line.startswith("bloomish ") for line in examples):
+                examples = examples[:2]
             yield "\n```text\n" + "\n".join(examples) + "\n```\n"
         else:
             yield f"\n{paragraph}\n"
-    options = [one for one in command.params if isinstance(one, click.Option) and not one.hidden]
-    if options:
-        yield "\n| option | |\n|---|---|\n"
-        yield from map(option, options)
+    lines = [option(one) for one in options(command)]
+    if own := [line for line in lines if line not in shared]:
+        yield "\n" + "".join(own)
+    if names := [f"`{name_in(line)}`" for line in lines if line in shared]:
+        yield f"\n[Shared options](#shared-options): {', '.join(names)}.\n"
 
 
 def option(one: click.Option) -> str:
-    """Return the row of an option in the table."""
+    """Return the line of an option in a list."""
     value = ""
     if isinstance(one.type, click.Choice):
-        value = " " + "\\|".join(map(str, one.type.choices))
+        value = " " + "|".join(map(str, one.type.choices))
     elif not one.is_flag:
         value = f" {one.metavar or one.type.name.upper().split()[0]}"
-    names = ", ".join(f"`{name}{value}`" for name in one.opts)
+    names = ", ".join(f"`{name}{value}`" for name in (*one.opts, *one.secondary_opts))
     about = one.help or ""
     if one.show_default and one.default is not None:
         about = f"{about} [{one.default}]".strip()
-    return f"| {names} | {about} |\n"
+    return f"- {names}: {about}\n"
 
 
 def main() -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import inspect
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -16,8 +17,20 @@ from bloomish.analysis.modes import MEANING
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "inference.md"
+PROPOSED = {
+    "Const": "monotone",
+    "Grow": "monotone",
+    "Event": "monotone",
+    "Part": "snapshot",
+    "Flux": "eventual",
+    "Det": "local",
+    "Seq": "ordered",
+    "Nondet": "needs coordination` or `protocol",
+}
 InferenceRule = Callable[..., None]
 RULE_NAME = re.compile(r"`([tr]\d+_\w+)`")
+SOURCE = "\n\nSource: "
+PAPER = re.compile(r'[A-Z][\w .]+, ".+?" \(.+?\)')
 
 SHOP = """\
 from bloomish import *
@@ -64,50 +77,26 @@ program, under the names used here: `T8`, `R4`.
 
 ## Modes
 
-Messages may arrive in any order, more than once, and alone or together in one tick. One such course
-of events is a *schedule*. A *mode* says what a collection has in common over all schedules of the
-same messages.
+A *mode* says what a collection has in common over all [schedules](verdicts.md#the-words) of the
+same messages. Reports print these short names, and each one proposes a verdict that `check` then
+tries to prove.
 
-| mode | the collection |
-|---|---|
+| mode | the collection | proposed verdict |
+|---|---|---|
 {modes}
 
 For lattice values, "only grows" means that the value only rises, and "rows are missing" that it may
 be too low.
 
-The mode of a collection follows in three steps.
-
-1. **Start.** Constants, rosters and the facts of a program are `Const`. Inputs and channels are
-   `Event`.
-2. **Rules.** Each rule of the program gives its rows a mode. The *transfer rules* below derive it:
-   first from the body (what is joined, negated and aggregated), then from the head (whether the
-   result is only shown, or stored, sent or deleted). Before that, a few *refinements* say what is
-   no point of order, such as a threshold. For all else, a proof withdraws the point of order
-   ([T15](#t15-proved)).
-3. **Union.** A collection that several rules fill gets the best mode that all of them satisfy.
-   `Const` is the best and `Nondet` the worst. `Event` or `Part` together with `Flux` is `Nondet`.
-
-Rules that depend on each other are judged again until no mode changes.
-
-## From modes to verdicts
-
-A mode only proposes a word, which `check` then tries to prove.
-
-| mode | proposed word |
-|---|---|
-| `Const`, `Grow`, `Event` | `monotone` |
-| `Part` | `snapshot` |
-| `Flux` | `eventual` |
-| `Seq` | `ordered` |
-| `Det` | `local` |
-| `Nondet` | `needs coordination`, or `protocol` if the program declares what guards the order |
+Constants, rosters and facts are `Const`, and inputs and channels are `Event`. The *transfer rules*
+below give each rule of the program its mode, and the *refinements* say what is no point of order. A
+collection that several rules fill gets the best mode that all of them satisfy. `Event` or `Part`
+together with `Flux` is `Nondet`. Rules that depend on each other are judged until no mode changes.
 
 The rule of the program that first turned a good mode into `Nondet` is the *point of order*, which
 `check` prints. `--format json` also names the inference rule that found it.
 
-## What the inference leaves out
-
-It judges schedules, not crashes: a row that is sent only once is lost if its sender dies too early.
+The inference judges schedules, not crashes.
 A program that gets `Nondet` may still have a proof, and is then green. A program that gets another
 mode may have none. Its points of order are then the rules at which the proof fails.
 
@@ -122,14 +111,30 @@ The examples add rules to this program. The comment behind a rule is the mode th
 
 def page() -> str:
     """Return the whole page."""
-    modes = "\n".join(f"| `{mode.word}` | {meaning} |" for mode, meaning in MEANING.items())
+    modes = "\n".join(
+        f"| `{mode.word}` | {meaning} | `{PROPOSED[mode.word]}` |"
+        for mode, meaning in MEANING.items()
+    )
     return (
         HEAD.format(modes=modes, shop=SHOP)
         + "\n## Transfer rules\n"
         + "".join(entry(rule) for rule in in_order(TRANSFER, "t"))
         + "\n## Refinements\n"
         + "".join(entry(rule) for rule in in_order((*REFINEMENTS, *TRANSFER), "r"))
+        + "\n## Sources\n\n"
+        + "".join(sources())
     )
+
+
+def sources() -> Iterator[str]:
+    """Yield each source once, with the rules that follow it."""
+    citing = defaultdict(list)
+    for rule in (*in_order(TRANSFER, "t"), *in_order((*REFINEMENTS, *TRANSFER), "r")):
+        text = " ".join((inspect.getdoc(rule) or "").partition(SOURCE)[2].split())
+        for paper in PAPER.findall(text):
+            citing[paper].append(label(rule))
+    for paper, labels in citing.items():
+        yield f"- {paper}: {', '.join(labels)}\n"
 
 
 def in_order(rules: tuple[InferenceRule, ...], letter: str) -> list[InferenceRule]:
@@ -146,14 +151,16 @@ def label(rule: InferenceRule) -> str:
 def entry(rule: InferenceRule) -> str:
     """Return the entry of one rule: its docstring, with the example as code."""
     _, _, title = rule.__name__.partition("_")
-    text = inspect.getdoc(rule) or ""
+    text = (inspect.getdoc(rule) or "").partition(SOURCE)[0]
     code = re.sub(
         r"(?:^    .*\n?)+",
         lambda block: f"```py\n{inspect.cleandoc(block[0])}\n```\n",
         text,
         flags=re.MULTILINE,
     )
-    return f"\n### {label(rule)}: {title.replace('_', ' ')}\n\n{RULE_NAME.sub(link, code)}\n"
+    return (
+        f"\n### {label(rule)}: {title.replace('_', ' ')}\n\n{RULE_NAME.sub(link, code).rstrip()}\n"
+    )
 
 
 def link(name: re.Match[str]) -> str:

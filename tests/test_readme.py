@@ -11,8 +11,8 @@ import subprocess
 import click
 import pytest
 
+from bloomish import LANGUAGE, __version__
 from bloomish import __all__ as language
-from bloomish import __version__
 from bloomish.cli.main import COMMANDS
 from bloomish.lattices import METHODS
 from tests import command_line_page
@@ -75,10 +75,11 @@ def test_every_method_of_a_lattice_is_in_the_reference() -> None:
 
 def test_every_name_of_the_language_is_in_the_reference() -> None:
     folder = ROOT / "docs"
-    pages = "".join(page.read_text() for page in folder.rglob("*.md"))
-    names = [name for name in language if not name.startswith("__")]
-    missing = [name for name in names if not re.search(rf"\b{re.escape(name)}\b", pages)]
+    pages = "".join(page.read_text() for page in folder.rglob("*.md") if page.name != "api.md")
+    missing = [name for name in LANGUAGE if not re.search(rf"\b{re.escape(name)}\b", pages)]
     assert not missing
+    api = (folder / "reference/api.md").read_text()
+    assert not [name for name in language if not name.startswith("__") and f"`{name}" not in api]
 
 
 def test_the_changelog_knows_the_version() -> None:
