@@ -39,6 +39,31 @@ def test_links_lead_somewhere(page: Path) -> None:
             assert (page.parent / target).exists(), f"{page}: {target}"
 
 
+def anchors(page: Path) -> set[str]:
+    """Return the names under which links reach the headings of a page."""
+    prose = re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+    headings = re.findall(r"^#+ (.*)", prose, re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", one).lower().replace(" ", "-") for one in headings}
+
+
+def test_links_to_headings_lead_somewhere() -> None:
+    broken = [
+        f"{page.relative_to(ROOT)}: {target}#{anchor}"
+        for page in (*PAGES, ROOT / "CHANGELOG.md")
+        for target, anchor in re.findall(r"\]\(([\w./-]*)#([^)]+)\)", page.read_text())
+        if anchor not in anchors(page.parent / target if target else page)
+    ]
+    assert not broken
+
+
+def test_the_manual_stays_short() -> None:
+    words = {page: len(page.read_text().split()) for page in DOCS}
+    assert sum(words.values()) < 90_000, "give each fact one home, and link to it"
+    written = [page for page in DOCS if "<!-- made by" not in page.read_text()]
+    written.remove(ROOT / "docs/reference/benchmarks.md")
+    assert not [page for page in written if words[page] > 2_500], "split or shorten these pages"
+
+
 def test_every_page_can_be_found_from_the_readme() -> None:
     reached, waiting = set(), [ROOT / "README.md"]
     while waiting:

@@ -1,8 +1,29 @@
-"""The proofs behind green verdicts.  docs/explanation/proofs.md says why they are sound.
+"""The proofs behind green verdicts.  docs/explanation/proofs.md says what they assume.
 
 `kernel` checks each step of a proof.  The steps are in `facts`, `keys`, `logs`, `seals`,
 `replicas`, `obligations` and `rest`.  They read the normal form (`normal`, `forms`, `sequences`),
 the promises (`promises`), the forms of rules (`core`, `casts`) and their formulas (`origins`,
 `ticks`).  `prover`, `search`, `proof`, `words` and `refutations` look for proofs, and are not
 trusted.
+
+The docstring of each step has its premises, and the reason why it is sound.  Several steps share
+these arguments:
+
+- Merge.  Let `T(S, M)` be a tick from the state `S` with the batch `M`, and let `N` settle the node
+  by a few empty ticks, and then each timer alone.  z3 shows that `N(T(T(S, M1), M2))` ends as
+  `N(T(S, M1 | M2))`.  `S` and `M` range over all rows that their origin allows.
+- Sleep.  A real node must not sleep while an empty tick would derive more.  So if a rule negates a
+  message, a node that got one takes another tick.  Where a node may still sleep too early, merge is
+  not used.
+- Retries.  A reply implies a message if its origin is false without that message.  Such a message
+  was really sent, so merge may count it as sent.  This proves "repeat until acknowledged".
+- Cursors.  The rule `at(k, n + 1) <+- at(k, n) & rows(k, n, _)` passes each row up to the first gap
+  in exactly one tick, so its steps are a source.  Rules may delete the rows that it has reached,
+  because it never reads them again.
+- Queues.  A table that only arrivals fill, and from which each tick deletes the rows that an
+  aggregate picks, is empty at rest.  So each of its rows was taken in some tick, and the taken rows
+  are a source.
+- Logs.  A shipped log delivers only what was submitted, waits while `busy` has a row, and skips a
+  command whose tick fails.  A snapshot brings the tables of another replica, but not the events of
+  the commands that it replaces.  If a rule fills `touched`, any commands may share a tick.
 """

@@ -17,6 +17,25 @@
 - `restoring.py`: the tables with which a restored log begins.
 - `status.py`: what a log of your own tells the runtime.
 
+Replicas exchange these messages:
+
+- `prepare`: ignore smaller ballots, and tell me your votes from this slot on. `promise` has them,
+  after `vote_page` if they do not fit into one message. `overtaken` names a greater ballot instead.
+- `accept`, `voted`, `decide`: vote for this batch; my vote is on disk; a majority has voted.
+- `confirm`, `confirmed`: have you promised anybody else? No. A read needs a majority of these.
+- `progress`, `fetch`, `entry`: this is my next slot; send me the batches from it on; here is one.
+- `offer`, `more`, `piece`: a snapshot is ready; send me the next block; a row of that block.
+  `needs` asks the others to keep the log from a slot on, and `state_demand` asks for a snapshot.
+- `mark_claim`, `mark_recall`: my disk has come this far; this is what I know of your disk.
+  `stale_alarm` says that a replica has voted with an older copy.
+- `stall_report`, `round_passed`: are you past this round? Yes, without these commands.
+  `renunciation` and `waiver` are the promises of `stalls.py`, and the operator sends
+  `give_up_wish`.
+- `wished`: add or remove this replica, if this is still the epoch.
+
+A round that has called a function is synced before it is answered. Otherwise a replica could
+answer, forget the round in a crash, and renounce the command.
+
 A few collections have another name on disk and in messages than in the rules, because stores and
 replicas of earlier releases use it. `named` gives that name.
 """

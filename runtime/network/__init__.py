@@ -1,1 +1,31 @@
-"""Connections between nodes, and between nodes and clients."""
+"""Connections between nodes, and between nodes and clients.
+
+Nodes open a connection with HELLO and WELCOME, as clients do (docs/reference/wire.md).  Two
+replicas refuse each other if their `identity` differs, or if they have adopted different names.
+Rows flow in one direction, from the node that has opened the connection:
+
+    ROWS       [1, from, {channel: [row, ...]}]
+    START      [4, number]                      after WELCOME
+    PING       [5]                              every ten seconds
+    ACK        [6, number]                      to the node that sends rows
+    KEPT       [10, stream, first, number, {channel: [row, ...]} in MessagePack]
+    COMMITTED  [11, stream, below, [number, ...]]       the answer to KEPT
+
+The first column of a row is the address of the receiver.  A node refuses and counts the rows that
+fit none of its channels, and the connection stays open.
+
+Frames of rows are numbered, so that none gets lost or arrives twice when a connection breaks.  The
+numbers are not part of the frames: START says which number the next frame has.  `position` in
+WELCOME is the number of the last frame that has arrived from this incarnation of the sender, which
+continues after it.
+
+The receiver sends ACK after every 64 frames or 256 KiB of rows, and as the answer to PING.  Either
+side closes a connection that was silent for some 30 seconds.  On Linux, a sender also reconnects
+when TCP has not delivered its data for two seconds.
+
+KEPT and COMMITTED carry the rows of durable channels, and are numbered like ROWS.  A sender numbers
+its KEPT messages to each receiver from 1, and stores them until they are committed there.  `stream`
+is a name that it has drawn for these numbers.  After a start, the numbers jump to the time in
+microseconds.  All messages below `first` are committed already.  COMMITTED says that all messages
+up to `below` are committed, and those in the list.
+"""

@@ -3,6 +3,10 @@
 A quick disk is synced on the spot.  A slow one is synced by another thread, and the node takes its
 next ticks meanwhile.  The core is then told at once that the disk has everything.  That is safe
 because nobody else is told: each frame and each answer passes `leave`, and waits there, in order.
+
+The node still waits for a slow disk when a client asks for contents, a watch or the status, and
+when one sync has taken more than a second.  It also waits when a full journal with few changes has
+gone to SQLite, and once a second for the commit marker.
 """
 
 from __future__ import annotations

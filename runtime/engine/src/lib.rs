@@ -3,6 +3,20 @@
 //! The engine knows nothing of syntax or analysis. Its folders are layers. A file imports only
 //! from the layers before its own, and no files import each other in a circle.
 //! `tests/runtime/engine/test_layers.py` checks that.
+//!
+//! Python decides once for each series of ticks what to write and send. The engine does what must be
+//! done for each row. Without it, Python does the same, and writes the same bytes:
+//!
+//! | for each row | here | in Python |
+//! |---|---|---|
+//! | read a question, pack its answer | `python/questions.rs` | `runtime/node/questions.py` |
+//! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
+//! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
+//! | write JSON for SQLite, and digests | `store/json.rs`, `digest.rs` | `runtime/store/tables.py` |
+//! | read a store of up to 256 MB | `store/pages.rs` | `sqlite3` |
+//!
+//! Python also takes over what is unusual: a question that comes again or does not fit its columns,
+//! and a set or a Decimal on its way to SQLite.
 
 mod allocator;
 
