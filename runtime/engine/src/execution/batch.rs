@@ -1,7 +1,9 @@
 //! A batch: up to 64 partial matches of a rule, which pass through each step together.
 //!
 //! Each match has a *lane*, and each register has a column with a value for every lane. So a step
-//! decides once what to do, and then does it in a short loop over the lanes.
+//! decides once what to do, and then does it in a short loop over the lanes. A lookup in a large
+//! relation first touches the places of all lanes, so that their waits for memory overlap. If a
+//! computation fails, that match goes on alone, to see whether it counts.
 
 use crate::plan::steps::{Atom, Operand};
 use crate::relations::lanes::{Lanes, LANES};

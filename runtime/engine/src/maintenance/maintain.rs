@@ -16,6 +16,10 @@
 //! usual algorithm, delete-and-rederive, visits everything that can be reached from a deletion. The
 //! engine keeps no support counts, so insertions pay nothing for deletions.
 //!
+//! The backward query begins outside the recursion if it has the choice, because recursive views
+//! tend to be the larger ones. A view without recursion needs no ages: any other derivation will do.
+//! If every derivation of a view uses a new row, the view is cleared and computed again.
+//!
 //! A view with lattice columns recomputes the keys that lost something. If it is recursive, it is
 //! rebuilt.
 
