@@ -356,7 +356,7 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
     ):
         row = ", ".join(map(expr_text, head._args)) + "," * (len(head._args) == 1)
         fix = f"write it as a fact: `{name} <= [({row})]`"
-        if head._collection._data.kind not in ("table", "const"):
+        if head._collection.kind not in ("table", "const"):
             fix = "put the row into a const, and derive it from there"
         fail("FAC02", "a rule without a body", fix)
     body = as_body(body_value)
