@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from hashlib import blake2b
+
 from bloomish import ir
+from bloomish.ir.json import to_json
 from bloomish.ir.service import ADD, SERVING, part
+from bloomish.ir.walk import atoms_of
 
 FINISHED = f"{SERVING}.finished_migration"
-"""The table with the names of the migrations that the rows have been through."""
+"""The table with the name and the mark of each migration that the rows have been through."""
 CLOSING, OUTCOME = f"{SERVING}.migration_closing", f"{SERVING}.migration_outcome"
 """The tables with the attempt for which a group is closed, and with the ends of all attempts."""
 VOID = f"{SERVING}.void_base"
@@ -27,6 +32,14 @@ def new_migrations(old: ir.Program, new: ir.Program) -> list[ir.Migration]:
 def old_tables(migration: ir.Migration) -> list[ir.Collection]:
     """Return the tables whose old shape a migration declares."""
     return [one for one in migration.collections if one.name.startswith(f"{migration.name}.")]
+
+
+def mark_of(migration: ir.Migration) -> str:
+    """Return a hash of the old tables' names and of the rules that read them."""
+    names = {one.name for one in old_tables(migration)}
+    reading = (r for r in migration.rules if any(a.collection in names for a in atoms_of(r)))
+    texts = (to_json(replace(rule, name=""), spans=False) for rule in reading)
+    return blake2b(repr(sorted((*names, *texts))).encode(), digest_size=8).hexdigest()
 
 
 def stored_name(table: str) -> str:

@@ -32,18 +32,6 @@ class Parameters(NamedTuple):
         columns, has_caller = service.collections[name].columns, service.operations[name].has_caller
         return Parameters(columns[: len(columns) - has_caller], has_caller)
 
-    @staticmethod
-    def read(text: str) -> Parameters:
-        """Return those that `text` has written."""
-        declared = from_json(text)
-        return Parameters(declared.columns, bool(declared.name))
-
-    @property
-    def text(self) -> str:
-        """Return them as a service stores them."""
-        declared = ir.Collection("caller" * self.has_caller, "input", self.columns)
-        return to_json(declared, spans=False)
-
     def caller_among(self, old: Parameters) -> str:
         """Return the old parameter that `caller()` has replaced, or ""."""
         kept = former_names(old.columns, self.columns)
@@ -86,6 +74,33 @@ class Parameters(NamedTuple):
             yield earlier, ""
 
 
+class Change(NamedTuple):
+    """The parameters of an operation before an upgrade, and after it unless the operation is gone.
+
+    A later version may no longer say which names were `Renamed`.  So a service stores both.
+    """
+
+    before: Parameters
+    after: Parameters | None
+
+    @staticmethod
+    def read(text: str) -> Change:
+        """Return the change that `text` has written."""
+        sides = (Parameters(one.columns, bool(one.name)) for one in from_json(text).collections)
+        return Change(next(sides), next(sides, None))
+
+    @property
+    def text(self) -> str:
+        """Return it as a service stores it."""
+        sides = (ir.Collection("caller" * p.has_caller, "input", p.columns) for p in self if p)
+        return to_json(ir.Program("", tuple(sides), ()), spans=False)
+
+    @property
+    def is_recalled(self) -> bool:
+        """Whether a client can find the ids that calls had before."""
+        return self.after is not None and self.after.recalls(self.before)
+
+
 def _is_default(value: object, column: ir.Column) -> bool:
     # A set has become a sorted tuple by now, so a default that is no plain value always counts.
     return isinstance(column.type, ir.Lattice) or value == column.default[0]
@@ -117,27 +132,23 @@ def _as_before(value: Any, type_: ir.Type) -> Any:
     return value
 
 
-def changed_signatures(old: ir.Program, new: ir.Program) -> Iterator[tuple[str, Parameters, bool]]:
-    """Yield each operation whose calls get other ids in a new version.
-
-    It comes with its old parameters, and with whether a client can find the old ids.
-    """
+def changed_signatures(old: ir.Program, new: ir.Program) -> Iterator[tuple[str, Change]]:
+    """Yield each operation whose calls get other ids in a new version."""
     if (services := services_of(old, new)) is None:
         return
     before, after = services
     for name in (name for name, one in before.operations.items() if one.kind == "operation"):
         earlier = Parameters.of(before, name)
         if name not in after.operations:
-            yield name, earlier, False  # a later version may declare it again
+            yield name, Change(earlier, None)  # a later version may declare it again
         elif not (present := Parameters.of(after, name)).hashes_like(earlier):
-            yield name, earlier, present.recalls(earlier)
+            yield name, Change(earlier, present)
 
 
 def forgotten_keys(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the operations whose repeated calls a new version cannot recognise."""
-    declared = {one.name for one in new.service.operations} if new.service else set()
-    for name, _, is_recalled in changed_signatures(old, new):
-        if name in declared and not is_recalled:
+    for name, change in changed_signatures(old, new):
+        if change.after is not None and not change.is_recalled:
             yield (
                 f"{name} lacks a parameter or has one of another type, so a call that is repeated "
                 "with its idempotency key would take effect again\n"

@@ -31,6 +31,8 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
             continue
         passed = [one for one in earlier.columns if one.name != present.caller_among(earlier)]
         yield from _by_place(passed, present.columns, "parameter", name)
+        if len(passed) < len(earlier.columns):
+            yield from _shifted(name, earlier.columns, present.columns)
         for one, other in zip(passed, present.columns, strict=False):
             if one.default and other.default and one.default != other.default:
                 yield (
@@ -40,6 +42,38 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
         answers = answer_columns(before, name), answer_columns(after, name)
         yield from _by_place(*answers, "answer column", name)
         yield from _of_answer(operation, *answers)
+
+
+def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[str]:
+    """Yield how the work that is due, and the answers to given keys, would change their meaning."""
+    if (services := services_of(old, new)) is None:
+        return
+    for name in (name for name in services[1].operations if name in services[0].operations):
+        operation = services[1].operations[name]
+        if operation.kind == "task":
+            yield from _of_task(name, *(Parameters.of(one, name).columns[:-1] for one in services))
+        elif operation.kind == "operation" and has_keys:
+            before, after = (answer_columns(one, name) for one in services)
+            names = [one.name for one in before], former_names(before, after)
+            yield from moved(*names, "answer column", name)
+            for one, other in zip(before, after, strict=False):
+                yield from misread(one.type, other.type)
+            yield from _of_answer(operation, before, after)
+
+
+def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
+    """Yield a refusal if an old client could still pass the user that `caller()` has replaced."""
+    kept = former_names(old, new)
+    user = next(place for place, one in enumerate(old) if one.name not in kept)
+    for count in range(user + 1, min(len(old), len(new)) + 1):
+        pairs = zip(old[:count], new, strict=False)
+        may_end = all(one.default for one in (*old[count:], *new[count:]))
+        if may_end and all(fits(a.type, b.type) or fits(b.type, a.type) for a, b in pairs):
+            yield (
+                f"an old client would pass `{old[user].name}` as the `{new[user].name}` of {name}\n"
+                f"  help: keep `{old[user].name}`, or declare {name} under another name"
+            )
+            return
 
 
 def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str]:

@@ -20,7 +20,7 @@ RECALL, CHECKED = "#recall", "#checked"
 """How an id ends whose result a client only asks for, and one whose earlier ids it has recalled."""
 NOT_REMEMBERED = "the id is not remembered"
 """The reason in the reply to a recall without a result."""
-CHANGED = (
+OTHER_PARAMETERS = (
     "an upgrade has changed the parameters of this operation, and this client cannot tell whether "
     "its idempotency key was used before\n  help: call it with bloomish 0.6.0 or later"
 )

@@ -27,6 +27,7 @@ from math import inf
 from secrets import token_hex
 from typing import Any
 
+from bloomish.ir.service import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.keepalive import keep_watch
@@ -286,6 +287,8 @@ class Session:
                 continue  # the answer will come
             if request.outcome_unknown and taken is None and not request.repeatable:
                 _fail(request, "the node has been restarted" if stays else "its replica has failed")
+            if request.verb == "ask" and self._is_outdated(request.arguments[0], connection):
+                _fail(request, "the service has been upgraded")
             if request.answer.done():
                 del self._requests[number]
                 continue
@@ -294,6 +297,11 @@ class Session:
             if number in self._contents:
                 self._contents[number].clear()
             _send(connection, number, request)
+
+    def _is_outdated(self, name: object, connection: NodeConnection) -> bool:
+        """Return whether a call of a service was made for other parameters than it has now."""
+        old, new = (one["collections"] for one in (self.welcome, connection.welcome.result()))
+        return REPLY in new and old.get(name) != new.get(name)
 
     # -- requests
 

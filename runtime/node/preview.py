@@ -34,13 +34,14 @@ from bloomish.runtime.node.backup import ANSWER, SQLITE, ZIP, copied_store, with
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.versions import OURS, Version, version_of, with_digest
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.migrations import migrated
 from bloomish.runtime.store.shapes import UpgradeRefused
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
-    BATCHES,
     check_upgrade,
     saved_note,
     saved_program,
+    unfit_rows,
     upgraded,
 )
 from bloomish.targets.externals import find_external
@@ -164,9 +165,9 @@ def _compare(found: Preview, old: ir.Program, version: Version, is_source: bool)
     _extend(found.migrations, (one.name for one in new_migrations(old, new)))
     _extend(found.clients, broken_clients(old, new))
     _extend(found.functions, _changed_functions(old, version, is_source))
-    for name, _, is_recalled in changed_signatures(old, new):
+    for name, change in changed_signatures(old, new):
         note = f"for a while, {name} fails for clients of release 0.5.0 that give it a key"
-        _extend(found.notes, [note] * is_recalled)
+        _extend(found.notes, [note] * change.is_recalled)
     if is_source:  # nobody knows whether callers give keys
         _extend(found.refused, forgotten_keys(old, new))
     try:
@@ -200,10 +201,9 @@ def _changed_functions(old: ir.Program, new: Version, is_source: bool) -> Iterat
 def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) -> None:
     """Upgrade the rows of one store in memory."""
     found.has_tried = True
-    if any(given for given, *_ in tables.get(BATCHES, ())):
-        _extend(found.refused, forgotten_keys(old, new.program))
+    _extend(found.refused, unfit_rows(old, new.program, tables))
     try:
-        between, moved = new.restored(old, tables)
+        between, moved = migrated(old, new.program, tables, new.externals)
         rows = upgraded(between, new.program, moved, new.values, Path())
         after = {name: list(some) for name, some in rows.items() if not name.startswith(OWN)}
         violations = _violations(old, new, after)

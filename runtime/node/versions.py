@@ -34,7 +34,8 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
     Migrate,
-    check_keys,
+    check_restore,
+    check_rows,
     check_upgrade,
     open_store,
     rewrite_store,
@@ -79,6 +80,7 @@ class Version:
 
     def restored(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
         """Return the tables of a backup after the migrations that they lack."""
+        check_restore(old, self.program, tables)
         return migrated(old, self.program, tables, self.externals)
 
 
@@ -140,7 +142,7 @@ def open_version(
     store = open_store(path, address, version.program, version.values, TABLES, version.switched)
     if newest.name not in offered:  # later, the log may have decided the switch
         try:
-            check_keys(version.program, newest.program, store, path)
+            check_rows(version.program, newest.program, store)
         except UpgradeRefused:
             store.close()
             raise

@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.ir.meaning import takes_ints
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, SERVING, page_input, part
-from bloomish.ir.signatures import EARLIER, Parameters
+from bloomish.ir.signatures import EARLIER, Change, Parameters
 from bloomish.lattices.values import Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
@@ -68,8 +68,8 @@ class Signature:
         is_widened = not self.is_query and any(map(takes_ints, types))
         self._conform = Values().conform(ir.TupleOf(types)) if is_widened else None
         self.can_recall = EARLIER in collections
-        self.earlier: list[Parameters] | None = None
-        """The parameters that the operation had, the latest first, once the node has told them."""
+        self.earlier: list[Change] | None = None
+        """The changes of its parameters, the latest first, once the node has told them."""
 
     @property
     def returns(self) -> dict[str, ir.Type]:
@@ -132,7 +132,8 @@ class Signature:
         """Yield the ids that a call had with the `earlier` parameters."""
         newer = Parameters(self.parameters, self.has_caller)
         calls = [(tuple(arguments[: len(self._names)]), caller)]
-        for older in self.earlier or ():
+        for older, successor in self.earlier or ():
+            newer = successor or newer
             if not newer.recalls(older):
                 raise RequestFailed(
                     f"{self.name} had other parameters, so nobody can tell whether this key was "
@@ -306,8 +307,11 @@ class Attempts:
 
     def _learns(self, outcome: str, reason: str, rows: Any) -> bool:
         """Take a reply that is about earlier ids.  Return whether it was one."""
-        if self._key is not None and (outcome, reason) == (records.FAILED, records.CHANGED):
-            self.signature.earlier = [Parameters.read(text) for _, text in reversed(rows)]
+        if self._key is not None and (outcome, reason) == (
+            records.FAILED,
+            records.OTHER_PARAMETERS,
+        ):
+            self.signature.earlier = [Change.read(text) for _, text in reversed(rows)]
             self._plan_ids()
             return True
         if self._recalls and (outcome, reason) == (records.RETRY, records.NOT_REMEMBERED):

@@ -17,6 +17,8 @@ from bloomish.ir.migrations import (
     FINISHED,
     OUTCOME,
     VOID,
+    mark_of,
+    migrations_of,
     new_migrations,
     old_tables,
     stored_name,
@@ -58,14 +60,45 @@ def migrated(
     wanted = new_migrations(old, new)
     if not wanted:
         return old, dict(tables)
-    finished = {name for (name,) in tables.get(FINISHED, ())}
+    finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
+    marks = {one.name: mark_of(one) for one in wanted}
+    for name in (name for name, mark in marks.items() if finished.get(name, mark) != mark):
+        raise UpgradeRefused(_has_run(name))
     state = _Migrating(old, new, tables, externals)
     state.run([one for one in wanted if one.name not in finished])
     if old.service and not state.changed.isdisjoint(old.service.feed):
         state.rows[FEED_ORIGIN] = []  # no change tells of these rows, so all cursors must end
     state.shapes[FINISHED] = durable_tables(new)[FINISHED]
-    state.rows[FINISHED] = [(name,) for name in finished | {one.name for one in wanted}]
+    state.rows[FINISHED] = [*(finished | marks).items()]
     return state.program(), state.rows
+
+
+def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield the migrations that have run, and that now say something else about the same tables.
+
+    Their rules may follow a change of the tables that they write, for the sake of older backups.
+    """
+
+    def tables(migration: ir.Migration) -> set[object]:
+        return {(one.name, one.columns) for one in migration.collections if one.kind == "table"}
+
+    known = {one.name: one for one in migrations_of(old)}
+    for after in (one for one in migrations_of(new) if one.name in known):
+        before = known[after.name]
+        was, declared = ({one.name: one for one in old_tables(m)} for m in (before, after))
+        if (
+            was.keys() != declared.keys()
+            or any(any(misfits(was[name], declared[name])) for name in was)
+            or (mark_of(before) != mark_of(after) and tables(before) <= tables(after))
+        ):
+            yield _has_run(after.name)
+
+
+def _has_run(name: str) -> str:
+    return (
+        f"another migration with the name `{name}` has run already, so this one would not\n"
+        "  help: to run it, give it a new name. Otherwise keep it as it was, or delete it"
+    )
 
 
 def at_switch(

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from itertools import chain
 from operator import itemgetter
 
 from bloomish import ir
 from bloomish.ir.differences import columns_text
-from bloomish.ir.meaning import fits, former_names, misread
-from bloomish.ir.text import type_text
+from bloomish.ir.meaning import converts, fits, former_names, misread
+from bloomish.ir.text import type_text, value_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
@@ -105,6 +106,22 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
             f"the column `{name}` of {new.name} is gone\n"
             f"  help: keep it, or export the data and import it without the column{migrate}"
         )
+
+
+def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
+    """Yield the columns whose new type would change the value in some row."""
+    for column, source in zip(new.columns, _sources(old, new), strict=True):
+        if source and fits(source.type, column.type) and converts(source.type, column.type):
+            conform, type_ = Values().conform(column.type), type_text(column.type)
+            for value in map(itemgetter(old.columns.index(source)), rows):
+                with suppress(Misfit):
+                    if conform(value) == value:
+                        continue
+                yield (
+                    f"the column `{column.name}` of {new.name} has {value_text(value)}, which is "
+                    f"no value of {type_}\n  help: keep its type{migration_help(old)}"
+                )
+                break
 
 
 def converted(

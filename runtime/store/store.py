@@ -210,6 +210,10 @@ class Store:
         rows = self.rows()
         return None if rows is None else {name: list(each) for name, each in rows.items()}
 
+    def lazy_rows(self) -> Mapping[str, Iterable[Row]]:
+        """Return the same rows, of which only those are read that somebody wants."""
+        return self._database.lazy_rows()
+
     def apply(self, packed: Mapping[str, bytes]) -> None:
         """Take changes along with the next commit.  `pack_changes` explains their form."""
         if packed or not self._last.number:
@@ -362,7 +366,7 @@ class Store:
         """
         assert not self._pending, "the changes are those of the old tables"
         self._empty_journals()
-        rows = convert(self._database.lazy_rows())
+        rows = convert(self.lazy_rows())
         # It counts as a commit, so that no later journal fits a copy of the old file.
         commit = next_commit(self._last, stored_text(program).encode())
         self._database.rewrite(program, values, own, rows, commit, notes)

@@ -82,7 +82,8 @@ def import_rows(
             f"there are no rows to import, so {path} is left as it is\n"
             "  help: to delete all its rows, add `--allow-empty`"
         )
-    lacking = [one.name for one in migrations_of(program) if (one.name,) not in rows[FINISHED]]
+    finished = {name for name, _ in rows.get(FINISHED, ())}
+    lacking = [one.name for one in migrations_of(program) if one.name not in finished]
     if lacking and any(rows.values()):
         raise BadRows(
             f"these rows have not been through the migration `{lacking[0]}`, and an export "

@@ -12,7 +12,7 @@ import logging
 import os
 import re
 import sqlite3
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from functools import lru_cache
 from pathlib import Path
@@ -21,10 +21,10 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json, stored_text
-from bloomish.ir.migrations import CLOSING, new_migrations
+from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
 from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_rows
 from bloomish.ir.signatures import EARLIER, changed_signatures, forgotten_keys
-from bloomish.ir.upgraded_calls import misread_calls
+from bloomish.ir.upgraded_calls import misread_calls, misread_state
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.changes import pack_changes
@@ -32,7 +32,7 @@ from bloomish.runtime.store.database import FORMAT, META, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.format2 import read_format_2
-from bloomish.runtime.store.migrations import Tables, migrated_program
+from bloomish.runtime.store.migrations import Tables, edited_migrations, migrated_program
 from bloomish.runtime.store.shapes import (
     UpgradeRefused,
     converted,
@@ -42,6 +42,7 @@ from bloomish.runtime.store.shapes import (
     migration_help,
     misfits,
     old_name,
+    rounded,
 )
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
@@ -126,18 +127,18 @@ def open_store(
     _refuse_newer(path)
     text = saved_note(path, PROGRAM)
     saved = None if text == stored_text(program) else _program_in(text)
-    if saved is not None and new_migrations(saved, program):
-        if migrate is None:
-            _refuse(["it has no log\n  help: a migration takes the tables of a service"], path)
-    elif (
-        saved and _layout(saved) == _layout(program) and not any(changed_signatures(saved, program))
-    ):
+    if saved and migrate is None and new_migrations(saved, program):
+        _refuse(["it has no log\n  help: a migration takes the tables of a service"], path)
+    is_same_service = program.service is None or saved == program
+    if saved and is_same_service and _layout(saved) == _layout(program):
         _refuse(_all_misfits(saved, program), path)  # equal types may have other names
         saved = None
     if saved is not None:
         with ExitStack() as stack:
             store = stack.enter_context(closing(Store(path, address, saved, values, own)))
             if not store.is_new:
+                if migrate is None:
+                    check_rows(saved, program, store)
                 rewrite_store(store, saved, program, values, own, migrate, {})
                 stack.pop_all()
                 return store
@@ -229,9 +230,10 @@ def replace_store(
     sync_folder(path.parent)
 
 
-def _layout(program: ir.Program) -> list[tuple[str, tuple[ir.Column, ...]]]:
-    """Return what the file of a program depends on."""
-    return [(name, table.columns) for name, table in durable_tables(program).items()]
+def _layout(program: ir.Program) -> list[object]:
+    """Return what the file of a program depends on.  Two columns may exchange their names."""
+    tables = durable_tables(program).values()
+    return [(one.name, one.columns, [c.was for c in one.columns]) for one in tables]
 
 
 def upgraded(
@@ -274,11 +276,17 @@ def _with_signatures(old: ir.Program, new: ir.Program, tables: Tables) -> dict[s
     found: dict[str, list[Any]] = {name: list(tables[name]) for name in (EARLIER, TIME, BATCHES)}
     number = 1 + max((number for _, number, _, _ in found[EARLIER]), default=0)
     time = max((time for (time,) in found[TIME]), default=0.0)
-    has_keys = any(given for given, *_ in found[BATCHES])
-    for name, earlier, is_recalled in changed_signatures(old, new):
-        if is_recalled or has_keys:
-            found[EARLIER].append((name, number, time, earlier.text))
+    for name, change in changed_signatures(old, new):
+        if change.is_recalled or _has_keys(found):
+            found[EARLIER].append((name, number, time, change.text))
+        else:  # no id is left to recall
+            found[EARLIER] = [row for row in found[EARLIER] if row[0] != name]
     return found
+
+
+def _has_keys(tables: Tables) -> bool:
+    """Return whether a service remembers a key that a caller gave."""
+    return any(given for given, *_ in tables.get(BATCHES, ()))
 
 
 def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
@@ -292,7 +300,7 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
             "  help: first upgrade to this release without the migration, and then add it"
         )
         _refuse([why], path)
-    calls = [*misread_calls(old, new)]
+    calls = [*misread_calls(old, new), *edited_migrations(old, new)]
     try:
         old = migrated_program(old, new)
     except UpgradeRefused as refusal:
@@ -319,12 +327,37 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
     _refuse([*problems, *moved_rows(old, new), *calls], path)
 
 
-def check_keys(old: ir.Program, new: ir.Program, store: Store, path: Path) -> None:
-    """Raise UpgradeRefused if callers give idempotency keys, and the new program forgets some."""
-    if problems := [*forgotten_keys(old, new)]:
-        batches = (store.rows() or {}).get(BATCHES, ())
-        if any(given for given, *_ in batches):
-            _refuse(problems, path)
+def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
+    """Yield what the new program would lose of these rows: remembered keys, or digits."""
+    if (forgotten := [*forgotten_keys(old, new)]) and _has_keys(tables):
+        yield from forgotten
+    yield from _rounded(old, new, tables)
+
+
+def _rounded(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
+    before = durable_tables(old)
+    replaced = {stored_name(t.name) for one in new_migrations(old, new) for t in old_tables(one)}
+    for table in durable_tables(new).values():
+        if (name := old_name(table, before)) in before.keys() - replaced:
+            yield from rounded(before[name], table, tables.get(name, ()))
+
+
+def check_rows(old: ir.Program, new: ir.Program, store: Store) -> None:
+    """Raise UpgradeRefused if the new program would lose something that a store has now."""
+    _refuse([*unfit_rows(old, new, store.lazy_rows())], store.path)
+
+
+def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
+    """Raise UpgradeRefused if the rows of a backup would mean something else to a program.
+
+    Many versions may lie between the two, and no old client is left.  So names may differ.
+    """
+    problems = [*misread_state(old, new, _has_keys(tables)), *_rounded(old, new, tables)]
+    problems += moved_rows(migrated_program(old, new), new)
+    if problems:
+        lines = ("the backup was written by another version of the program:", *problems)
+        fix = "  help: or restore it with the version that wrote it"
+        raise UpgradeRefused("\n".join((*lines, fix)), problems)
 
 
 def _refuse(problems: Sequence[str], path: Path) -> None:

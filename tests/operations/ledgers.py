@@ -105,6 +105,7 @@ class Ledger(Service):
 
 CHANGES: dict[str, Callable[[Ledger], Ledger]] = {
     "rename": lambda one: replace(one, amount=f"{one.amount}_", former_amount=one.amount),
+    "tidy": lambda one: replace(one, former_amount=""),
     "widen": lambda one: replace(one, amount_type="float"),
     "default": lambda one: replace(one, notes=one.notes + 1),
     "caller": lambda one: replace(one, has_caller=True),
@@ -121,7 +122,7 @@ LONER = "loner"
 def changed(old: Ledger, changes: Sequence[str], may_conflict: bool) -> Ledger:
     """Return the next version, with a migration if it needs one."""
     new = replace(old, migration="", earlier=old.earlier + 1)
-    for name in changes:
+    for name in sorted(changes, key="tidy".__ne__):  # a new `Renamed` stays for one version
         new = CHANGES[name](new)
     stays = (new.scale, replace(new, has_level=False).tables()) == (
         old.scale,

@@ -1,17 +1,18 @@
 """What a migration derives, and which ones are refused.  `operations/test_changes.py` runs them."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from bloomish import ProgramError, ir, join
-from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID
+from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, mark_of
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.backup import Replicas, restore_backup
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade, upgraded
+from bloomish.runtime.store.upgrade import BATCHES, UpgradeRefused, check_upgrade, upgraded
 from bloomish.targets.load import load
 from tests.services.test_calls import until
 from tests.services.test_upgraded_calls import as_stored, started
@@ -114,7 +115,58 @@ DOUBLE = f"""{OLD}
 def test_a_migration_runs_once(tmp_path):
     assert after(DOUBLE, tmp_path)["visits"] == [(1, 2), (1, 4), (2, 2)]
     assert after(f"{DOUBLE}    more = table(n=int)", tmp_path, old=DOUBLE) == ROWS
-    assert after(DOUBLE, tmp_path, rows=ROWS | {FINISHED: [("double",)]}) == ROWS
+    (ran,) = version(DOUBLE, tmp_path).program.service.migrations
+    rows = ROWS | {FINISHED: [("double", mark_of(ran))]}
+    assert after(DOUBLE, tmp_path, rows=rows) == ROWS
+    with pytest.raises(UpgradeRefused, match="`double` has run already"):
+        after(DOUBLE.replace("2 * n", "3 * n"), tmp_path, rows=rows)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_refused"),
+    [
+        ("2 * n", "3 * n", True),
+        ("migration(", f"migration(guests={OLD_GUESTS}, ", True),
+        ("(g, n)\n", "(g, n)\n    more = table(n=int)\n    more(n) <+ double.visits(_, n)", True),
+        (
+            "    visits(g, 2 * n)",
+            "    later = migration(visits=table(guest=Key(int), number=Key(int)))\n"
+            "    visits(g, n) <+ later.visits(g, n)\n    later.visits(g, 2 * n)",
+            False,
+        ),
+    ],
+    ids=["rule", "old table", "new table", "handed on"],
+)
+def test_a_migration_that_has_run_is_not_changed_in_silence(tmp_path, old, new, is_refused):
+    with pytest.raises(UpgradeRefused, match="has run already") if is_refused else nullcontext():
+        assert after(DOUBLE.replace(old, new), tmp_path, old=DOUBLE) == ROWS
+
+
+def test_a_wider_type_rounds_no_stored_number(tmp_path):
+    wider = OLD.replace("number=Key(int)", "number=Key(float)")
+    assert after(wider, tmp_path) == ROWS
+    with pytest.raises(UpgradeRefused, match="has 9007199254740993, which is no value of float"):
+        after(wider, tmp_path, rows={"visits": [(1, 2**53 + 1)]})
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "why"),
+    [
+        ("guest=int, n=int", "n=int, guest=int", "answer column `guest` of add has moved"),
+        ("guest=int, n=int", "id=int, n=int", ""),
+        ("by='guest'", "by='n'", "split by another column"),
+    ],
+)
+def test_a_backup_keeps_its_meaning_in_a_later_version(tmp_path, old, new, why):
+    body = """
+    partition(by='guest', groups=2)
+    visits = table(guest=Key(int), n=Key(int))
+    rooms = table(n=Key(int))
+    add = operation(guest=int).returns(guest=int, n=int)
+    """
+    before, later = version(body, tmp_path).program, version(body.replace(old, new), tmp_path)
+    with pytest.raises(UpgradeRefused, match=why) if why else nullcontext():
+        assert later.restored(before, {BATCHES: [(True,)]})[0] is before
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,11 @@ from dataclasses import replace
 import pytest
 
 from benchmarks.embedded import free_ports
-from bloomish import BloomishError, NodeUnavailable, join
+from bloomish import BloomishError, Failed, NodeUnavailable, join
 from bloomish.ir.signatures import forgotten_keys
-from bloomish.runtime.service.wire import SORTED
+from bloomish.ir.upgraded_calls import misread_calls
+from bloomish.runtime.service.tokens import NEW
+from bloomish.runtime.service.wire import SORTED, Attempts, Signature
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.load import load
 from tests.services.test_calls import until
@@ -79,6 +81,16 @@ def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forget
         check_upgrade(before, after, tmp_path)
 
 
+@pytest.mark.parametrize(("added", "is_refused"), [("str", True), ("bytes", False)])
+def test_the_user_of_an_old_client_lands_in_no_other_parameter(tmp_path, added, is_refused):
+    old = SOURCE.replace("cents=int", "shop=str")
+    new = old.replace("user=str, shop=str", f"shop=str, note=Default({added}, {added}())")
+    new = new.replace("paid.add(a, 1) <+ pay(user=a)", "paid.add(caller(), 1) <+ pay(shop=_)")
+    before, after = as_stored(old, tmp_path / "before.py"), as_stored(new, tmp_path / "after.py")
+    found = [*misread_calls(before, after)]
+    assert ["pass `user` as the `shop` of pay" in one for one in found] == [True] * is_refused
+
+
 def started(tmp_path, name, source):
     (tmp_path / name).write_text(source)
     file, (port,) = tmp_path / "cluster.toml", free_ports(1)
@@ -133,6 +145,17 @@ def test_a_key_outlives_new_parameters(tmp_path):
         others = [ada.ask("pay", 5, (("b", 1), ("a", 2)), 1, **key).id for _ in range(2)]
         node.decided()
         assert others[0] == others[1] != first.id and len(node.contents("paid")) == 2
+        # Release 0.5.0 sends its own hash, and shows the reason of the reply.
+        signature = Signature("pay", node.collections)
+        old = Attempts(signature, (5.0, (), 0, "ada"), NEW, "its hash", given=True)
+        with pytest.raises(Failed, match="call it with bloomish 0.6.0"):
+            node._wait(node._thing.calls.retry(old, 10))
+    tidied = changed.replace("Renamed(float, 'amount')", "float")
+    tidied = tidied.replace("    pay =", "    more = table(n=int)\n    pay =")
+    with started(tmp_path, "tidied.py", tidied) as node:
+        until(lambda: "more" in node.collections)
+        again = node.acting_as("ada").ask("pay", 5, (("b", 1), ("a", 2)), **key)
+        assert again.id == first.id
 
 
 NAMED_COLUMNS = """

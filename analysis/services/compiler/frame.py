@@ -27,6 +27,7 @@ from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
+from bloomish.ir.migrations import mark_of
 from bloomish.ir.service import (
     ANSWER,
     BUDGET,
@@ -196,7 +197,7 @@ def add_facts(
     for name, one in service.operations.items():
         if one.attempts:
             out.state("attempt_limit", (name, one.attempts, part(name, FAILED)))
-    out.state("finished_migration", *((one.name,) for one in service.service.migrations))
+    out.state("finished_migration", *((m.name, mark_of(m)) for m in service.service.migrations))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
     # The rest of a tick's limit is for the copies of the writes: see `runtime/budget.py`.

@@ -58,7 +58,8 @@ class Migrations(Program):
     # Before the first tick: the offered version has a migration that this one lacks.
     migration_offer = input(version=str, mark=str)
     trial_result = input(attempt=int, problem=str)  # the runtime has tried the migration
-    finished_migration = table(name=str, durable=True)  # the rows have been through it
+    # The rows have been through a migration of this name, whose rules had this hash.
+    finished_migration = table(name=Key(str), rules=str, durable=True)
     # This replica has missed a migration, so the runtime has emptied its tables.
     void_base = table(yes=bool, durable=True)
     waiting_group = scratch(yes=bool)   # it must not close or migrate on its own word

@@ -10,35 +10,40 @@ The runtime therefore stores the earlier signature at the switch. It stays for a
 3. If none is remembered, the client sends the call again, and marks its id as *checked*.
 """
 
-from bloomish import Key, Program, _, collect, notin, scratch, table, variables
+from bloomish import Key, Program, _, collect, notin, now, scratch, table, variables
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
+from bloomish.programs.serving.core.clocks import Clocks
 from bloomish.programs.serving.core.requests import Requests
 from bloomish.programs.serving.core.rounds import Rounds
 from bloomish.programs.serving.records import (
-    CHANGED, CHECKED, FAILED, NOT_REMEMBERED, RECALL, RETRY, Call, Result,
+    CHECKED, FAILED, NOT_REMEMBERED, OTHER_PARAMETERS, RECALL, RETRY, Call, Result,
 )
 
-call, clock, id_, name, number, request, result, seconds, text, texts, time = variables(
-    "call clock id_ name number request result seconds text texts time"
+call, clock, id_, name, number, offset, request, result, seconds, text, texts, time = variables(
+    "call clock id_ name number offset request result seconds text texts time"
 )
 
 
 class Signatures(Program):
     # --- accepts
 
-    # An operation had the parameters in this text until this time of the log.
+    # At this time of the log, the parameters of an operation have changed as the text says.
     earlier_signature = table(
         operation=Key(str), number=Key(int), time=float, text=str, durable=True
     )
 
 
-class SignatureRules(Answers, Requests, Rounds, Signatures, LogPort):
+class SignatureRules(Answers, Clocks, Requests, Rounds, Signatures, LogPort):
     BASE = (Signatures.earlier_signature,)
 
     Signatures.earlier_signature(name, number, time, text) <- (
         Signatures.earlier_signature(name, number, time, text) & Rounds.round_time(clock)
         & Answers.lifetime(True, seconds) & (time + seconds <= clock)
+    )
+    Answers.sweep_wish(True) <= (
+        LogPort.beat(_) & Signatures.earlier_signature(time=time) & Answers.lifetime(True, seconds)
+        & Clocks.clock_correction(offset) & (time + seconds <= now() + offset)
     )
 
     keyed_request = scratch(request=str, call=Call)     # a new one with a given id
@@ -71,7 +76,7 @@ class SignatureRules(Answers, Requests, Rounds, Signatures, LogPort):
     signature_list(name, collect((number, text))) <= (
         Signatures.earlier_signature(name, number, _, text)
     )
-    Requests.stopped_request(request, Result(FAILED, CHANGED, texts)) <= (
+    Requests.stopped_request(request, Result(FAILED, OTHER_PARAMETERS, texts)) <= (
         usable_request(request, call) & signature_list(call.operation, texts)
         & notin(recalled_id(request, _)) & notin(Requests.renamed_request(request, _))
     )
