@@ -17,12 +17,13 @@ import pytest
 from bloomish import RequestFailed
 from bloomish.analysis.services.compiler.groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.ir.migrations import CLOSING
 from bloomish.ir.signatures import forgotten_keys
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.node.versions import version_of
 from bloomish.runtime.service.tokens import NEW
 from bloomish.runtime.service.wire import Attempts, Signature
-from bloomish.runtime.store.upgrade import check_upgrade
+from bloomish.runtime.store.upgrade import check_upgrade, upgraded
 from bloomish.targets.load import load
 from tests.operations import ledgers
 from tests.operations.ledgers import LONER, Ledger, Payment
@@ -41,14 +42,24 @@ class Call:
     attempts: Attempts | None = None
 
 
+def _payments(ledger: Ledger, groups: list[Any]) -> Any:
+    """Return the payments and the credits in the tables of some groups."""
+    payments, totals = ledgers.payments_in(
+        ledger, lambda name: [row for tables in groups for row in tables.get(name, ())]
+    )
+    return sorted(payments), totals
+
+
 class Operator:
     def __init__(self, seed: int, folder: Any, groups: int) -> None:
         self.seed, self.folder, self.plans = seed, folder, Random(seed)
         self.ledger = Ledger(groups, is_free=not groups and seed % 2 == 0)
         self.common = SimpleNamespace(groups={})
         self.softwares = self._built(self.ledger)
+        pending = "serving.pending_call" * self.ledger.is_free
         self.runs = [
-            GroupRun(self.common, Workload(one.version, ()), one, seed) for one in self.softwares
+            GroupRun(self.common, Workload(one.version, (), pending=pending), one, seed)
+            for one in self.softwares
         ]
         self.first, self.world = self.runs[0], self.runs[0].world
         self.made: list[Payment] = []
@@ -92,16 +103,46 @@ class Operator:
     def _machines(self) -> list[Machine]:
         return [machine for run in self.runs for machine in run._machines()]
 
-    def _install(self, softwares: list[Software]) -> None:
+    def _install(self, softwares: list[Software], replaces: bool = False) -> None:
+        """Restart each machine.  With `replaces`, the last one loses its disk instead."""
         for run, software in zip(self.runs, softwares, strict=True):
             run.version = software.version.name
             run.world.versions[run.version] = software
         machines = [(run, machine) for run in self.runs for machine in run._machines()]
-        for run, machine in self.plans.sample(machines, len(machines)):
+        self.plans.shuffle(machines)
+        for run, machine in machines:
             run._wait("health", run._is_healthy)
+            if replaces and machine is machines[-1][1]:
+                self.common.happened["replace"] += 1
+                run._retire(machine.name)
+                machine.crash()
+                run._join(machine.name)
+            else:
+                machine.crash()
+                machine.installed = run.version
+                machine.start()
+
+    def _cut_power(self, delay: float) -> None:
+        """Crash all machines at once, soon after one has closed for a migration."""
+
+        def is_closed() -> bool:
+            return any(one.up and one.evaluator.count(CLOSING) for one in self._machines())
+
+        self.first._wait("closing", lambda: is_closed() or self._has_switched() or self._problem())
+        self.world.run(delay)
+        self.common.happened["power cut in a migration"] += is_closed()
+        for machine in self._machines():
             machine.crash()
-            machine.installed = run.version
+        for machine in self._machines():
             machine.start()
+
+    def _restore(self, ledger: Ledger, softwares: list[Software]) -> None:
+        """Check that the new version finds the same payments in a backup of each group."""
+        for run, old, new in zip(self.runs, self.softwares, softwares, strict=True):
+            stored = self.plans.choice(run._machines()).disk.stored(old.program)
+            between, moved = new.version.restored(old.program, stored)
+            rows = upgraded(between, new.program, moved, new.version.values, self.folder)
+            assert _payments(self.ledger, [stored]) == _payments(ledger, [rows])
 
     def _has_switched(self) -> bool:
         return all(one.up and one.runs == one.installed for one in self._machines())
@@ -121,7 +162,11 @@ class Operator:
         if may_conflict:  # the second payment races with the migration
             self._begin(self._payment(LONER))
             self.world.after(self.plans.uniform(0, 8), lambda: self._begin(self._payment(LONER)))
-        self._install(softwares)
+        else:
+            self._restore(new, softwares)
+        self._install(softwares, replaces=not may_conflict and self.plans.random() < 0.4)
+        if new.migration and self.plans.random() < 0.5:
+            self._cut_power(self.plans.random() / 3)
         self.first._wait("end of the upgrade", lambda: self._has_switched() or self._problem())
         if self._has_switched():
             self.common.happened.update([*changes, *["migration"] * bool(new.migration)])
@@ -217,10 +262,9 @@ class Operator:
             machines = [run._machines()[place] for run in self.runs]
             if not all(one.up and one.runs == one.installed for one in machines):
                 return None
-            payments, totals = ledgers.payments_in(
-                self.ledger, lambda name: [r for m in machines for r in m.evaluator.contents(name)]
-            )
-            return sorted(payments), totals
+            names = (*self.ledger.tables(), "credit")
+            tables = [{name: one.evaluator.contents(name) for name in names} for one in machines]
+            return _payments(self.ledger, tables)
 
         self.first._wait("payments", lambda: all(stored(place) == wanted for place in range(3)))
 
@@ -232,6 +276,11 @@ def test_every_payment_is_there_once_after_upgrades(tmp_path, seed, groups):
     assert happened["migration"] and happened["recalled"]
 
 
+@pytest.mark.slow
+def test_commits_go_on_although_a_restarted_leader_wants_a_failed_migration_again(tmp_path):
+    assert Operator(1, tmp_path, groups=2).run(upgrades=2)["called off"] == 2
+
+
 @pytest.mark.campaign
 def test_every_payment_is_there_once_in_a_campaign(tmp_path, many_seeds):
     happened = Counter[str]()
@@ -240,4 +289,5 @@ def test_every_payment_is_there_once_in_a_campaign(tmp_path, many_seeds):
             happened += Operator(seed, tmp_path, 2 * (seed % 3 == 1)).run(upgrades=3)
         except AssertionError as failure:
             raise AssertionError(f"seed {seed}: {failure}") from failure
-    assert happened.keys() >= {*ledgers.CHANGES, "migration", "called off", "recalled"}
+    troubles = ("called off", "replace", "power cut in a migration")
+    assert happened.keys() >= {*ledgers.CHANGES, "migration", "recalled", *troubles}

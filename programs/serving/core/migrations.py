@@ -48,7 +48,8 @@ class Migrations(Program):
     ))
     last_attempt = scratch(attempt=int)     # the last one with an outcome, or 0
     open_closing = scratch(attempt=int, mark=str)   # it has a closing, and no outcome yet
-    ready_mark = scratch(mark=str)  # at a beat of the leader: the group could close for it
+    wanted_mark = scratch(mark=str)     # at a beat of the leader: all members have drained for it
+    ready_mark = scratch(mark=str)      # and nothing else keeps the group from closing
     own_result = scratch(attempt=int, problem=str)  # at a beat of the leader: how its trial ended
     wanted_trial = table(attempt=int)   # the runtime tries the migration once for each
     last_problem = known_as("migration_problem", scratch(problem=str))  # of the offered version
@@ -125,11 +126,12 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
     past_attempt(attempt) <= Migrations.outcome(attempt, _, _)
     past_attempt(0) <= notin(Migrations.outcome(_, _, _))
     Migrations.last_attempt(max_(attempt)) <= past_attempt(attempt)
-    Migrations.ready_mark(mark) <= (
+    Migrations.wanted_mark(mark) <= (
         offered_migration(version, mark) & LogPort.beat(_) & LogPort.leader(here)
         & Draining.wanted_version(version) & LogPort.serving_epoch(_) & notin(LogPort.dissenter(_))
-        & notin(Draining.unready_member(_)) & notin(Migrations.closing(_, _, _, _))
+        & notin(Draining.undrained_member(_)) & notin(Migrations.closing(_, _, _, _))
     )
+    Migrations.ready_mark(mark) <= Migrations.wanted_mark(mark) & notin(Draining.unready_member(_))
     Migrations.closing_wish(attempt + 1, mark) <= (
         Migrations.ready_mark(mark) & Migrations.last_attempt(attempt)
         & notin(Migrations.waiting_group(_))

@@ -35,6 +35,7 @@ class Closings(Program):
 
     # An operator closes the group for some seconds. The same name with 0 seconds ends that.
     pause_request = known_as("pause", input(request=str, name=str, seconds=float))
+    postponed_closing = scratch(yes=bool)   # at a beat of the leader: it waits for other groups
 
 
 class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
@@ -93,15 +94,19 @@ class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
         & (until == when(seconds > 0.0, now() + offset + seconds, 0.0))
     )
 
-    # --- an upgrade closes the group only when all members have the new version
+    # --- an upgrade closes the group only when all members want the new version
 
     wanted_closing(Closing(UPGRADE, epoch, NEVER)) <= (
         LogPort.beat(_) & LogPort.leader(here) & Draining.wanted_version(_)
         & notin(LogPort.dissenter(_)) & current_epoch(epoch) & notin(emptied_epoch(epoch))
-        & Clocks.majority_contact(_)
+        & Clocks.majority_contact(_) & notin(Draining.undrained_member(_))
+        & notin(Closings.postponed_closing(_))
     )
     Draining.unready_member(here) <= current_epoch(epoch) & notin(emptied_epoch(epoch))
     Draining.reopen_request(here, epoch) <~ (
         LogPort.beat(_) & LogPort.leader(here) & LogPort.dissenter(_) & current_epoch(epoch)
         & stored_closing(UPGRADE, epoch, _)
+    )
+    Draining.reopen_request(here, epoch) <~ (
+        Closings.postponed_closing(_) & current_epoch(epoch) & stored_closing(UPGRADE, epoch, _)
     )

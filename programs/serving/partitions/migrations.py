@@ -2,7 +2,8 @@
 
 Group 0 closes when all groups are ready, and the others follow it. Each group tries the migration,
 and stays closed until it has the outcome that group 0 has logged. The other groups ask at every
-beat, and any node of group 0 answers from its base.
+beat, and any node of group 0 answers from its base. Until a group is about to close, it takes part
+in commits: the others may never be ready, as after an upgrade that was called off.
 """
 
 from bloomish import (
@@ -11,6 +12,7 @@ from bloomish import (
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.migrations import CLOSED, Migrations
 from bloomish.programs.serving.names import sent_as
+from bloomish.programs.serving.partitions.closings import Closings
 from bloomish.programs.serving.partitions.contacts import Contacts
 from bloomish.programs.serving.partitions.locks import Locks
 
@@ -24,8 +26,8 @@ PATIENCE = 600
 """For how many beats group 0 waits for the trials of the others."""
 
 
-class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
-    # A group could close for this mark. `last` is the last attempt whose outcome it has.
+class GroupMigrationRules(Closings, Contacts, Locks, Migrations, LogPort):
+    # A group has drained for this mark. `last` is the last attempt whose outcome it has.
     ready_notice = sent_as("GroupMigrations.ready", channel(
         to=Address, node=Address, group=int, mark=str, last=int
     ))
@@ -46,11 +48,12 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
     # --- in the other groups
 
     heard_closing = table(one=Key(int), closing=(int, str))     # the last notice, until a beat
+    heard_mark = scratch(mark=str)      # that notice has it
 
     Migrations.led_group(True) <= Contacts.own_group(me) & (me != 0)
     Migrations.waiting_group(True) <= Migrations.led_group(_)
     ready_notice(node, here, me, mark, last) <~ (
-        Migrations.ready_mark(mark) & Contacts.foreign_node(0, node) & Contacts.own_group(me)
+        Migrations.wanted_mark(mark) & Contacts.foreign_node(0, node) & Contacts.own_group(me)
         & Migrations.last_attempt(last)
     )
     result_notice(node, here, me, attempt, problem) <~ (
@@ -61,6 +64,10 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
     heard_closing(0, last) <- (
         heard_closing(0, last) & LogPort.beat(_) & notin(closing_notice(_, _, _))
     )
+    Closings.postponed_closing(True) <= (
+        Migrations.wanted_mark(mark) & Migrations.led_group(_) & notin(heard_mark(mark))
+    )
+    heard_mark(mark) <= heard_closing(_, (_, mark))
     Migrations.closing_wish(attempt, mark) <= (
         Migrations.ready_mark(mark) & heard_closing(_, (attempt, mark))
     )
@@ -93,11 +100,12 @@ class GroupMigrationRules(Contacts, Locks, Migrations, LogPort):
     )
     ready_group(other, mark, now()) <+- ready_notice(_, _, other, mark, _)
     recent_group(other, mark) <= (
-        Migrations.ready_mark(mark) & ready_group(other, mark, time) & (abs(now() - time) < RECENT)
+        Migrations.wanted_mark(mark) & ready_group(other, mark, time) & (abs(now() - time) < RECENT)
     )
-    Migrations.waiting_group(True) <= (
-        Migrations.ready_mark(mark) & other_group(other, _) & notin(recent_group(other, mark))
+    Closings.postponed_closing(True) <= (
+        Migrations.wanted_mark(mark) & other_group(other, _) & notin(recent_group(other, mark))
     )
+    Migrations.waiting_group(True) <= Closings.postponed_closing(_)
 
     group_result(other, attempt, problem) <+ result_notice(_, _, other, attempt, problem)
     lacking_group(attempt, min_(role)) <= (
