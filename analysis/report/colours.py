@@ -20,7 +20,9 @@ MODE_COLOURS: dict[str, str] = {
     "Nondet": "#f4b6a6",
     "Agreed": "#c9dc9c",
     "Free": "#9fd3c7",
+    "Escrow": "#c9dc9c",
     "Ordered": "#f7d87c",
+    "Commit": "#cfc3ee",
     "Query": "#a9cdf0",
     "State": "#e4e4e0",
 }
@@ -29,7 +31,9 @@ MODE_MEANING: dict[str, str] = {
     **{mode.word: text for mode, text in MEANING.items()},
     "Agreed": "depends on the schedule, but ends the same at all replicas",
     "Free": "answered at once, by the replica that gets the call",
+    "Escrow": "answered at once while its replica has rights",
     "Ordered": "answered after the log has run the call",
+    "Commit": "may need the logs of several groups",
     "Query": "reads its own replica",
     "State": "a table or an invariant of a service",
 }

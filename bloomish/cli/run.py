@@ -19,9 +19,9 @@ from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds, coordinated
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
+from bloomish.cli.web import web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.programs.log.interface import SWITCH
-from bloomish.runtime.api.entry import require
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.cluster.cluster import Restart, RunningCluster, launch
 from bloomish.runtime.cluster.launcher import Launcher, LocalProcesses, StartFailed
@@ -105,7 +105,7 @@ class _Command(click.Command):
 @click.option(
     "--api",
     metavar="[[HOST:]PORT]",
-    help=f"Serve a service over HTTP, with a page that shows its tables; by default on {API}. "
+    help=f"Serve the console, and each service over HTTP; by default on {API}. "
     "Outside loopback, this needs --api-cert and --api-authorize.",
 )
 @click.option("--api-cert", metavar="FILE", help="Serve the API over TLS, with this certificate.")
@@ -167,7 +167,7 @@ def run(
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
-    web = _web_server(declared, api, api_cert, api_cert_key, api_authorize, api_caller)
+    web = _web_server(api, api_cert, api_cert_key, api_authorize, api_caller)
     output = Output(declared, form)
     if evaluator == "auto" and chosen() == "reference":
         output.message(
@@ -191,7 +191,7 @@ def run(
     return asyncio.run(session.run(cluster, keeps_data=data is not None))
 
 
-def _web_server(declared: Roles, address: str | None, *options: str | None) -> WebServer | None:
+def _web_server(address: str | None, *options: str | None) -> WebServer | None:
     """Return the server that `--api` asks for."""
     if address is None:
         if any(options):
@@ -199,10 +199,7 @@ def _web_server(declared: Roles, address: str | None, *options: str | None) -> W
                 "--api-cert, --api-cert-key, --api-authorize and --api-caller need --api"
             )
         return None
-    require("starlette", "uvicorn")
-    from bloomish.runtime.api.server import WebServer
-
-    return WebServer(declared, address, *options)
+    return web_server("--api", address, *options)
 
 
 def _ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:
@@ -280,7 +277,9 @@ class _Session:
                 if self.cluster is not None:
                     self.output.started(self.cluster, time.monotonic() - started, keeps_data)
                     if self.web is not None:
-                        serving = self.web.serving(self.cluster, self.output.message)
+                        from bloomish.runtime.console.serving import console_and_apis
+
+                        serving = console_and_apis(self.web, self.cluster, self.output.message)
                         await stack.enter_async_context(serving)
                     statuses = await self._serve(self.cluster)
         except (StartFailed, RequestFailed) as fault:

@@ -17,7 +17,7 @@ from bloomish.ir.externals import Externals
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.query.source import Source
+from bloomish.runtime.query.source import Source, externals_in
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles
 
@@ -110,12 +110,7 @@ class Place:
         yield self._with_lines(source)
 
     def _externals(self, name: str) -> Externals:
-        programs = self._target.programs if self._target else ()
-        named = [one for one in programs if one.program.name == name] or programs
-        return Externals(
-            {key: found for one in named for key, found in one.externals.functions.items()},
-            {key: found for one in named for key, found in one.externals.lattices.items()},
-        )
+        return externals_in(self._target, name) if self._target else Externals()
 
     def _rosters(self, node: str) -> Mapping[str, Sequence[str]]:
         if self._file is None or self._target is None:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -15,10 +14,8 @@ import click
 from bloomish.cli.options import FORMAT, Number
 from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.evaluator import Row
 from bloomish.runtime.why.explain import Explainer
-from bloomish.runtime.why.matching import Rules
-from bloomish.runtime.why.patterns import Budget, Fetched
+from bloomish.runtime.why.live import state_of
 from bloomish.runtime.why.question import Answer, answer, question
 from bloomish.runtime.why.state import State
 from bloomish.runtime.why.steps import LINES, lines
@@ -131,15 +128,7 @@ def _opened(place: Place) -> Iterator[State]:
     with asyncio.Runner() as runner:
         stack = AsyncExitStack()
         source = runner.run(stack.enter_async_context(place.open()))
-
-        def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
-            columns = source.collection(name).columns
-            named = {columns[place].name: value for place, value in where.items()}
-            return runner.run(source.select(name, named, limit))
-
         try:
-            rules, budget = Rules(source.program, source.externals, source.rosters), Budget()
-            held = Fetched(select, set(filter(source.holds, source.collections)), budget)
-            yield State(rules, held, budget, source.node, time.time())
+            yield state_of(source, runner.run)
         finally:
             runner.run(stack.aclose())

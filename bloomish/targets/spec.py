@@ -27,9 +27,14 @@ class TargetSpec:
                 "  help: add `--coordinate`, or `coordinate=True` in Python"
             )
 
+    @property
+    def options(self) -> list[str]:
+        """The words of a command line that ask for this coordination."""
+        coordinate = ["--coordinate"] if self.coordinate else []
+        mechanism = ["--with", self.mechanism] if self.mechanism else []
+        shards = ["--shards", str(self.shards)] if self.shards != 1 else []
+        return [*coordinate, *mechanism, *shards]
+
     def __str__(self) -> str:
         """Return the spec as the command line writes it, for titles and messages."""
-        coordinate = " --coordinate" if self.coordinate else ""
-        mechanism = f" --with {self.mechanism}" if self.mechanism else ""
-        shards = f" --shards {self.shards}" if self.shards != 1 else ""
-        return f"{self.text}{coordinate}{mechanism}{shards}"
+        return " ".join((self.text, *self.options))

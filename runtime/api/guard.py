@@ -26,6 +26,7 @@ Authorize = Callable[[Request], bool | Awaitable[bool]]
 Identify = Callable[[Request], str | Awaitable[str | None] | None]
 
 _HOST = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:\[\]]+))(?::\d+)?")
+_AUTHORIZE = "`authorize=` (`--api-authorize` in `bloomish run`, `--web-authorize` in `status`)"
 _PROXIED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
 
 
@@ -52,7 +53,7 @@ async def admit(
             raise Problem(
                 "forbidden",
                 f"{outside}, and the API does not check its callers\n  help: call it on loopback, "
-                "or give it TLS and `authorize=` (`--api-authorize` in `bloomish run`)",
+                f"or give it TLS and {_AUTHORIZE}",
             )
         if request.scope.get("scheme") != "https":
             raise Problem(
@@ -67,7 +68,7 @@ async def admit(
         raise Problem(
             "forbidden",
             "the request comes from a page of another site, and the API does not check its "
-            "callers\n  help: give it `authorize=` (`--api-authorize` in `bloomish run`)",
+            f"callers\n  help: give it {_AUTHORIZE}",
         )
     caller = None if identify is None else await _asked(identify, request)
     if isinstance(caller, str) and caller:

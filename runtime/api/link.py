@@ -86,7 +86,9 @@ def link_to(service: object, data: str | Path | None) -> Link:
     @asynccontextmanager
     async def launched() -> AsyncIterator[RemoteNode]:
         async with launch(target, data=data, restart="on-failure") as cluster:
-            role, *others = service_roles(cluster.roles)
+            if not (services := service_roles(cluster.roles)):
+                raise _no_service(cluster.roles.name)
+            role, *others = services
             if others:
                 raise BloomishError(
                     f"{target} has several services\n  help: run the cluster, and write "
@@ -101,7 +103,7 @@ def link_to(service: object, data: str | Path | None) -> Link:
 
 
 def service_roles(declared: Roles) -> list[Role]:
-    """Return the roles that run a service.  Raise BloomishError if there is none.
+    """Return the roles that run a service.
 
     The groups of a partitioned service count as one role, as in its declaration.
     """
@@ -114,8 +116,6 @@ def service_roles(declared: Roles) -> list[Role]:
         elif service.partition.group == 0:
             nodes = (node for one in service.partition.roles for node in declared.role(one).nodes)
             found.append(replace(role, name=role.name.removesuffix("0"), nodes=tuple(nodes)))
-    if not found:
-        raise _no_service(declared.name)
     return found
 
 

@@ -370,6 +370,10 @@ class RemoteNode(SharedState):
         assert isinstance(status, dict)
         return status
 
+    async def traffic(self) -> dict[str, Any]:
+        """Return the counts that the console shows.  The node counts for 30 seconds after this."""
+        return dict(await self._session.request("traffic"))
+
     async def why_not_ready(self) -> str:
         """Return why the node cannot answer all questions now, or ""."""
         return str(await self._session.request("why_not_ready"))

@@ -210,6 +210,11 @@ class RunningCluster:
         )
         trace.close()
 
+    @property
+    def file(self) -> ClusterFile:
+        """The cluster file for clients, also if none is written."""
+        return self._file(self.directory)
+
     def _file(self, directory: Directory) -> ClusterFile:
         """Return the content of a cluster file with these addresses."""
         tls = self._settings.tls

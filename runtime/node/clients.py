@@ -47,6 +47,7 @@ from bloomish.runtime.node.questions import REQUEST, Questions
 from bloomish.runtime.node.ranges import Clients, Ranges
 from bloomish.runtime.node.reading import NARROW, Reading, RequestError, read_selections
 from bloomish.runtime.node.rejected_rows import RejectedRow
+from bloomish.runtime.node.traffic import Traffic
 from bloomish.runtime.node.watched_queries import WatchedQueries
 from bloomish.runtime.selection import TooBig
 
@@ -143,6 +144,7 @@ class ClientRequests:
             "select": self._select,
             "program": self._send_program,
             "status": self._status,
+            "traffic": self._traffic,
             "checksums": self._checksums,
             "why_not_ready": self._why_not_ready,
             "rejected_rows": self._rejected_rows,
@@ -165,7 +167,8 @@ class ClientRequests:
             rule.head for rule in program.rules if not is_ephemeral(program, rule, ephemeral)
         }
         """Collections that have current rows, not only events."""
-        self._questions = Questions(program, self._views, node.latencies.answer)
+        self.traffic = Traffic(program, node.latencies)
+        self._questions = Questions(program, self._views, node.latencies.answer, self.traffic)
         self._watchable = frozenset(outputs).difference(self._questions.outputs)
         self.watched_queries = WatchedQueries(program)
         if program.service is not None:
@@ -343,12 +346,12 @@ class ClientRequests:
                 self._find(output)
         name = f"{session.prefix}.{request}"
         if again:
-            self._questions.ask(name, session, request)
+            self._questions.ask(name, session, request, collection)
             self._questions.find_old_answer(self._node.evaluator.contents)
             if name not in self._questions:
                 return
         self._put(collection, [(name, *row[1:])])
-        self._questions.ask(name, session, request)
+        self._questions.ask(name, session, request, collection)
 
     def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
@@ -479,6 +482,9 @@ class ClientRequests:
 
     def _status(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, json_keys.of_status(self._node.status()))
+
+    def _traffic(self, client: ClientConnection, request: int) -> None:
+        self._reply(client, request, self.traffic.report())
 
     def _checksums(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, self._node.core.checksums.sums)

@@ -621,6 +621,8 @@ class Node:
 
     def _send_now(self, frames: Sequence[tuple[str, bytes]], resend: bool) -> None:
         counters = self.counters
+        if self.clients.traffic.counts_rows:
+            self.clients.traffic.sent(frames)
         for peer, body in frames:
             if peer == self.address:
                 self._send_to_self(body, resend)

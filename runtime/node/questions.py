@@ -14,12 +14,14 @@ from collections.abc import Callable, Container, Sequence
 from functools import partial
 
 from bloomish import ir
+from bloomish.ir.service import REPLY
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Evaluator, Row, Tick
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.context import Span
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node.client_session import LONGEST, ClientSession
 from bloomish.runtime.node.latencies import Histogram
+from bloomish.runtime.node.traffic import Traffic
 
 REQUEST = "request"
 """The column that connects a question with its answer."""
@@ -51,7 +53,9 @@ else:
 class Questions:
     """The questions that have no answer yet."""
 
-    def __init__(self, program: ir.Program, views: Container[str], latency: Histogram) -> None:
+    def __init__(
+        self, program: ir.Program, views: Container[str], latency: Histogram, traffic: Traffic
+    ) -> None:
         answering = [
             one.name
             for one in program.collections
@@ -68,7 +72,7 @@ class Questions:
         )
         """The inputs that take questions."""
         self._asked: Asked = {}
-        self._latency = latency
+        self._latency, self._traffic = latency, traffic
 
     def __bool__(self) -> bool:
         return bool(self._asked)
@@ -98,9 +102,11 @@ class Questions:
         asked = [self._asked[name]] if name in self._asked else self._asked.values()
         return max((session.timeout_of(number) for session, number, _ in asked), default=LONGEST)
 
-    def ask(self, name: str, session: ClientSession, number: int) -> None:
+    def ask(self, name: str, session: ClientSession, number: int, input_: str) -> None:
         """Wait for the answer to a request."""
         self._asked[name] = (session, number, time.monotonic())
+        if self._traffic.counts_calls:
+            self._traffic.asked(name, input_)
 
     def take(
         self, evaluator: Evaluator, session: ClientSession, buffer: bytearray, span: Span
@@ -116,6 +122,8 @@ class Questions:
         size, last = take(buffer, span, taker)
         if size:
             session.taken = last
+            if self._traffic.counts_calls:
+                self._traffic.asked_in(bytes(buffer[span[0] : span[0] + size]), session.prefix)
         return int(size)
 
     def give_up(self, session: ClientSession, number: int | None = None) -> None:
@@ -126,7 +134,8 @@ class Questions:
 
     def fail(self, name: str, reason: str) -> None:
         """Tell the client that there will be no answer."""
-        session, number, _ = self._asked.pop(name)
+        session, number, since = self._asked.pop(name)
+        self._traffic.unanswered(name, time.monotonic() - since)
         session.send(pack([Kind.REPLY, number, reason, None]))
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:
@@ -148,6 +157,8 @@ class Questions:
         by_session: dict[ClientSession, tuple[list[int], list[Row]]] = {}
         for (session, since), (numbers, answers) in _answered(rows, self._asked).items():
             self._latency.add(now - since, len(numbers))
+            if self._traffic.counts_calls and output == REPLY:
+                self._traffic.answered(answers, now - since)
             known = by_session.setdefault(session, ([], []))
             known[0].extend(numbers)
             known[1].extend(answers)

@@ -86,7 +86,7 @@ class Question:
         self._ask: Callable[[], Awaitable[Answer]]
         if re.fullmatch(r"[\w.]+", name := text.strip()):
             self._check_holds_rows(name)
-            tests = tuple(_filter(source, name, one) for one in filters)
+            tests = tuple(comparison(source, name, one) for one in filters)
             self._selection = Selection(name, tests, self._asked)
             self._ask = self._of_collection(self._selection)
         elif filters:
@@ -210,12 +210,12 @@ def _without(rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]) -> 
     return found
 
 
-def _filter(source: Source, collection: str, text: str) -> Comparison:
-    """Return the test that `price>=10` stands for."""
+def comparison(source: Source, collection: str, text: str, option: str = "--where ") -> Comparison:
+    """Return the test that `price>=10` stands for.  An error begins with the `option`."""
     found = _FILTER.fullmatch(text)
     if found is None:
         raise BloomishError(
-            f"--where {text}: this is no comparison\n"
+            f"{option}{text}: this is no comparison\n"
             "  help: write a column, one of = != < <= > >=, and a value: `--where 'price>=10'`"
         )
     name, op, cell = found.groups()
@@ -224,7 +224,7 @@ def _filter(source: Source, collection: str, text: str) -> Comparison:
     names = {one.name for one in source.collection(collection).columns}
     if (quoted := _unquoted(cell)) is None and not names.isdisjoint(_SECOND_FILTER.findall(cell)):
         raise BloomishError(
-            f"--where {text}: this looks like several comparisons\n"
+            f"{option}{text}: this looks like several comparisons\n"
             "  help: give each its own `--where`, or put quotes around the value"
         )
     if quoted is None and cell in ("None", "null", "NULL"):
@@ -236,7 +236,7 @@ def _filter(source: Source, collection: str, text: str) -> Comparison:
     try:
         value = cell_parser(column, Numbers())(cell if quoted is None else quoted)
     except ValueError as fault:
-        raise BloomishError(f"--where {text}: {fault}") from None
+        raise BloomishError(f"{option}{text}: {fault}") from None
     return source.test(collection, name, op, value)
 
 

@@ -19,6 +19,7 @@ from bloomish.runtime.query.pending import UNLOGGED, of_base, pending_tables, wi
 from bloomish.runtime.query.views import Views
 from bloomish.runtime.selection import Comparison, Selection
 from bloomish.targets.externals import find_external
+from bloomish.targets.load import Target
 
 Read = Callable[[Sequence[Selection]], Awaitable[list[list[Row]]]]
 """Returns the rows of several selections at one moment, each in value order."""
@@ -210,6 +211,15 @@ class Source:
         """Return the values of the program's types, with its own lattices."""
         lattices = self._externals_of(replace(self.program, functions=())).lattices
         return Values(self.program.lattices, lattices)
+
+
+def externals_in(target: Target, name: str) -> Externals:
+    """Return the Python code of the program with this name, or else that of the whole target."""
+    named = [one for one in target.programs if one.program.name == name] or target.programs
+    return Externals(
+        {key: found for one in named for key, found in one.externals.functions.items()},
+        {key: found for one in named for key, found in one.externals.lattices.items()},
+    )
 
 
 def _conformed(rows: list[Row], columns: Sequence[ir.Column], values: Values) -> list[Row]:

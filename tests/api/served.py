@@ -1,4 +1,4 @@
-"""Runs `bloomish run --api` on a free port of loopback, and calls it."""
+"""Runs `bloomish run --api` or `status --web` on a free port of loopback, and calls it."""
 
 import re
 import signal
@@ -24,13 +24,17 @@ class Client(requests.Session):
         return super().request(method, self.url + path, timeout=60, **options)
 
 
-@contextmanager
 def served(*arguments):
-    command = [sys.executable, "-m", "bloomish", "run", *map(str, arguments), "--api", "0"]
+    return serving("run", *arguments, "--api", "0")
+
+
+@contextmanager
+def serving(*arguments):
+    command = [sys.executable, "-m", "bloomish", *map(str, arguments)]
     with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process:
         try:
             said = ""
-            while not (found := re.search(r"its page: (\S+)/", said)):
+            while not (found := re.search(r"(?:its page|the console): (\S+)/", said)):
                 said += (line := process.stderr.readline())
                 assert line, said
             with Client(found[1], process) as client:

@@ -10,9 +10,9 @@ from pathlib import Path
 import psutil
 import pytest
 from jsonschema import Draft202012Validator
-from selenium.webdriver.support.ui import Select, WebDriverWait
 
 from tests.api.served import TARGET, served
+from tests.console.page import Page
 
 JSON = {"Content-Type": "application/json"}
 EVERYTHING = {
@@ -198,36 +198,6 @@ def test_schemathesis_finds_nothing(api, tmp_path):
     assert done.returncode == 0 and "Tested: 13" in done.stdout, done.stdout + done.stderr
 
 
-class Page:
-    def __init__(self, browser, url):
-        self.browser = browser
-        browser.get_log("browser")
-        browser.get(url)
-
-    def texts(self, selector):
-        script = "return [...document.querySelectorAll(arguments[0])].map(e => e.textContent)"
-        return self.browser.execute_script(script, selector)
-
-    def until(self, holds):
-        return WebDriverWait(self.browser, 60, 0.1).until(lambda _: holds())
-
-    def call(self, name, **arguments):
-        card = self.browser.find_element("css selector", f"[data-call={name}]")
-        if not card.get_attribute("open"):
-            card.find_element("tag name", "summary").click()
-        for argument, text in arguments.items():
-            field = card.find_element("css selector", f"[data-argument={argument}]")
-            if field.tag_name == "select":
-                Select(field).select_by_value(text)
-            else:
-                field.clear()
-                field.send_keys(text)
-        card.find_element("tag name", "button").click()
-        output = card.find_element("tag name", "output")
-        self.until(lambda: output.text[:3].isdigit())
-        return output.text
-
-
 @pytest.fixture
 def page(api, browser):
     yield Page(browser, api.url)
@@ -235,23 +205,25 @@ def page(api, browser):
 
 
 @pytest.mark.slow
-def test_the_page_shows_classes_makes_calls_and_follows_all_replicas(api, page):
-    classes = dict(zip(page.texts("summary .name"), page.texts("summary .class"), strict=True))
-    expected = {"bake": "free", "buy": "ordered", "forget": "ordered", "shelf": "query"}
-    assert expected.items() <= classes.items()
-    assert page.texts("[data-call=bake] > p") == ["Puts <b>fresh</b> bread on the shelf."]
+def test_the_page_shows_classes_makes_calls_and_explains_rows(api, page):
     item = "  <img src=x>"
     assert page.call("bake", item=item, qty=str(2**53 + 1)).startswith("200 OK")
+    assert page.texts(".doc") == ["Puts <b>fresh</b> bread on the shelf."]
+    page.says("tr.chosen .reason", "answered at once")
+    expected = {"bake": "free", "buy": "ordered", "forget": "orderedtimer", "shelf": "query"}
+    assert expected.items() <= {(row[0], row[1]) for row in page.rows()}
     assert str(2**53 + 1) in page.call("shelf", item=item)
-    page.until(lambda: page.texts("[data-table=stock] td").count(item) == 3)
-    assert page.texts("[data-table=stock] td").count(str(2**53 + 1)) == 3
     page.call("offer", item=item, price="1.10")
     assert '"3.30"' in page.call("buy", item=item, qty="3", size="small", day="2030-03-03")
     assert api.get("/due?day=2030-03-03").json()["rows"][0]["note"] is None
-    assert page.texts("img") == page.texts("p b:not(.class)") == []
+    page.follow("Tables")
+    page.until(lambda: [item, str(2**53 + 1)] in page.rows())
+    page.find("tbody tr").click()
+    page.says(".why", f'stock("{item}", {2**53 + 1})')
+    assert page.texts("img") == []
     assert page.browser.get_log("browser") == []
-    assert "not positive" in page.call("bake", qty="0")
-    assert "`qty`" in page.call("bake", qty="many")
+    assert "not positive" in page.call("bake", item="bun", qty="0")
+    assert "`qty`" in page.call("bake", item="bun", qty="many")
     loaded = page.browser.execute_script("return performance.getEntriesByType('resource')")
     assert loaded and all(one["name"].startswith(api.url) for one in loaded)
 
@@ -277,13 +249,24 @@ def test_a_page_of_another_site_cannot_call(api, page):
 def test_the_page_and_the_api_go_on_without_a_replica(api, page):
     children = psutil.Process(api.process.pid).children()
     (replica,) = (one for one in children if "bakery-2" in one.cmdline())
-    silent = "[data-table=stock] .silent figcaption"
+    page.says("#health", "Healthy")
     replica.send_signal(signal.SIGSTOP)
     try:
-        page.until(lambda: page.texts(silent) == ["bakery-2 does not answer"])
+        page.says(
+            ".findings li.bad", "bakery-2 does not answer: no answer within 3 s; its port is open"
+        )
         call = {"json": {"item": "scone", "qty": 1}, "headers": {"Idempotency-Key": "again"}}
         page.until(lambda: api.post("/bake", **call).ok)
-        page.until(lambda: page.texts("[data-table=stock] td").count("scone") == 2)
+        page.follow("Tables")
+        page.until(lambda: ["scone", "1"] in page.rows())
     finally:
         replica.send_signal(signal.SIGCONT)
-    page.until(lambda: page.texts("[data-table=stock] td").count("scone") == 3)
+    page.says("#health", "Healthy")
+    with api.get("/-/tables", stream=True) as response:
+        lacking = {f"bakery-{number}" for number in range(3)}
+        for event in events(response):
+            if ["scone", "1"] in event["data"].get("tables", {}).get("stock", {}).get("rows", ()):
+                lacking.discard(event["data"]["replica"])
+            if not lacking:
+                break
+        assert not lacking

@@ -80,7 +80,7 @@ CHECK = "--api-authorize api_notes.py:authorize"
         ("api_notes.py --api --api-authorize api_notes.py:missing", "no such function"),
         ("api_notes.py --api --api-authorize authorize", "no such function"),
         (f"api_notes.py {CHECK}", "need --api"),
-        ("bloomish.programs.kvs --api", "is no service"),
+        ("bloomish.programs.kvs --api", "would listen on 127.0.0.1 8000"),
     ],
 )
 def test_where_it_listens_and_what_it_refuses(folder, monkeypatch, capsys, options, said):
@@ -107,13 +107,15 @@ def test_two_services_behind_tls_and_a_check(folder):
     with served(file, *tls, "--api-authorize", f"{file}:authorize") as api:
         assert api.url.startswith("https://") and api.url.endswith("/mine")
         api.url, api.verify = api.url.removesuffix("/mine"), certificate
-        for path in ("/mine/", "/mine/-/tables", "/yours/read"):
+        for path in ("/", "/-/state", "/mine/", "/mine/-/tables", "/yours/read"):
             assert api.get(path).status_code == 403
         api.headers.update({"Authorization": "Bearer sesame", "X-Forwarded-For": "192.0.2.7"})
         assert api.post("/mine/note", json={"text": "milk"}).ok
         assert api.get("/mine/read").json() == {"rows": [{"text": "milk"}]}
         assert api.get("/yours/read").json() == {"rows": []}
         assert 'src="/yours/-/page.js"' in api.get("/yours/").text
+        assert api.get("/yours/-/rows?node=mine-0&table=notes").status_code == 422
+        assert "milk" in api.get("/-/rows?node=mine-0&table=notes").text
         watching = api.get("/mine/read/watch", stream=True)
     assert watching.text.count("milk") == 1  # Ctrl-C has ended the stream in order
 

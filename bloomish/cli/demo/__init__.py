@@ -15,6 +15,7 @@ import json
 import sys
 import textwrap
 from dataclasses import asdict
+from functools import partial
 
 import click
 from rich.console import Console
@@ -38,6 +39,7 @@ from bloomish.cli.demo.carts import (
 from bloomish.cli.demo.story import Story
 from bloomish.cli.options import EVALUATOR, FORMAT, Number
 from bloomish.cli.terminal import unfiltered
+from bloomish.cli.web import CONSOLE, web_server
 from bloomish.runtime.evaluators import chosen
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
@@ -58,14 +60,22 @@ MESSAGES = (("replica-0", "ann", 1, "milk", 2), ("replica-0", "ann", 2, "milk", 
     type=Number(1),
     help="Replay only the first N recorded actions of the carts.",
 )
+@click.option(
+    "--web",
+    is_flag=False,
+    flag_value=CONSOLE,
+    metavar="[PORT]",
+    help=f"Keep the shop open afterwards, and serve its console; by default on {CONSOLE}.",
+)
 @EVALUATOR
 @FORMAT
-def demo(story: str | None, actions: int | None, evaluator: str, form: str) -> int:
+def demo(story: str | None, actions: int | None, web: str | None, evaluator: str, form: str) -> int:
     """Show in a minute what needs coordination, and what goes on without it.
 
     \b
     Examples:
         bloomish demo
+        bloomish demo --web
         bloomish demo carts --actions 500 --format json
 
     The shop is a service on three processes: its plan, then a cut network, and the last item is
@@ -75,19 +85,31 @@ def demo(story: str | None, actions: int | None, evaluator: str, form: str) -> i
     """
     if story == "shop" and actions is not None:
         raise click.UsageError("--actions is for the carts\n  help: write `bloomish demo carts`")
+    if web is not None and (story == "carts" or actions is not None or form != "text"):
+        raise click.UsageError(
+            "--web is for the shop, as text\n  help: write `bloomish demo --web`"
+        )
     if story == "shop" or (story is None and actions is None and form == "text"):
-        return _shop(evaluator, form)
+        return _shop(evaluator, form, web)
     return _carts(actions, evaluator, form)
 
 
-def _shop(evaluator: str, form: str) -> int:
+def _shop(evaluator: str, form: str, web: str | None) -> int:
     say = click.echo if form == "text" else lambda line: None
+    then = None
+    if web is not None:
+        if not web.isdecimal() and web != CONSOLE:
+            raise click.UsageError(f"--web {web}: this is no port\n  help: write `--web 8080`")
+        server = web_server("--web", web)
+        from bloomish.cli.demo.customers import keep_open
+
+        then = partial(keep_open, server, say)
     say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")
     parts = parts_of(shop.TARGET)
     assert parts is not None
     (explained,) = parts.explained()
     say(textwrap.indent(services.text(explained), "  ").rstrip())
-    story = asyncio.run(shop.play_shop(evaluator, say))
+    story = asyncio.run(shop.play_shop(evaluator, say, then))
     if form == "json":
         click.echo(json.dumps({"plan": services.as_data(explained), **asdict(story)}, indent=1))
     for line in story.contradictions:

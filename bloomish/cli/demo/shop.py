@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from tempfile import TemporaryDirectory
 
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
-from bloomish.runtime.cluster.cluster import launch
+from bloomish.runtime.cluster.cluster import RunningCluster, launch
 from bloomish.runtime.service.answers import Refused
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import LinkFault
@@ -119,8 +119,15 @@ class _Play:
             self.story.tables[replica] = stock | counted
 
 
-async def play_shop(evaluator: str, say: Callable[[str], None]) -> ShopStory:
-    """Run the shop on three processes, and `say` each part of the story when it has happened."""
+async def play_shop(
+    evaluator: str,
+    say: Callable[[str], None],
+    then: Callable[[RunningCluster], Awaitable[None]] | None = None,
+) -> ShopStory:
+    """Run the shop on three processes, and `say` each part of the story when it has happened.
+
+    After the story, `then` gets the running cluster.
+    """
     with TemporaryDirectory() as folder:
         async with (
             ProxyNetwork(REPLICAS) as network,
@@ -128,7 +135,10 @@ async def play_shop(evaluator: str, say: Callable[[str], None]) -> ShopStory:
         ):
             nodes = {name: await cluster.connect(name) for name in REPLICAS}
             try:
-                return await _Play(nodes, say).run(network)
+                story = await _Play(nodes, say).run(network)
             finally:
                 for node in nodes.values():
                     await node.close()
+            if then is not None:
+                await then(cluster)
+            return story

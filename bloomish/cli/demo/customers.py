@@ -1,0 +1,50 @@
+"""`bloomish demo --web`: the shop stays open, with customers, and the console shows it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from random import Random
+
+from bloomish.cli.web import until_signalled
+from bloomish.runtime.api.server import WebServer
+from bloomish.runtime.client.client import RequestFailed
+from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.console.serving import console_and_apis
+
+USERS, ITEMS = ("ada", "bo", "cy", "di", "ed"), ("tea", "cup", "spoon", "teapot")
+CALLS = 10
+"""About how many calls the customers make in a second."""
+
+
+async def keep_open(server: WebServer, say: Callable[[str], None], cluster: RunningCluster) -> None:
+    """Serve the console until a signal comes."""
+    say("\n7. The shop stays open until Ctrl-C. Kill a replica, and watch the console.\n")
+    for name, member in cluster.members.items():
+        if member.process is not None:
+            say(f"  {name} is the process {member.process.pid}")
+    async with console_and_apis(server, cluster, lambda line: say(f"  {line}")):
+        shopping = asyncio.create_task(_shop_at(cluster, Random(0)))
+        try:
+            await until_signalled()
+        finally:
+            shopping.cancel()
+            await asyncio.wait({shopping})
+
+
+async def _shop_at(cluster: RunningCluster, random: Random) -> None:
+    """Make calls for ever.  Nobody restocks teapots, so their buyers are refused."""
+    async with cluster.connect("shop") as shop:
+        while True:
+            user, item = random.choice(USERS), random.choice(ITEMS)
+            calls = [
+                ("in_stock", item),
+                ("buy", user, {item: random.randint(1, 3)}),
+                ("restock", random.choice(ITEMS[:-1]), 10),
+                ("review", item, f"{user} likes it"),
+            ]
+            ((name, *values),) = random.choices(calls, (10, 6, 1, 1))
+            with suppress(RequestFailed):  # the console counts refusals and failures
+                await shop.ask(str(name), *values)
+            await asyncio.sleep(random.expovariate(CALLS))

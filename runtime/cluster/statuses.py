@@ -1,0 +1,92 @@
+"""Asks the nodes of a cluster file for their statuses, for `bloomish status` and the console."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.health import Status, Statuses
+
+PATIENCE = 3.0
+"""Seconds that a node may take to answer."""
+
+
+async def statuses_of(
+    file: ClusterFile, patience: float, traffic: bool = False
+) -> dict[str, dict[str, Any] | str]:
+    """Return the status of each node, or why it does not answer.
+
+    With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
+    """
+
+    async def ask(name: str) -> dict[str, Any] | str:
+        why = ""
+        try:
+            async with asyncio.timeout(patience):
+                async with connect(name, cluster=file.directory, tls=file.tls, wait=False) as node:
+                    why, began = await node.why_not_ready(), time.monotonic()
+                    status = await node.status()
+                    if "clock" in status:
+                        status["clock"]["ahead_of_client"] = status["clock"]["time"] - time.time()
+                    if traffic:
+                        status["seconds"] = time.monotonic() - began
+                        with suppress(RequestFailed):  # an older release does not count
+                            status["traffic"] = await node.traffic()
+                    return status
+        except TimeoutError:
+            return why or f"no answer within {patience:g} s; {await _diagnosis(*file.nodes[name])}"
+        except (RequestFailed, OSError) as fault:
+            return str(fault)
+
+    return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
+
+
+async def _diagnosis(host: str, port: int) -> str:
+    """Tell a slow node from a dead one. The kernel accepts connections for a busy process."""
+    try:
+        async with asyncio.timeout(1):
+            _, writer = await asyncio.open_connection(host, port)
+    except OSError:
+        return "its machine is down or cut off"
+    writer.close()
+    return "its port is open, so it is slow, starting or stopped by a signal"
+
+
+def state_of(status: Status | str) -> str:
+    """Return `down`, `leads`, `no vote` or `up`."""
+    if isinstance(status, str):
+        return "down"
+    if any(log["leads"] for log in status["logs"]):
+        return "leads"
+    return "up" if all(log.get("votes", True) for log in status["logs"]) else "no vote"
+
+
+def led_services(statuses: Statuses) -> dict[str, Status]:
+    """Return what each leader says about its service.  Only leaders know which rows are due."""
+    return {
+        name: one.get("service") or {}
+        for name, one in statuses.items()
+        if not isinstance(one, str) and state_of(one) == "leads"
+    }
+
+
+def upgrades(statuses: Statuses) -> Iterator[str]:
+    """Yield which replicas still lack a new version of the program."""
+    newest: dict[tuple[str, str], list[str]] = {}
+    members: dict[str, set[str]] = {}
+    for name, one in statuses.items():
+        for log in one["logs"] if not isinstance(one, str) else ():
+            members.setdefault(log["path"], set()).update(log["members"])
+            if log["newest"] != log["version"]:
+                newest.setdefault((log["path"], log["newest"]), []).append(name)
+    for (path, version), names in newest.items():
+        if missing := sorted(members[path].difference(names)):
+            yield (
+                f"upgrade: {', '.join(names)} will use version {version} of the program when "
+                f"{', '.join(missing)} {'has' if len(missing) == 1 else 'have'} it, too"
+            )

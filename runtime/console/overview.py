@@ -1,0 +1,114 @@
+"""What the page shows of the statuses of a cluster.  `health` decides what is wrong."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Any
+
+from bloomish.runtime.cluster.statuses import led_services, state_of, upgrades
+from bloomish.runtime.console.cures import with_cure
+from bloomish.runtime.console.history import Interval, traffic_in, versions_in
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.node.clocks import NOTICED
+from bloomish.runtime.node.health import BEHIND, DISK_FREE, Status, Statuses, health
+
+Json = dict[str, Any]
+SLOW = 0.5
+"""A status, an average tick or an average commit that takes so many seconds is marked."""
+
+
+def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
+    """Return the findings, the nodes, the groups, the escrow rights, and the tasks and timers."""
+    found, services = health(statuses), led_services(statuses)
+    return {
+        "problems": [_finding(text, statuses) for text in found.problems],
+        "warnings": [_finding(text, statuses) for text in found.warnings],
+        "upgrades": list(upgrades(statuses)),
+        "nodes": [
+            {"name": name, "role": role_name(name), "address": host_port_text(file.nodes[name])}
+            | {"state": state_of(status)}
+            | ({} if isinstance(status, str) else _node(name, status, recent))
+            for name, status in statuses.items()
+        ],
+        "groups": list(_groups(statuses)),
+        "rights": [
+            held | {"amount": f"{held['amount']:,}", "largest": _amounts(held)}
+            for service in services.values()
+            for held in service.get("rights", ())
+        ],
+        "scheduled": [
+            {"name": name, "node": node, **state}
+            for node, service in services.items()
+            for name, state in service.get("scheduled", {}).items()
+        ],
+    }
+
+
+def _finding(finding: str, statuses: Statuses) -> Json:
+    """Return a finding with its cure, and with the node that it begins with."""
+    text, cure = with_cure(finding)
+    node, _, rest = text.partition(": ")
+    if node not in statuses:
+        return {"node": None, "text": text, "cure": cure}
+    return {"node": node, "text": rest, "cure": cure}
+
+
+def _amounts(held: Status) -> list[str]:
+    """Return the largest rights as text, because JavaScript rounds long numbers."""
+    return [f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]]
+
+
+def _node(name: str, status: Status, recent: Interval) -> Json:
+    logs, free = status["logs"], status["disk_free_bytes"]
+    behind = max((log["behind"] for log in logs), default=None)
+    clock = status.get("clock", {}).get("ahead_of_client")
+    seconds = {"answer": status["seconds"]}
+    for kind in ("tick", "commit"):
+        times, total = recent.work.get((name, kind), (0, 0.0))
+        seconds[kind] = total / times if times else None
+    unusual = {
+        "behind": (behind or 0) > BEHIND,
+        "clock": abs(clock or 0) > NOTICED,
+        "disk": free is not None and free < DISK_FREE,
+        "version": any(log["demanded"] for log in logs),
+        **{kind: (took or 0) > SLOW for kind, took in seconds.items()},
+    }
+    return {
+        "program": status["program"],
+        "votes": all(log.get("votes", True) for log in logs) if logs else None,
+        "slots": [log["slot"] for log in logs],
+        "behind": behind,
+        "version": ", ".join(versions_in(status)),
+        "newest": ", ".join(versions_in(status, "newest")),
+        "release": traffic_in(status).get("release"),
+        "differs": sorted({one for all_ in status.get("differences", {}).values() for one in all_}),
+        "clock": clock,
+        **seconds,
+        "rejected": status["rejected_rows"],
+        "queued": sum(size for _, size in status["queues"].values()),
+        "store": None if free is None else status["store_bytes"],
+        "disk": free,
+        "memory": status["memory_bytes"],
+        "unusual": [key for key, holds in unusual.items() if holds],
+    }
+
+
+def _groups(statuses: Statuses) -> Iterator[Json]:
+    """Yield each log with its members, and with its locks as its leader knows them."""
+    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
+    for name, status in statuses.items():
+        for log in () if isinstance(status, str) else status["logs"]:
+            logs[role_name(name), log["path"]][name] = log
+    services = led_services(statuses)
+    for (role, path), states in logs.items():
+        members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
+        leader = next((name for name, log in states.items() if log["leads"]), None)
+        yield {
+            "name": role if sum(other == role for other, _ in logs) == 1 else f"{role} {path}",
+            "leader": leader,
+            "members": len(members),
+            "voters": sum(name in states and states[name].get("votes", True) for name in members),
+            "commits": services.get(leader or "", {}).get("commits"),
+        }

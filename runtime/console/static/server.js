@@ -1,0 +1,20 @@
+// Asks the console's server: see app.py.
+
+export const root = document.body.dataset.root;
+
+// With the origin, a URL does not inherit a password from the address of the page. fetch refuses that.
+export const url = (path) => location.origin + path;
+
+/** Return the JSON of a route, or throw an Error that may have `help`. */
+export async function get(route, parameters = {}, seconds = 15) {
+  const signal = seconds ? AbortSignal.timeout(seconds * 1000) : undefined;
+  let response, data;
+  try {
+    response = await fetch(url(`${root}/-/${route}?${new URLSearchParams(parameters)}`), { signal });
+    data = await response.json();
+  } catch {
+    throw new Error(`the console's server ${response ? "has failed" : "does not answer"}`);
+  }
+  if (!response.ok) throw Object.assign(new Error(data.reason), { help: data.help });
+  return data;
+}
