@@ -1,7 +1,8 @@
 """How long calls pause when three replicas with many rows get a new version.
 
 `python -m benchmarks change` runs this.  One client calls an ordered operation all the time.  The
-pause is the longest time between two answers, from the restart of the last replica to the switch.
+pause is the longest time between two answers, from the restart of the last replica until some time
+after the switch.  The replicas write their new tables in that time.
 """
 
 from __future__ import annotations
@@ -22,10 +23,13 @@ from benchmarks import postgres
 from benchmarks.embedded import free_ports
 from benchmarks.row import Row, at_most, beside
 from bloomish import RemoteNode, RequestFailed, connect
+from bloomish.runtime.node.node import TIDY_DELAY
 
 log = logging.getLogger(__name__)
 NAMES = ("hotel-0", "hotel-1", "hotel-2")
 AT_ONCE, PATIENCE = 10_000, 600.0
+ROWS_PER_SECOND = 70_000
+"""The replicas write their new tables faster than that."""
 SOURCE = """
 from bloomish import *
 from bloomish import _
@@ -109,12 +113,12 @@ class _Replicas:
             for name in NAMES[:2]:
                 self._start(name)
                 await self._call(name)
-            found[title] = await self._switch(version)
+            found[title] = await self._switch(version, TIDY_DELAY + size / ROWS_PER_SECOND)
             for name in NAMES:
                 await self._call(name)
         return found
 
-    async def _switch(self, version: int) -> tuple[float, float, float]:
+    async def _switch(self, version: int, after: float) -> tuple[float, float, float]:
         replica = psutil.Process(self._processes[NAMES[0]].pid)
         sizes, pause = [replica.memory_info().rss / 1e6], 0.0
 
@@ -126,8 +130,10 @@ class _Replicas:
         async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
             await asyncio.to_thread(self._start, NAMES[2])
             running, watching = await _version(node), asyncio.create_task(watch_memory())
-            while running != version:
-                began, running = time.monotonic(), await _version(node)
+            began = switched = time.monotonic()
+            while began < switched + after:
+                began, was, running = time.monotonic(), running, await _version(node)
+                switched = switched if was == version else time.monotonic()
                 pause = max(pause, time.monotonic() - began)
                 await asyncio.sleep(0.01)
         watching.cancel()

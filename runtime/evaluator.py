@@ -156,6 +156,19 @@ class Received:
     sender: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class Held:
+    """Says that some rows are those of a collection, as they are at the next tick of an evaluator.
+
+    Each column has a place in the rows of that collection, or else its value in `constants`.
+    """
+
+    evaluator: Evaluator
+    collection: str
+    places: Sequence[int | None]
+    constants: Row
+
+
 class Evaluator(Protocol):
     """The state of one node, and the rules that change it."""
 
@@ -268,5 +281,6 @@ class Evaluator(Protocol):
     def load(self, tables: Mapping[str, Iterable[Row]]) -> None:
         """Load durable tables as they were committed.  Call this before the first tick.
 
-        The facts of these tables are then not inserted again.
+        The facts of these tables are then not inserted again.  If rows have an attribute `held`,
+        the evaluator may take them from there: see `Held`.
         """

@@ -182,8 +182,15 @@ class NativeEvaluator:
             schema = self._schemas.get(name)
             if schema is None or not schema.collection.durable:
                 raise RowRefused(f"{name} is not a durable table of this program")
+        held = {
+            name: (one.evaluator._engine, one.collection, one.places, [one.constants])
+            for name, rows in tables.items()
+            if (one := getattr(rows, "held", None)) and isinstance(one.evaluator, NativeEvaluator)
+        }
         try:
-            self._engine.load(dict(tables), self._converted)
+            self._engine.load({n: tables[n] for n in tables if n not in held}, self._converted)
+            for name, source in held.items():
+                self._engine.take_over(name, *source)
         except (Misfit, ValueError) as error:
             raise RowRefused(str(error)) from None
 

@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from secrets import token_hex
 
@@ -94,7 +95,8 @@ Loaded = tuple[dict[str, tuple[str, ...]], Version]
 class Handover:
     """What a replica prepares for the version that it offers, so that the switch is short."""
 
-    old: ir.Program | None = None
+    old: tuple[ir.Program, Evaluator] | None = None
+    """The version that runs.  The next one takes its rows from the memory."""
     store: Store | None = None
     """It stays open.  So it is not checked again, and only the tables that change are written."""
     trial: MigrationTrial | None = None
@@ -148,7 +150,8 @@ def make_node(
     evaluator, suspended = prepared or evaluator_of(version)
     handover.trial = trial = MigrationTrial.of(program, newest, evaluator)
     if version is not newest:
-        handover.old, handover.store, handover.evaluator = program, store, evaluator_of(newest)
+        handover.old, handover.store = (program, evaluator), store
+        handover.evaluator = evaluator_of(newest)
     if store is None and program.service is None:  # watched queries follow the changes of tables
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
@@ -183,7 +186,7 @@ def _take_store(handover: Handover, newest: Version) -> Store:
     assert old is not None and store is not None
     handover.old = handover.store = handover.evaluator = handover.trial = None
     try:
-        switch_store(store, old, newest, migrate)
+        switch_store(store, *old, newest, migrate)
     except StoreError as fault:
         store.close()
         raise BloomishError(str(fault)) from fault
@@ -352,12 +355,13 @@ async def keep_running(
     loaded = dict(declared.rosters), newest
     logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
     handover, stopped = Handover(), asyncio.Event()
+    begun: Callable[[], object] = tuple
     while True:
         stopped.clear()
         node = make_node(file, name, options, loaded, lambda _: stopped.set(), logs, handover)
         empty = node.evaluator.snapshot()
         starts(node)
-        await _run(node, declared, newest, options, listener, told_to_stop, stopped)
+        await _run(node, declared, newest, options, listener, told_to_stop, stopped, begun)
         goes_on = bool(node.next_version) and not told_to_stop.is_set()
         keeps_store = goes_on and node.next_version == newest.name
         await node.close(LAST_WORDS if goes_on else 1.0, keeps_store and handover.store is not None)
@@ -366,7 +370,8 @@ async def keep_running(
         node.log.info("all replicas switch to another version of the program")
         options = replace(options, version=node.next_version)
         handover = handover if keeps_store else Handover()
-        node.evaluator.restore(empty)  # timers keep the node for a while, but not its rows
+        # Timers keep the node for a while, but not its rows.
+        begun = partial(node.evaluator.restore, empty)
 
 
 async def _run(
@@ -377,6 +382,7 @@ async def _run(
     listener: socket.socket,
     told_to_stop: asyncio.Event,
     stopped: asyncio.Event,
+    begun: Callable[[], object],
 ) -> None:
     """Run a node until it stops.  The listener stays open, so that nobody is refused meanwhile."""
     loop = asyncio.get_running_loop()
@@ -394,6 +400,7 @@ async def _run(
     await asyncio.wait([beginning, *ends], return_when=asyncio.FIRST_COMPLETED)
     if beginning.done():
         beginning.result()  # raises what went wrong
+        begun()
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()

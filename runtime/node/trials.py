@@ -48,7 +48,8 @@ class MigrationTrial:
 
     def _problem(self, attempt: object) -> str:
         new, self._result = self._new, None
-        tables = {name: LazyRows.of(self._evaluator, name) for name in durable_tables(self._old)}
+        stored = durable_tables(self._old).values()
+        tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
         try:
             between, rows = migrated(self._old, new.program, tables, new.externals)
             upgraded(between, new.program, rows, new.values, Path("the data"))

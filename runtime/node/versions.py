@@ -22,14 +22,15 @@ from bloomish.ir.json import from_json, stored_text
 from bloomish.ir.migrations import new_migrations
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluator import Evaluator, Row
 from bloomish.runtime.node.digests import PREFIX, code_digest, digest, known_digests
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
-from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.database import NEXT, PROGRAM
+from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.migrations import Tables, at_switch, migrated
-from bloomish.runtime.store.shapes import UpgradeRefused
+from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
@@ -37,8 +38,9 @@ from bloomish.runtime.store.upgrade import (
     check_restore,
     check_rows,
     check_upgrade,
+    converter,
+    finish_rewrite,
     open_store,
-    rewrite_store,
     saved_note,
     saved_program,
 )
@@ -127,6 +129,8 @@ def open_version(
         if not ours and membership_inputs(newest.program, NEW_DISK):
             store.set_note(FUNCTIONS, json.dumps(_our_digests(newest)))
         return newest, store
+    if unfinished := saved_note(path, NEXT):
+        demanded = digest(unfinished)
     runs = demanded or digest(text)
     offered[digest(text)] = text
     if demanded:
@@ -139,7 +143,10 @@ def open_version(
     version = newest
     if runs != newest.name:
         version = saved_version(path, programs[runs], newest)
-    store = open_store(path, address, version.program, version.values, TABLES, version.switched)
+    opening = (path, address, version.program, version.values, TABLES, version.switched)
+    if unfinished:
+        finish_rewrite(*opening)
+    store = open_store(*opening)
     if newest.name not in offered:  # later, the log may have decided the switch
         try:
             check_rows(version.program, newest.program, store)
@@ -151,10 +158,21 @@ def open_version(
     return version, store
 
 
-def switch_store(store: Store, old: ir.Program, newest: Version, migrate: Migrate) -> None:
-    """Do to an open store what `open_version` does when the log demands the newest version."""
+def switch_store(
+    store: Store, old: ir.Program, evaluator: Evaluator, newest: Version, migrate: Migrate
+) -> None:
+    """Do to an open store what `open_version` does when the log demands the newest version.
+
+    The store then gives the rows that the old evaluator has, until its first commit.
+    """
+    convert = converter(old, newest.program, newest.values, migrate, store.path)
+
+    def from_memory(stored: Mapping[str, LazyRows]) -> Tables:
+        held = {n: stored[n].also_in(evaluator, one) for n, one in durable_tables(old).items()}
+        return convert({**stored, **held})
+
     notes = {OFFERED: json.dumps({newest.name: newest.text})}
-    rewrite_store(store, old, newest.program, newest.values, TABLES, migrate, notes)
+    store.rewrite(newest.program, newest.values, TABLES, from_memory, notes, later=True)
 
 
 def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:

@@ -56,6 +56,8 @@ NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
+NEXT = "next program"
+"""The name under which META holds the program that the journals are for, if that is another one."""
 RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
 _META = quoted(META)
@@ -80,6 +82,8 @@ class Content:
     state: str
     digests: Mapping[str, int]
     omitted: Omitted | None
+    has_next: bool
+    """Whether the file must get the tables of the NEXT program."""
 
 
 class Database:
@@ -168,7 +172,7 @@ class Database:
             else:
                 for _ in self._selected(db, table, digests[name], False):
                     pass
-        return Content(last, meta["state"], digests, omitted)
+        return Content(last, meta["state"], digests, omitted, bool(meta.get(NEXT)))
 
     def _damaged_tables(self, db: sqlite3.Connection) -> str:
         """Return the tables that SQLite's check finds damaged, or "" for the whole file."""
@@ -327,9 +331,13 @@ class Database:
         with suppress(sqlite3.Error):  # the log keeps what does not fit into the file
             self._db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
+    def in_thread(self, work: Callable[[], None]) -> futures.Future[None]:
+        """Let another thread work on the file.  Nobody may use the file until that has ended."""
+        return self._thread.submit(work)
+
     def start_rewriting(self) -> futures.Future[None]:
-        """Let another thread write the file anew.  Nobody may use the file until that has ended."""
-        return self._thread.submit(erasing.rewrite, self._db, self.path)
+        """Let that thread write the file anew."""
+        return self.in_thread(partial(erasing.rewrite, self._db, self.path))
 
     def _undo(self) -> None:
         if self._db.in_transaction:
@@ -394,7 +402,7 @@ class Database:
 
     def notes(self) -> dict[str, str]:
         """Return all texts that `set_note` has saved, by name."""
-        own = {*self._meta, PROGRAM, RELEASE, "state"}
+        own = {*self._meta, PROGRAM, NEXT, RELEASE, "state"}
         rows = self._db.execute(f"SELECT name, value FROM {_META}")
         return {name: text for name, text in rows if name not in own}
 

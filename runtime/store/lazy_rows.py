@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from operator import itemgetter
 from sys import maxsize
 
-from bloomish.runtime.evaluator import Evaluator, Row
+from bloomish import ir
+from bloomish.runtime.evaluator import Evaluator, Held, Row
 from bloomish.runtime.selection import Selection
 
 
@@ -19,11 +20,18 @@ class LazyRows:
     steps: Callable[[], Iterable[list[Row]]]
     stored_as: str = ""
     """The table of a store that has exactly these rows, or ""."""
+    held: Held | None = None
 
     @staticmethod
-    def of(evaluator: Evaluator, collection: str) -> LazyRows:
+    def of(evaluator: Evaluator, table: ir.Collection) -> LazyRows:
         """Return the rows of a collection of an evaluator."""
-        return LazyRows(lambda: evaluator.select([Selection(collection)], maxsize)[0])
+        rows = LazyRows(lambda: evaluator.select([Selection(table.name)], maxsize)[0])
+        return rows.also_in(evaluator, table)
+
+    def also_in(self, evaluator: Evaluator, table: ir.Collection) -> LazyRows:
+        """Return the same rows, which another evaluator may take from the memory of this one."""
+        size = len(table.columns)
+        return replace(self, held=Held(evaluator, table.name, range(size), (None,) * size))
 
     def __iter__(self) -> Iterator[Row]:
         return chain.from_iterable(self.steps())
@@ -37,8 +45,17 @@ class Rearranged:
     places: Sequence[int | None]
     constants: Row
 
+    @property
+    def held(self) -> Held | None:
+        """Where an evaluator has them."""
+        held = self.rows.held if isinstance(self.rows, LazyRows) else None
+        return held and replace(held, places=self.places, constants=self.constants)
+
     def __iter__(self) -> Iterator[Row]:
-        rows = list(self.rows)
+        steps = self.rows.steps() if isinstance(self.rows, LazyRows) else [list(self.rows)]
+        return chain.from_iterable(map(self._step, steps))
+
+    def _step(self, rows: list[Row]) -> Iterator[Row]:
         columns = (
             repeat(constant, len(rows)) if place is None else map(itemgetter(place), rows)
             for place, constant in zip(self.places, self.constants, strict=True)

@@ -246,7 +246,7 @@ class _Migrating:
             evaluator.tick()
         except TickFailed as failure:
             raise UpgradeRefused(f"the migration `{migration.name}` fails: {failure}") from None
-        return {one.name: LazyRows.of(evaluator, one.name) for one in written}
+        return {one.name: LazyRows.of(evaluator, one) for one in written}
 
 
 def _as_program(

@@ -1,24 +1,61 @@
 """Gives the SQLite file of a store the tables of another program.
 
-Calls wait meanwhile, so it writes only the tables that change.  If no value changes, as with a new
-column, SQLite copies the rows by itself.
+It writes only the tables that change.  If no value changes, as with a new column, SQLite copies the
+rows by itself.
+
+Even that takes seconds, so a replica at a switch only notes the next program in the file.  It goes
+on with the rows in its memory and commits to its journal, while another thread writes the tables.
+After a crash, the next start derives them again from the old ones, and then replays the journal.
 """
 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 
 from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.commit_marker import CommitId
-from bloomish.runtime.store.database import MANY, SET_META, Database, in_memory, progress_of
+from bloomish.runtime.store.database import MANY, NEXT, SET_META, Database, in_memory, progress_of
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.journal import next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows, Rearranged
 from bloomish.runtime.store.tables import DIGESTS, StoredTable, quoted
+
+PARAMETERS = 999
+"""Each build of SQLite takes so many in one statement."""
+
+
+def commit_of(program: str, last: CommitId) -> CommitId:
+    """Return the commit that gives a store a program.  No later journal fits the old tables."""
+    return next_commit(last, program.encode())
+
+
+class Postponed:
+    """Work that another thread does, unless somebody needs its result before that has begun."""
+
+    def __init__(self, work: Callable[[], None], database: Database) -> None:
+        self._work, self._database = work, database
+        self._result: Future[None] | None = None
+
+    def go_on(self) -> bool:
+        """Begin the work unless it has begun.  Return whether it has ended."""
+        self._result = self._result or self._database.in_thread(self._work)
+        return self._result.done()
+
+    def finish(self) -> None:
+        """Wait for the end of the work.  Each call raises what that has raised."""
+        if self._result is None:
+            self._result = Future()
+            try:
+                self._result.set_result(self._work())
+            except BaseException as fault:
+                self._result.set_exception(fault)
+        self._result.result()
 
 
 class RewritableDatabase(Database):
@@ -50,12 +87,9 @@ class RewritableDatabase(Database):
         try:
             run("BEGIN IMMEDIATE")
             self._digests = self._replace_tables(old, digests, rows)
-            meta = [*self._meta.items(), self._program, ("state", self._state(last))]
+            meta = [*self._meta.items(), self._program, (NEXT, ""), ("state", self._state(last))]
             self._db.executemany(SET_META, [*meta, *notes.items()])
-            (pages,) = run("PRAGMA wal_autocheckpoint").fetchone()
-            run("PRAGMA wal_autocheckpoint = 0")  # a later commit does that, in another thread
-            run("COMMIT")
-            run(f"PRAGMA wal_autocheckpoint = {pages}")
+            self._commit_and_cut_log()
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._undo()
             raise fault if isinstance(fault, StoreError) else self._error(fault) from fault
@@ -77,10 +111,12 @@ class RewritableDatabase(Database):
         copies = {
             name: (some, old[source])
             for name in changing
-            if isinstance(some := rows.get(name), Rearranged) and (source := _stored_as(some.rows))
+            if isinstance(some := rows.get(name), Rearranged)
+            and (source := _stored_as(some.rows))
+            and _is_written_alike(some, old[source], changing[name])
         }
         # A copy gets a digest of its own, so its source must have the one that was committed.
-        for table, digest, _ in self._digested([one for _, one in copies.values()]):
+        for table, digest in self._digested([one for _, one in copies.values()]):
             self._compare(table, digest, old_digests[table.name])
         # Until the end, the new tables have other names, because the old ones are still read.
         for place, (name, table) in enumerate(changing.items()):
@@ -88,10 +124,8 @@ class RewritableDatabase(Database):
             run(table.schema.replace(quoted(table.sql_name), draft, 1))
             if name in copies:
                 self._copy(*copies[name], table, draft)
-                continue
-            insert, left = table.insert.replace(quoted(table.sql_name), draft, 1), iter(rows[name])
-            while some_rows := table.to_sql(list(islice(left, MANY))):
-                self._db.executemany(insert, some_rows)
+            else:
+                digests[name] = self._fill(rows[name], table, draft)
         for name in old.keys() - staying:
             run(f"DROP TABLE {quoted(old[name].sql_name)}")
         for place, table in enumerate(changing.values()):
@@ -99,10 +133,18 @@ class RewritableDatabase(Database):
         if dict(run("SELECT name, sql FROM sqlite_master")) != self._schemas:
             raise self._error("SQLite has not renamed the new tables as expected")
         self._found = {name: found for name, found in self._found.items() if name in staying}
-        for table, digest, pages in self._digested([*changing.values()]):
+        for table, digest in self._digested([changing[name] for name in copies]):
             digests[table.name] = digest
-            self._found |= {table.name: (digest, pages)} if pages is not None else {}
         return digests | {name: old_digests[name] for name in staying}
+
+    def _fill(self, rows: Iterable[Row], table: StoredTable, draft: str) -> int:
+        """Insert rows, and return their digest.  Few statements mean few waits for the GIL."""
+        left, size, digest = iter(rows), len(table.columns), 0
+        while some := table.to_sql(list(islice(left, max(PARAMETERS // size, 1)))):
+            marks = ", ".join([f"({', '.join('?' * size)})"] * len(some))
+            self._db.execute(f"INSERT INTO {draft} VALUES {marks}", [*chain.from_iterable(some)])
+            digest += table.digest(some)
+        return digest % DIGESTS
 
     def _copy(self, rows: Rearranged, source: StoredTable, table: StoredTable, draft: str) -> None:
         """Let SQLite fill a table from another one."""
@@ -121,20 +163,26 @@ class RewritableDatabase(Database):
             constants,
         )
 
-    def _digested(
-        self, tables: Sequence[StoredTable]
-    ) -> Iterator[tuple[StoredTable, int, Iterator[Row] | None]]:
-        """Yield tables with the digest of their rows, and with the engine's reader if it can."""
+    def _digested(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
+        """Yield tables with the digest of their rows."""
         file = in_memory(self._db) if tables else b""
         for table in tables:
             try:
-                pages = self._pages(self._db, file, table)
-                digest = pages.digest(progress_of("loaded", table))
+                digest = self._pages(self._db, file, table).digest(progress_of("checked", table))
             except ValueError:
                 steps = iter(partial(self._db.execute(table.select).fetchmany, MANY), [])
-                yield table, sum(map(table.digest_read, steps)) % DIGESTS, None
-            else:
-                yield table, digest, pages
+                digest = sum(map(table.digest_read, steps)) % DIGESTS
+            yield table, digest
+
+
+def _is_written_alike(rows: Rearranged, source: StoredTable, table: StoredTable) -> bool:
+    """Return whether each value is the same SQL value in both tables."""
+    pairs = zip(rows.places, table.columns, strict=True)
+    return all(
+        one is source.columns[place] or (one.shape and source.columns[place].shape)
+        for place, one in pairs
+        if place is not None
+    )
 
 
 def _stored_as(rows: Iterable[Row] | None) -> str:

@@ -9,7 +9,7 @@ from operator import itemgetter
 
 from bloomish import ir
 from bloomish.ir.differences import columns_text
-from bloomish.ir.meaning import converts, fits, former_names, misread
+from bloomish.ir.meaning import converts, fits, former_names, misread, without_none
 from bloomish.ir.text import type_text, value_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
@@ -124,6 +124,14 @@ def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iter
                 break
 
 
+def _keeps_values(old: ir.Type, new: ir.Type) -> bool:
+    """Return whether a type that fits is the old one, at most with None or with more choices."""
+    before, after = without_none(old), without_none(new)
+    if isinstance(before, ir.Plain) and isinstance(after, ir.Plain) and before.choices:
+        return before.name == after.name
+    return before == after
+
+
 def converted(
     old: ir.Collection, new: ir.Collection, rows: Iterable[Row], values: Values
 ) -> Iterable[Row]:
@@ -135,7 +143,7 @@ def converted(
     retyped = {
         place: values.conform(column.type)
         for place, (column, source) in enumerate(zip(new.columns, sources, strict=True))
-        if source is not None and old.columns[source].type != column.type
+        if source is not None and not _keeps_values(old.columns[source].type, column.type)
     }
     is_same_key = [sources[place] for place in keys] == [
         place for place, column in enumerate(old.columns) if column.key

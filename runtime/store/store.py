@@ -24,9 +24,10 @@ import os
 import shutil
 import sqlite3
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack
+from functools import partial
 from hashlib import blake2b
 from pathlib import Path
 
@@ -43,13 +44,14 @@ from bloomish.runtime.store.commit_marker import (
     MarkerDamaged,
     read_marker,
 )
-from bloomish.runtime.store.database import Content
+from bloomish.runtime.store.database import NEXT, Content
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.journal import Journal, next_commit, read_journal
+from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.moving import Moving
 from bloomish.runtime.store.net import NetChanges
-from bloomish.runtime.store.rewriting import RewritableDatabase
+from bloomish.runtime.store.rewriting import Postponed, RewritableDatabase, commit_of
 from bloomish.runtime.store.syncer import Syncer
 
 log = logging.getLogger("bloomish.store")
@@ -98,6 +100,11 @@ class Store:
         self._must_rewrite = False
         self._rewriting: Future[None] | None = None
         """Writes the SQLite file anew.  Meanwhile, the journal takes all commits."""
+        self._new_tables: Postponed | None = None
+        """Writes the tables of a new program.  Until its end, the journal takes all commits."""
+        self._new_rows: Mapping[str, Iterable[Row]] | None = None
+        self._has_failed = False
+        """Whether changes have been applied that the files may lack for good."""
         first = blake2b(address.encode(), digest_size=CHECKSUM_BYTES).digest()
         self._last = CommitId(number, first)
         try:
@@ -106,6 +113,11 @@ class Store:
             journals = self._read_journals(before)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
+        if content is not None and content.has_next:
+            raise StoreError(
+                f"{self.path}: its node has stopped in the middle of an upgrade\n"
+                "  help: start the node once, with the new version"
+            )
         if journals:
             self._last = journals[-1][0]
         self._check_marker(content)
@@ -198,19 +210,20 @@ class Store:
         """The number of the last commit."""
         return self._last.number
 
-    def rows(self) -> dict[str, Iterator[Row]] | None:
+    def rows(self) -> Mapping[str, Iterable[Row]] | None:
         """Return the rows of each table, or None if the store is new.  Call this before `commit`.
 
         Rows are read while they are used, because there may be many millions.
         """
-        return None if self.is_new else self._database.rows()
+        rows, self._new_rows = self._new_rows, None
+        return None if self.is_new else rows or self._database.rows()
 
     def tables(self) -> dict[str, list[Row]] | None:
         """Return the same rows as lists."""
         rows = self.rows()
         return None if rows is None else {name: list(each) for name, each in rows.items()}
 
-    def lazy_rows(self) -> Mapping[str, Iterable[Row]]:
+    def lazy_rows(self) -> dict[str, LazyRows]:
         """Return the same rows, of which only those are read that somebody wants."""
         return self._database.lazy_rows()
 
@@ -262,7 +275,7 @@ class Store:
     def _write(self) -> tuple[CommitId, bytes, float]:
         """Write the applied changes to the journal.  Return their commit, them, and the time."""
         content, self._pending = join_changes(*self._pending, known=self._journal.long), []
-        commit = next_commit(self._last, content)
+        commit, self._has_failed = next_commit(self._last, content), True
         try:
             self._journal.write(commit, content)
         except OSError as fault:
@@ -278,11 +291,11 @@ class Store:
             is_slow = time.monotonic() - began > SLOW_SYNC
             self._slow_syncs = (self._slow_syncs << 1 | is_slow) & 0xFF
             weight = self._journal.synced(content)
-            self._last = commit  # whether or not the marker can name it
+            self._last, self._has_failed = commit, False  # whether or not the marker can name it
             self._marker.write(commit)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
-        if self._is_rewriting:
+        if self._is_rewriting or self._new_tables:
             return
         if self._journal.room <= 0:
             self._change_journals()
@@ -300,6 +313,9 @@ class Store:
 
     def _finish_moving(self) -> None:
         """Empty the other journal.  Raise StoreError if that has failed."""
+        if self._new_tables is not None:
+            self._new_tables.finish()
+            self._new_tables = None
         if self._rewriting is not None:
             self._rewriting.result()
         if self._moving is not None:
@@ -330,6 +346,9 @@ class Store:
         try:
             if self._is_rewriting:
                 pass
+            elif self._new_tables is not None:
+                if self._new_tables.go_on():
+                    self._finish_moving()
             elif self._moving is not None and self._other.contents:
                 self._moving.hurry(TIDY_STEP)
             elif self._journal.must_erase or self._other.must_erase:
@@ -357,19 +376,25 @@ class Store:
         program: ir.Program,
         values: Values,
         own: Sequence[ir.Collection],
-        convert: Callable[[Mapping[str, Iterable[Row]]], Mapping[str, Iterable[Row]]],
+        convert: Callable[[Mapping[str, LazyRows]], Mapping[str, Iterable[Row]]],
         notes: Mapping[str, str],
+        later: bool = False,
     ) -> None:
         """Go on with another program, and with the tables that `convert` makes of the present ones.
 
         A crash leaves the old tables or the new ones.  After a failure, only `close` may follow.
+        With `later`, `tidy` writes them, and after a crash `finish_rewrite` must do that.
         """
-        assert not self._pending, "the changes are those of the old tables"
         self._empty_journals()
-        rows = convert(self.lazy_rows())
-        # It counts as a commit, so that no later journal fits a copy of the old file.
-        commit = next_commit(self._last, stored_text(program).encode())
-        self._database.rewrite(program, values, own, rows, commit, notes)
+        if self._pending or self._has_failed:
+            raise StoreError(f"{self.path}: it lacks the last changes of the old version")
+        rows, commit = convert(self.lazy_rows()), commit_of(stored_text(program), self._last)
+        write = partial(self._database.rewrite, program, values, own, rows, commit, notes)
+        if later:
+            self._database.set_note(NEXT, stored_text(program))
+            self._new_tables, self._new_rows = Postponed(write, self._database), rows
+        else:
+            write()
         self._last, self.is_new = commit, False
         try:
             self._marker.write(commit)

@@ -28,11 +28,12 @@ from bloomish.ir.upgraded_calls import misread_calls, misread_state
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.changes import pack_changes
-from bloomish.runtime.store.database import FORMAT, META, PROGRAM, RELEASE
+from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.migrations import Tables, edited_migrations, migrated_program
+from bloomish.runtime.store.rewriting import RewritableDatabase, commit_of
 from bloomish.runtime.store.shapes import (
     UpgradeRefused,
     converted,
@@ -139,7 +140,9 @@ def open_store(
             if not store.is_new:
                 if migrate is None:
                     check_rows(saved, program, store)
-                rewrite_store(store, saved, program, values, own, migrate, {})
+                store.rewrite(
+                    program, values, own, converter(saved, program, values, migrate, path), {}
+                )
                 stack.pop_all()
                 return store
             number, notes = store.number, store.notes()
@@ -147,22 +150,39 @@ def open_store(
     return Store(path, address, program, values, own)
 
 
-def rewrite_store(
-    store: Store,
-    old: ir.Program,
-    new: ir.Program,
-    values: Values,
-    own: Sequence[ir.Collection],
-    migrate: Migrate | None,
-    notes: Mapping[str, str],
-) -> None:
-    """Give an open store the tables of a new program, and these notes."""
+def converter(
+    old: ir.Program, new: ir.Program, values: Values, migrate: Migrate | None, path: Path
+) -> Callable[[Tables], Tables]:
+    """Return what makes the tables of a new program from those of a store."""
 
     def convert(tables: Tables) -> Tables:
         between, moved = migrate(old, tables) if migrate else (old, tables)
-        return upgraded(between, new, moved, values, store.path)
+        return upgraded(between, new, moved, values, path)
 
-    store.rewrite(new, values, own, convert, notes)
+    return convert
+
+
+def finish_rewrite(
+    path: Path,
+    address: str,
+    new: ir.Program,
+    values: Values,
+    own: Sequence[ir.Collection],
+    migrate: Migrate,
+) -> None:
+    """Write the tables of the NEXT program, because a crash has come before that."""
+    old, text = saved_program(path) or new, saved_note(path, NEXT)
+    database = RewritableDatabase(path, address, old, values, own)
+    content = database.read()
+    assert content is not None
+    try:
+        database.connect()
+        with closing(database):
+            database.take(content, content.last)
+            rows = converter(old, new, values, migrate, path)(database.lazy_rows())
+            database.rewrite(new, values, own, rows, commit_of(text, content.last), {})
+    except (sqlite3.Error, OSError) as fault:
+        raise store_error(path, fault) from fault
 
 
 def _migrate(

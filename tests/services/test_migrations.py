@@ -1,17 +1,23 @@
 """What a migration derives, and which ones are refused.  `operations/test_changes.py` runs them."""
 
+import shutil
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bloomish import ProgramError, ir, join
+from bloomish import Key, Program, ProgramError, compile, ir, join, table, variables
 from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, mark_of
+from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node import node as node_module
 from bloomish.runtime.node.backup import Replicas, restore_backup
+from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.transfer import export_rows
 from bloomish.runtime.store.upgrade import BATCHES, UpgradeRefused, check_upgrade, upgraded
 from bloomish.targets.load import load
 from tests.services.test_calls import until
@@ -249,3 +255,62 @@ def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_pat
     file.write_text(file.read_text().replace("new.py", "bare.py"))
     with pytest.raises(StoreError, match=r"migration\(guests=table"):
         restore(tmp_path / "refused")
+
+
+KINDS = """
+    from decimal import Decimal
+    kinds = table(guest=Key(int), price=Decimal, pair=(str, int), any=Any, n=int)
+    kinds(g, Decimal("1.10"), (name, 2**62), name, 1) <+ add(g, name, email)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_written", [False, True], ids=["crash before", "crash after"])
+def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
+    tmp_path, monkeypatch, is_written
+):
+    monkeypatch.setattr(node_module, "TIDY_DELAY", 0.0 if is_written else 1000.0)
+    one, long = "\ncluster = Cluster(till=Till * 1)\n", "a name that needs more than a word"
+    with started(tmp_path, "old.py", HEAD + OLD + KINDS + one) as node:
+        node.ask("add", 1, long, "a@x")
+        node.decided()
+        (kind,) = node.contents("kinds")
+    body = f"""{SPLIT}
+    add = operation(guest=int, name=str, email=str, ordered=True)
+    contacts(g, email) <+- add(g, _, email)
+    {KINDS.replace("n=int)", "n=int | None, more=Default((str, bool), ('x' * 20, True)))")}"""
+    with started(tmp_path, "new.py", HEAD + body + one) as node:
+        until(lambda: node.status()["logs"][0]["version"] == node.status()["logs"][0]["newest"])
+        assert node.contents("kinds") == [(*kind, ("x" * 20, True))]
+        node.ask("add", 1, long, "b@x")
+        node.ask("add", 2, "bob", "c@x")
+        until(lambda: (node._node._store._new_tables is None) == is_written)
+        wanted = {name: node.contents(name) for name in ("guests", "contacts", "kinds")}
+        (crashed := tmp_path / "crashed").mkdir()
+        for file in tmp_path.glob("till-0.*"):
+            shutil.copy(file, crashed)
+    assert wanted["guests"] == [(1, long)] and wanted["contacts"] == [(1, "b@x"), (2, "c@x")]
+    if not is_written:
+        with pytest.raises(StoreError, match="in the middle of an upgrade"):
+            [*export_rows(crashed / "till-0.sqlite", TABLES)]
+    for data in (crashed, tmp_path):
+        with join(tmp_path / "cluster.toml", name="till-0", data=data) as node:
+            node.ask("add", 2, "bob", "c@x")
+            assert {name: node.contents(name) for name in wanted} == wanted
+
+
+def test_an_evaluator_takes_the_rows_that_another_one_has_committed():
+    class Swap(Program):
+        rows = table(key=Key(str), value=int, durable=True)
+        key, value = variables("key value")
+        rows <= [("the first long key", 1), ("the second long key", 2)]
+        rows(key, 3) < +-rows(key, 2)
+
+    program = compile(Swap).program
+    old, new = make_evaluator(program), make_evaluator(program)
+    old.tick()
+    committed = [("the first long key", 1), ("the second long key", 3)]
+    rows = LazyRows(lambda: [committed] * (old.name != "engine"))
+    new.load({"rows": rows.also_in(old, program.collections[0])})
+    new.tick()
+    assert new.contents("rows") == committed != old.contents("rows")

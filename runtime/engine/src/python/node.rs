@@ -762,6 +762,24 @@ impl Node {
         Ok(())
     }
 
+    /// Load a table from a collection of another node: see `Engine::take_over`.
+    fn take_over(
+        &mut self,
+        table: &str,
+        other: PyRef<'_, Node>,
+        collection: &str,
+        places: Vec<Option<usize>>,
+        constants: &Bound<'_, PyAny>,
+    ) -> PyResult<()> {
+        let (place, source) = (self.relation(table)?, other.relation(collection)?);
+        let arity = self.engine.relations[place].arity;
+        let row = words_of(&mut self.engine.interner, constants, arity)?;
+        match self.engine.take_over(place, &other.engine, source, &places, row) {
+            true => Ok(()),
+            false => Err(PyValueError::new_err(format!("two rows of {table} have one key"))),
+        }
+    }
+
     /// Return the number of the last tick.
     #[getter]
     fn number(&self) -> i64 {
