@@ -88,8 +88,9 @@ def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
     found = {name: CollectionInfo.of(*one) for name, one in welcome["collections"].items()}
     for name, declared in welcome.get("parameters", {}).items():
         operation = name.removesuffix(f".{ANSWER}")
-        if operation != name:
-            (row,) = found[f"{SERVING}.returns.{operation}"].columns
+        returns = found.get(f"{SERVING}.returns.{operation}")  # a brief welcome lacks it
+        if operation != name and returns is not None:
+            (row,) = returns.columns
             assert isinstance(row.type, ir.TupleOf)
             columns = tuple(map(ir.Column, row.type.fields, row.type.items))
             found[name] = CollectionInfo("scratch", columns)

@@ -9,6 +9,7 @@ from benchmarks.embedded import free_ports
 from bloomish import BloomishError, Failed, NodeUnavailable, join
 from bloomish.ir.signatures import forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls
+from bloomish.runtime.client.collection import collections_in
 from bloomish.runtime.service.tokens import NEW
 from bloomish.runtime.service.wire import SORTED, Attempts, Signature
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
@@ -136,6 +137,7 @@ def test_a_key_outlives_new_parameters(tmp_path):
         "by=Default(str, 'nobody')").replace("answer(i)", "answer(i, caller())")  # fmt: skip
     with started(tmp_path, "after.py", changed) as node:
         until(lambda: len(node.collections["serving.returns.pay"].columns[0].type.items) == 2)
+        assert collections_in(node._session.welcome | {"collections": {}}) == {}  # as peers get it
         ada, key = node.acting_as("ada"), {"idempotency_key": "k"}
         again = ada.ask("pay", amount=5, details=(("b", 1), ("a", 2)), **key)
         assert (again.id, again.rows) == (first.id, [(first.id, "nobody")])
