@@ -7,13 +7,22 @@ from bloomish.analysis.logic.clauses import Clause, Encoder
 from bloomish.analysis.logic.expressions import Scope
 from bloomish.analysis.logic.formulas import Term, and_, apply, compare, equal, if_, number
 from bloomish.analysis.logic.values import Value, is_ordered
-from bloomish.checks.type_relations import BOOL, INT
+from bloomish.checks.type_relations import BOOL, INT, STR
+from bloomish.ir.service import after_prefix
 from bloomish.lattices.plain_methods import ENUMERATED
 
 ZERO = number(0, "Int")
 
 
 class IntegerScope(Scope):
+    def value(self, expr: ir.Expr) -> Value:
+        """Return the value of an expression.  Both ways to put a prefix before a text are equal."""
+        if isinstance(expr, ir.Method) and (split := after_prefix(expr)):
+            prefix, rest = split
+            if self._type(rest) == STR:
+                expr = ir.Binary("+", ir.Const(prefix), rest) if prefix else rest
+        return super().value(expr)
+
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
         """Return arithmetic on ints as Python computes it, or None if it is unknown."""
         if {left.type, right.type} != {INT} or op == "/":

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import combinations_with_replacement
+from itertools import combinations, combinations_with_replacement
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import (
@@ -182,12 +182,11 @@ class Machine:
             found = (and_(is_, all_equal(xs, [v.term for v in row[:size]])) for is_, row in slots)
             has = theory.define(xs, or_(*found))
         for (table, place), minted in self.footprints.minted.items():
-            is_known = table == name and not minted.prefix and not version.startswith("stale")
-            for call in self.calls if is_known else ():
-                key = self.key(name)
-                id = self.values.cast(Value(call.id, STR), collection.columns[place].type).term
-                others = key[:place] + key[place + 1 :]
-                theory.assume(forall(others, not_(has(*key[:place], id, *key[place + 1 :]))))
+            if table == name and not version.startswith("stale"):
+                for new in self._new_keys(minted.prefix, collection.columns[place].type):
+                    key = self.key(name)
+                    others = key[:place] + key[place + 1 :]
+                    theory.assume(forall(others, not_(has(*key[:place], new, *key[place + 1 :]))))
 
         def has_row(*plain: Term) -> Term:
             stored = [cell(place, plain[:size]).term for place in plain_places(collection)[size:]]
@@ -202,6 +201,19 @@ class Machine:
         relation = Relation(has_row, {place: reader(place) for place in cell_places(collection)})
         columns = {place: column(place) for place in plain_places(collection)[size:]}
         return Table(relation, has, column(size), columns, () if version == "first" else None)
+
+    def _new_keys(self, prefix: str, type_: ir.Type) -> list[Term]:
+        """Return the key that each call would mint.  The keys differ, because the ids do."""
+        id_ = ir.Var("id")
+        key = ir.Binary("+", ir.Const(prefix), id_) if prefix else id_
+        keys = []
+        for call in self.calls:
+            scope = self.encoder.scope(self.values, self.checker, {"id": STR}, lambda _: ZERO)
+            scope.bound["id"] = Value(call.id, STR)
+            keys.append(scope.column(key, type_).term)
+        for one, other in combinations(keys if prefix else (), 2):
+            self.theory.assume(not_(equal(one, other)))
+        return keys
 
     def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> Value:
         terms = iter(range(2))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from typing import Literal as OneOf
 from typing import NamedTuple
@@ -209,13 +210,20 @@ def _sources(rule: ir.Rule, arg: ir.HeadArg) -> set[tuple[str, int]]:
     }
 
 
+def after_prefix(arg: ir.HeadArg) -> tuple[str, ir.Expr] | None:
+    """Split `"p" + x` or `formatted("p{}", x)` into its constant text and `x`."""
+    match arg:
+        case ir.Binary("+", ir.Const(str(prefix)), rest):
+            return prefix, rest
+        case ir.Method("format", ir.Const(str(template)), (rest,)):
+            if found := re.fullmatch(r"([^{}]*)\{\}", template):
+                return found[1], rest
+    return None
+
+
 def prefix_of_id(operation: str, rule: ir.Rule, arg: ir.HeadArg) -> str | None:
     """Return the text before the id of the call, if an argument of a rule is only these two."""
-    match arg:
-        case ir.Binary("+", ir.Const(str(prefix)), id_):
-            pass
-        case _:
-            prefix, id_ = "", arg  # type: ignore[assignment]
+    prefix, id_ = after_prefix(arg) or ("", arg)
     return prefix if (part(operation, ID), 0) in _sources(rule, id_) else None
 
 

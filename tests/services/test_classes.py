@@ -12,11 +12,11 @@ from bloomish.analysis.services.plan import free_operations
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.ir.service import Written
 from tests.services.large import large
-from tests.services.programs import classified, everyday
+from tests.services.programs import applications, classified, everyday
 
 KNOWN = {
     name: cls
-    for name, cls in (vars(classified) | vars(everyday)).items()
+    for name, cls in (vars(classified) | vars(everyday) | vars(applications)).items()
     if isinstance(cls, type) and (cls.__doc__ or "").startswith("free:")
 }
 
@@ -28,7 +28,7 @@ def expected(cls):
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(n, marks=[pytest.mark.slow] * (n in vars(everyday))) for n in KNOWN]
+    "name", [pytest.param(n, marks=[pytest.mark.slow] * (n not in vars(classified))) for n in KNOWN]
 )
 def test_classes(name):
     service = compile(KNOWN[name])

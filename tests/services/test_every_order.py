@@ -4,7 +4,9 @@ import pytest
 
 from bloomish.programs.services import bank, feed, tickets
 from bloomish.runtime.simulation.services.every_order import every_order, invented_calls
+from tests.services.programs import applications, everyday
 from tests.services.random_services import machine_of
+from tests.services.test_classes import KNOWN, expected
 
 
 def explored(service, free, states=10_000):
@@ -25,6 +27,19 @@ def test_a_right_plan_is_not_refuted(service, free):
     machine, found = explored(service, free)
     assert not found.refuted and found.complete and found.pairs
     assert found.succeeded == {o.name for o in machine.operations.values() if o.kind != "query"}
+
+
+EVERYDAY = [n for n in vars(everyday) | vars(applications) if n in KNOWN and expected(KNOWN[n])[0]]
+
+
+@pytest.mark.slow
+@pytest.mark.sample("Fleet", "School")
+@pytest.mark.parametrize("name", EVERYDAY)
+def test_brute_force_refutes_no_everyday_form(name):
+    free, _ = expected(KNOWN[name])
+    _, found = explored(KNOWN[name], " ".join(free), states=30)
+    assert not found.refuted and found.pairs
+    assert free <= {call.operation for call in found.calls}
 
 
 @pytest.mark.parametrize(

@@ -399,6 +399,9 @@ class Machine:
         match rule.args[place]:
             case ir.Binary("+", ir.Const(str(text)), id_) if id_ in ids:
                 return text
+            case ir.Method("format", ir.Const(str(text)), (id_,)) if id_ in ids:
+                if text.endswith("{}") and not {"{", "}"} & set(text[:-2]):
+                    return text[:-2]
         return "" if rule.args[place] in ids else None
 
     def _keeps(self, rule: ir.Rule, place: int) -> bool:

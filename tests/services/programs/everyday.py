@@ -189,7 +189,7 @@ class Budget(Service):
     spent(k, n) <+ spend(n) & spend.id(k)
 
 
-class Social(Service):
+class Community(Service):
     """free: follow like seen react mute vote close; late: rename"""
 
     users = table(user=Key(str), name=Default(str, ""), muted=Default(bool, False))
@@ -209,6 +209,8 @@ class Social(Service):
     vote = operation(option=Literal["yes", "no"])
     close = operation(id=int)
 
+    users <= [("ada", "", False), ("bo", "", False)]
+    tickets <= [(1, True, None)]
     follow.refuse("oneself") <= follow(u, u)
     follows(u, x) <+ follow(u, x)
     like.refuse("unknown") <= like(_, u) & notin(users(user=u))
