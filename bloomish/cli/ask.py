@@ -32,7 +32,7 @@ def ask(target: str, query: str | None, seconds: float) -> int:
 
     \b
     Examples:
-        bloomish ask programs/cart.py:disorderly "verdict(C, 'eventual')"
+        bloomish ask programs/cart.py:disorderly "verdict(C, 'needs coordination')"
         bloomish ask programs/kvs.py:cluster "reaches_negated('Kvs.put', O), output(O)"
 
     Without QUERY, list the relations that a question can use. For a service, `verdict` has the
