@@ -60,7 +60,6 @@ def test_the_manual_stays_short() -> None:
     words = {page: len(page.read_text().split()) for page in DOCS}
     assert sum(words.values()) < 90_000, "give each fact one home, and link to it"
     written = [page for page in DOCS if "<!-- made by" not in page.read_text()]
-    written.remove(ROOT / "docs/reference/benchmarks.md")
     assert not [page for page in written if words[page] > 2_500], "split or shorten these pages"
 
 
