@@ -300,6 +300,8 @@ class Session:
 
     def _is_outdated(self, name: object, connection: NodeConnection) -> bool:
         """Return whether a call of a service was made for other parameters than it has now."""
+        if not self.welcome:  # the first connection of a fork
+            return False
         old, new = (one["collections"] for one in (self.welcome, connection.welcome.result()))
         return REPLY in new and old.get(name) != new.get(name)
 
