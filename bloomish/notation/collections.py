@@ -17,7 +17,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
 from bloomish.notation import mistakes, scope
 from bloomish.notation.heads import may_end_after, wrong_number
-from bloomish.notation.literals import Atom, Body, Operand, Rule, operator
+from bloomish.notation.literals import Atom, Body, Operand, Rule, operator, state_by_names
 from bloomish.notation.recorded import Declared, Given, Reference, Stated, with_columns
 from bloomish.notation.source import fail, span_at, user_frame
 from bloomish.notation.terms import Term, lift
@@ -241,11 +241,7 @@ class Collection(Declared, Operand):
         if isinstance(right, Collection):
             return self._whole(operator(op, ""), right)
         if isinstance(right, Body):
-            fail(
-                "RUL14",
-                f"the head `{self.name}` needs its columns, because the body names columns",
-                f"write `{with_columns(self)} {op} ...`, or a whole collection on both sides",
-            )
+            return state_by_names(self, op, right)
         if isinstance(right, (Term, str, bytes, int, float)) or not isinstance(right, Iterable):
             fail(
                 "FAC03",

@@ -11,8 +11,9 @@ from typing import Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.text import atom_text, expr_text, literal_text
+from bloomish.ir.walk import variables_of
 from bloomish.notation import heads, mistakes, scope
-from bloomish.notation.recorded import Declared, Reference, Stated
+from bloomish.notation.recorded import Declared, Reference, Stated, with_columns
 from bloomish.notation.source import enclosing, fail, place, span_at, statement_at, user_frame
 
 
@@ -382,6 +383,43 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
         Stated(head._collection, args, operator_, literals, uses, span, sets=head._sets)
     )
     return Rule()
+
+
+def state_by_names(head: Declared, op: str, body: Body) -> Rule:
+    """Record a rule whose head takes its columns by name from the one literal that has them."""
+    source = _source_of(head, body, operator(op, body._mark))
+    names = [column.name for column in head.columns]
+    cells = dict(zip((one.name for one in source._collection.columns), source._args, strict=True))
+    used = {name for literal in body._literals() for name in variables_of(literal)}
+    suffix = ""
+    while any(name + suffix in used for name in names):
+        suffix += "_"
+    cells |= {name: ir.Var(name + suffix) for name in names if cells.get(name) == ir.Wild()}
+    body._take()
+    filled = Atom(source._collection, tuple(cells.values()), source._uses, at=source._at)
+    parts = tuple(filled if part is source else part for part in body._parts)
+    args = tuple(cells.get(name, ir.Wild()) for name in names)
+    omitted = tuple(name for name in names if name not in cells)
+    return state(Atom(head, args, frozenset(), omitted), op, Body(parts, body._uses, body._mark))
+
+
+def _source_of(head: Declared, body: Body, op: ir.Operator) -> Atom:
+    """Return the only positive literal with all columns of a head that have no default."""
+    needed = {column.name for column in head.columns if not column.default}
+    found = [
+        part
+        for part in body._parts
+        if isinstance(part, Atom) and not part._negated
+        if needed <= {column.name for column in part._collection.columns}
+    ]
+    if len(found) != 1:
+        who = "several literals of the body have" if found else "no literal of the body has"
+        fail(
+            "RUL14",
+            f"the head `{head.name}` names no columns, and {who} all of its columns",
+            f"write `{with_columns(head)} {op} ...`",
+        )
+    return found[0]
 
 
 def _completed(head: Atom, op: ir.Operator) -> tuple[tuple[ir.HeadArg, ...], ir.Operator]:

@@ -58,9 +58,7 @@ class Hotel(Service):
     arrivals = query(day=date).returns(room=int, name=str)
     revenue = query(start=date, end=date).returns(bookings=int, total=Decimal)
 
-    stay(a, room, arrive, leave) <= (
-        bookings(a, _, room, arrive, leave, status=status) & (status != Status.CANCELLED)
-    )
+    stay <= bookings(status=status) & (status != Status.CANCELLED)
     double_booked(room, a, b) <= (
         stay(a, room, arrive, leave) & stay(b, room, start, end)
         & (a < b) & (arrive < end) & (start < leave)
@@ -87,19 +85,15 @@ class Hotel(Service):
     bookings(a).set(status=Status.CONFIRMED, until=None) <+ confirm(a)
     bookings(a).set(status=Status.CANCELLED, until=None) <+ cancel(a)
 
-    expire.due(a) <= bookings(a, until=until) & (until <= now())
+    expire.due <= bookings(until=until) & (until <= now())
     bookings(a) <- expire(a)
 
     taken(room) <= (
         available(kind, start, end) & rooms(room, kind, _) & stay(_, room, arrive, leave)
         & (start < leave) & (arrive < end)
     )
-    available.answer(room, rate) <= (
-        available(kind, _, _) & rooms(room, kind, rate) & notin(taken(room))
-    )
-    my_bookings.answer(a, room, arrive, leave, total, status) <= (
-        bookings(a, caller(), room, arrive, leave, total, _, status)
-    )
+    available.answer <= available(kind=kind) & rooms(room, kind, _) & notin(taken(room))
+    my_bookings.answer <= bookings(guest=caller())
     arrivals.answer(room, name) <= (
         arrivals(arrive) & bookings(_, guest, room, arrive, status=Status.CONFIRMED)
         & guests(guest, name, _)
