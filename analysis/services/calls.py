@@ -17,7 +17,6 @@ from bloomish.analysis.logic.formulas import (
     TRUE,
     Function,
     Term,
-    all_equal,
     and_,
     apply,
     equal,
@@ -29,6 +28,7 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.services.by_key import one_for
 from bloomish.analysis.services.footprints import Change
 from bloomish.analysis.services.keys import one_match_per_key
 from bloomish.analysis.services.states import Call, Machine, State, Table
@@ -128,13 +128,23 @@ class Writes:
             is_set = self.sets(place, key)
             theory.assume(forall(key, implies(is_set, self.sets(place, key, new))))
             columns[place] = theory.define(key, if_(is_set, new, columns[place](*key)))
+        return self.machine.keyed(before.has, columns)
 
-        def has_row(*row: Term) -> Term:
-            key, values = row[: self.size], row[self.size :]
-            stored = [columns[place](*key) for place in self.rest]
-            return and_(before.has(*key), all_equal(values, stored))
+    def _after_by_key(self, before: Table) -> Table:
+        """Return the table after the call, as functions of the key.
 
-        return Table(Relation(has_row), before.has, columns=columns)
+        If writes conflict, the table has one of them.  The call then does not succeed.
+        """
+        theory, key = self.machine.theory, self.machine.key(self.name)
+        has = and_(before.has(*key), not_(self.doing(["drop"], key)))
+        cells = {place: column(*key) for place, column in before.columns.items()}
+        for change in (one for one in self.changes if one.kind != "drop"):
+            writes, row = one_for(theory, self._clause(change), key)
+            for place in set_places(change.rule) or self.rest:
+                cells[place] = if_(writes, row[place], cells[place])
+            has = or_(has, writes) if change.kind == "put" else has
+        columns = {place: theory.define(key, cell) for place, cell in cells.items()}
+        return self.machine.keyed(theory.define(key, has), columns)
 
     @cached_property
     def amount(self) -> Function:
@@ -172,6 +182,8 @@ class Writes:
         """Return the table after the call."""
         machine, key = self.machine, self.machine.key(self.name)
         before, theory = machine.table(self.name, self.state), machine.theory
+        if machine.is_read_by_key(self.name):
+            return self._after_by_key(before)
         if self.setting:
             before = self._with_sets(before)
             if self.does.keys() == {"set"}:
@@ -254,6 +266,10 @@ class Outcome:
 
     def succeeds(self) -> Term:
         """Return that the call is not refused, does not fail, and keeps keys and invariants."""
+        return and_(*self.requirements())
+
+    def requirements(self) -> list[Term]:
+        """Return the parts of `succeeds`."""
         machine, state, name = self.machine, self.state, self.call.operation
         rules = machine.footprints.rules_of(name)
         read = [atom.collection for rule in rules for atom in atoms_of(rule)]
@@ -262,15 +278,15 @@ class Outcome:
             read.append(part(name, DUE))
             due = machine.relation(part(name, DUE), state).has(*(v.term for v in self.call.args))
         invariants = self.footprint.invariants
-        return and_(
+        return [
             due,
             not_(machine.some(part(name, REFUSE), state)),
             not_(machine.failing(rules, state)),
             not_(self._demanded(read, state)),
             *(not_(conflict) for one in self.writes.values() for conflict in one.conflicts()),
-            machine.legal(invariants, self.after) if invariants else TRUE,
+            *(machine.legal([one], self.after) for one in invariants),
             not_(self._demanded(invariants, self.after)) if invariants else TRUE,
-        )
+        ]
 
     def _demanded(self, read: Iterable[str], state: State) -> Term:
         """Return that a shared scratch fails.  That fails only the calls that need the row."""

@@ -147,9 +147,22 @@ class Prover:
             small, refuted = self._small(question)
             if solve(small.machine.theory, refuted, SMALL).result == "sat":
                 return "sat"
+            if self.is_proved_by_key(question):
+                return "unsat"
             result = solve(machine.theory, goal, RLIMIT, "wide").result
             return solve(machine.theory, goal, RLIMIT).result if result == "unknown" else result
         return result
+
+    def is_proved_by_key(self, question: Question) -> bool:
+        """Return whether the other translation gives a proof: at once, or for each claim alone."""
+        machine = Machine(self.footprints, self._checker, by_key=True)
+        given, claims = self._claims(machine, question)
+
+        def follows(claim: Term) -> bool:
+            goal = and_(given, not_(claim))
+            return solve(machine.theory, goal, RLIMIT, "narrow").result == "unsat"
+
+        return follows(and_(*claims)) or all(map(follows, claims))
 
     def _tolerates_all_like(self, f: str, g: str) -> bool:
         """Return whether g only makes tables grow, and f is stable however these grow.
@@ -209,13 +222,18 @@ class Prover:
 
     def negation(self, question: Question, rows: int = 0) -> tuple[Machine, Term]:
         """Return that two calls break the condition of a canonical question; raise Unsupported."""
-        machine, start = Machine(self.footprints, self._checker, rows), State()
-        calls = [machine.call(name) for name in question[1:]]
+        machine = Machine(self.footprints, self._checker, rows)
+        given, claims = self._claims(machine, question)
+        return machine, and_(given, not_(and_(*claims)))
+
+    def _claims(self, machine: Machine, question: Question) -> tuple[Term, list[Term]]:
+        """Return what a canonical question assumes of two calls, and what must follow."""
+        start, calls = State(), [machine.call(name) for name in question[1:]]
         f, g = (Outcome(machine, call, start) for call in calls)
         invariants = self.footprints.constraining(*question[1:])
         given = and_(machine.legal(invariants, start), g.succeeds())
         if question.condition == "commuting":
-            return machine, and_(given, f.succeeds(), f.races(g))
+            return and_(given, f.succeeds()), [not_(f.races(g))]
         later = Outcome(machine, calls[0], g.after)
         known, asked = (f, later) if question.condition == "stable" else (later, f)
-        return machine, and_(given, known.succeeds(), not_(and_(asked.succeeds(), f.same(later))))
+        return and_(given, known.succeeds()), [*asked.requirements(), f.same(later)]

@@ -37,8 +37,8 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.integers import IntegerEncoder
 from bloomish.analysis.logic.values import Unsupported, Value
+from bloomish.analysis.services.by_key import KeyEncoder
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.keys import one_row_per_key
 from bloomish.analysis.services.totals import ZERO, Rows, Totals
@@ -85,12 +85,15 @@ class State:
 class Machine:
     """The states and calls of one question.
 
-    With `rows`, each table of the first state has at most that many rows: its `slots`.
+    With `rows`, each table of the first state has at most that many rows: its `slots`.  With
+    `by_key`, tables have the translation of `by_key.py`.
     """
 
-    def __init__(self, footprints: Footprints, checker: RuleChecker, rows: int = 0) -> None:
+    def __init__(
+        self, footprints: Footprints, checker: RuleChecker, rows: int = 0, by_key: bool = False
+    ) -> None:
         self.footprints, self.written, self.checker = footprints, footprints.written, checker
-        self.encoder = IntegerEncoder()
+        self.encoder, self._by_key = KeyEncoder(), by_key
         self.theory, self.values = self.encoder.theory, self.encoder.values
         self.rows = rows
         self._arguments: dict[Term, Term] = {}
@@ -200,7 +203,25 @@ class Machine:
 
         relation = Relation(has_row, {place: reader(place) for place in cell_places(collection)})
         columns = {place: column(place) for place in plain_places(collection)[size:]}
+        if self.is_read_by_key(name):
+            return self.keyed(has, columns)
         return Table(relation, has, column(size), columns, () if version == "first" else None)
+
+    def is_read_by_key(self, name: str) -> bool:
+        """Return whether a table has the translation of `by_key.py`."""
+        is_plain = name not in self.written.counters and not self.written.merges(name)
+        return self._by_key and is_plain and bool(self.footprints.values(name))
+
+    def keyed(self, has: Function, columns: Mapping[int, Function]) -> Table:
+        """Return the table with these keys, and these plain columns after the key."""
+
+        def has_row(*row: Term) -> Term:
+            key, values = row[: min(columns)], row[min(columns) :]
+            return and_(has(*key), all_equal(values, [one(*key) for one in columns.values()]))
+
+        if self._by_key:
+            self.encoder.tables[has_row] = has, columns
+        return Table(Relation(has_row), has, columns=columns)
 
     def _new_keys(self, prefix: str, type_: ir.Type) -> list[Term]:
         """Return the key that each call would mint.  The keys differ, because the ids do."""
@@ -208,7 +229,7 @@ class Machine:
         key = ir.Binary("+", ir.Const(prefix), id_) if prefix else id_
         keys = []
         for call in self.calls:
-            scope = self.encoder.scope(self.values, self.checker, {"id": STR}, lambda _: ZERO)
+            scope = self.encoder.scope(self.values, self.checker, {"id": STR}, _reads_no_clock)
             scope.bound["id"] = Value(call.id, STR)
             keys.append(scope.column(key, type_).term)
         for one, other in combinations(keys if prefix else (), 2):
@@ -387,3 +408,7 @@ class Machine:
         cells = (self.values.same(one.cells[i](*xs), other.cells[i](*xs)) for i in one.cells)
         there = one.has(*xs)
         return forall(xs, and_(equal(there, other.has(*xs)), implies(there, and_(*cells))))
+
+
+def _reads_no_clock(expr: ir.Expr) -> Term:
+    raise Unsupported("a minted key depends on more than the id")

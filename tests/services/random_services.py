@@ -4,6 +4,7 @@ python -m tests.services.random_services 17            prints the service of a s
 python -m tests.services.random_services 17 escrow     the same with a counter that has escrow
 python -m tests.services.random_services 17 groups     a partitioned service
 python -m tests.services.random_services 17 columns    writes of some columns, and references
+python -m tests.services.random_services 17 prefixes   keys of a text and an id
 """
 
 import itertools
@@ -156,6 +157,24 @@ COLUMNS = {
     "a": TABLES["a"],
 }
 """Writes that name only some columns.  An invariant over `rows_u` spans two columns."""
+PREFIXED = {
+    "p": (
+        TABLES["p"][0],
+        ["(k > 0)", "(k != v)", "(v == 0)", "notin(p(_, k, _))"],
+        [
+            f"p({key}, {value}, now()) <+ @ & $.id(t)"
+            for key in (
+                *['formatted("p{}", t)', '"p" + t'] * 4,
+                'formatted("q{}", t)',
+                'formatted("p{}", k)',
+                'formatted("p{:.0}", t)',
+            )
+            for value in "kv"
+        ],
+        TABLES["p"][3],
+    )
+}
+"""Keys with a prefix.  The last three are near misses: another prefix, no id, and a cut id."""
 ROWS = {
     "u": [[None, *((k, v, w) for v in (0, 1) for w in (0, 1))] for k in KEYS],
     "a": [[None, (k,)] for k in KEYS],
@@ -184,14 +203,16 @@ LOWERING = [
 
 
 def source(seed, kind=""):
-    """Return the text of a random service.  `kind` may be "escrow", "groups" or "columns"."""
+    """Return the text of a random service.  The top of this file lists the kinds."""
     chance = random.Random(f"service/{seed}")
-    tables = {"groups": KEYED, "columns": COLUMNS}.get(kind, TABLES)
+    tables = {"groups": KEYED, "columns": COLUMNS, "prefixes": PREFIXED}.get(kind, TABLES)
     if kind == "columns":
         names = chance.choice((["u"], ["u"], ["a", "u"]))
         if seed % 3:  # most puts and drops order all other writes
             declaration, tests, writes, rows = tables["u"]
             tables = tables | {"u": (declaration, tests, [w for w in writes if ".set" in w], rows)}
+    elif kind == "prefixes":
+        names = ["p"]
     else:
         names = sorted(chance.sample(sorted(tables), chance.choice((1, 2, 2, 3))))
     lines = ["remember(hours=1 / 3600)"] * (seed % 2)

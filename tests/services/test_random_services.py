@@ -3,10 +3,15 @@
 pytest --tier campaign tests/services/test_random_services.py     1,500 runs
 """
 
+from itertools import product
+
 import pytest
 
 from bloomish import compile
+from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.prover import QUICK, Prover, Question
+from bloomish.ir.service import Written
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
 from tests.services.programs.traps import Traps
@@ -59,6 +64,26 @@ def test_runs_with_writes_of_columns(number):
     assert len(list(judged_runs(number, 2, "columns"))) == 2
 
 
+@pytest.mark.slow
+def test_keys_with_a_prefix():
+    assert sum(frees_by_brute_force(number, 4, "prefixes") for number in range(3, 9)) > 0
+
+
+@pytest.mark.slow
+@pytest.mark.sample("3-columns")
+@pytest.mark.parametrize("kind", ["columns", ""])
+@pytest.mark.parametrize("number", range(8))
+def test_the_translation_by_key_proves_the_same(number, kind):
+    prover, compared = Prover(Written(service(number, kind).ir)), 0
+    for asked in product(("stable", "commuting", "independent"), prover.calls, prover.calls):
+        machine, goal = prover.negation(question := Question(*asked))
+        if (result := solve(machine.theory, goal, QUICK).result) != "unknown":
+            is_proved = prover.is_proved_by_key(question)
+            assert is_proved == (result == "unsat"), f"{question}\n{source(number, kind)}"
+            compared += 1
+    assert compared
+
+
 def test_runs_with_groups():
     assert len(list(judged_runs(1, 3, "groups"))) == 3
 
@@ -86,7 +111,7 @@ def test_campaign_with_groups(number):
 @pytest.mark.parametrize(
     ("number", "kind"),
     [(number, "") for number in range(100)]
-    + [(number, kind) for kind in ("escrow", "columns") for number in range(25)],
+    + [(number, kind) for kind in ("escrow", "columns", "prefixes") for number in range(25)],
 )
 def test_campaign(number, kind):
     frees_by_brute_force(number, 500, kind)

@@ -157,10 +157,7 @@ class ZeroSum(Service):
 
 
 class History(Service):
-    """free:
-
-    `deposit` is safe, but the solver finds no proof.
-    """
+    """free: deposit"""
 
     balance = counter(account=str)
     history = table(id=Key(str), account=str, cents=int)

@@ -1,0 +1,58 @@
+"""A second translation of tables, in which a rule has variables only for the key of a row.
+
+The solver must guess a value for each variable.  With wide tables, it may run out of steps before
+it finds that the key decides the other columns.  Both translations mean the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from bloomish import ir
+from bloomish.analysis.logic.clauses import Clause, Relation
+from bloomish.analysis.logic.formulas import (
+    Function,
+    Term,
+    Theory,
+    all_equal,
+    and_,
+    forall,
+    implies,
+    let,
+)
+from bloomish.analysis.logic.integers import IntegerEncoder
+from bloomish.analysis.logic.values import Value, carrier
+
+
+class KeyEncoder(IntegerEncoder):
+    """Reads the rows of some relations by their keys."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.tables: dict[Function, tuple[Function, Mapping[int, Function]]] = {}
+        """For the `has` of such a relation: the test of a key, and the other columns by place."""
+
+    def rows(
+        self, collection: ir.Collection, relation: Relation, known: Mapping[int, Term] = {}
+    ) -> Clause:
+        """Return the clause that has the rows of a relation."""
+        if known or relation.has not in self.tables:
+            return super().rows(collection, relation, known)
+        has, columns = self.tables[relation.has]
+        key = self.theory.variables(self.sorts(collection)[: min(columns)])
+        terms = [*key, *(column(*key) for column in columns.values())]
+        types = (carrier(column.type) for column in collection.columns)
+        return Clause(key, has(*key), [*map(Value, terms, types)])
+
+
+def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list[Term]]:
+    """Return that a clause has a row that begins with a key, and one such row.
+
+    Unknown functions of the key choose the match.  They always exist, so no call is excluded.
+    """
+    own, row = clause.terms(range(len(key))), [value.term for value in clause.row]
+    choices = [(x, theory.function((k.sort for k in key), x.sort)(*key)) for x in clause.variables]
+    has = theory.define(key, let(choices, and_(clause.condition, all_equal(own, key))))
+    if choices:
+        theory.assume(forall(clause.variables, implies(clause.condition, has(*own))))
+    return has(*key), [let(choices, term) for term in row]
