@@ -60,6 +60,15 @@ class Numbers:
         self._mark = ""
         self._example = ""
 
+    @property
+    def known(self) -> tuple[str, str]:
+        """The decimal mark, and the cell that has shown it.  Both are empty at first."""
+        return self._mark, self._example
+
+    @known.setter
+    def known(self, known: tuple[str, str]) -> None:
+        self._mark, self._example = known
+
     def learn(self, cell: str) -> None:
         """Note the decimal mark of a cell, if it is the first that shows one."""
         if not self._mark and len(readings := _readings(cell)) == 1:

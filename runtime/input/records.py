@@ -10,6 +10,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import repeat
 from typing import Any, NamedTuple
 
 from bloomish.ir import limits
@@ -23,6 +24,7 @@ _INSIDE = re.compile(r'(?>(?:[^"]++|"")*)')
 _BY_SPREADSHEET = re.compile(r'"(?>(?:[^"]*+"")+)[^"]*+"')
 _SPACE = re.compile(r"\s*")
 _PADDING = " \t\r\n\u00a0"
+_new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 _TOO_WIDE = f"the row has more than the limit of {limits.CELLS:,} cells"
 _TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
 
@@ -46,7 +48,7 @@ class Dialect:
 
     def records(self, lines: Iterable[Line]) -> Iterator[Record]:
         """Yield the cells of each row that is not empty."""
-        rest = iter(lines)
+        rest, paddings = iter(lines), repeat(_PADDING)
         for number, line in rest:
             if len(line) > limits.ROW:
                 yield Record(number, fault=_TOO_LONG)
@@ -60,8 +62,8 @@ class Dialect:
                     yield Record(number, cells)
             elif line.count(self.separator) >= limits.CELLS:
                 yield Record(number, fault=_TOO_WIDE)
-            elif any(cells := [cell.strip(_PADDING) for cell in line.split(self.separator)]):
-                yield Record(number, list(map(_literal, cells)) if '""' in line else cells)
+            elif any(cells := [*map(str.strip, line.split(self.separator), paddings)]):
+                yield _new(Record, (number, [*map(_literal, cells)] if '""' in line else cells, ""))
 
     def _quoted(self, line: str, rest: Iterator[Line]) -> list[str]:
         """Return the cells of a row that has quotes.  It takes more lines while a quote is open."""

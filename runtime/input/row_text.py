@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
-from itertools import chain, dropwhile
+from itertools import chain, compress, dropwhile, islice
 from typing import Any, Literal
 
 from bloomish import ir
@@ -48,6 +48,10 @@ SUFFIXES: dict[str, Format] = {
 }
 HEAD_LINES, HEAD_CHARACTERS = 200, 2**20
 """How much of a table is searched for its separator, its header and its decimal mark."""
+BATCH = 1000
+"""So many rows for a table are read column by column.  Other rows must not wait for later ones."""
+_LETTER = re.compile("[tsg]", re.IGNORECASE)
+"""Each word for a total has one of these."""
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:?", re.IGNORECASE)
 
 
@@ -71,13 +75,13 @@ class RowReader:
     ) -> None:
         self.line = 0
         """Where the last row begins."""
-        self._for_table = for_table
+        self.for_table = for_table
         self._source = source
         self._name = name
         self.columns = columns
         optional = {column.name for column in columns if column.default and for_table}
         self.names = Names([column.name for column in columns], optional)
-        self._conform = [_conforming(column, values) for column in columns]
+        self.conform = [_conforming(column, values) for column in columns]
         self._from_json = [partial(typed_json, type_=one.nullable or one.type) for one in columns]
         self._noted: set[str] = set()
 
@@ -109,8 +113,8 @@ class RowReader:
                 raise row
             else:
                 report(row)
-        if empty and not (self._for_table and head):
-            fix = "leave out this file" if self._for_table else "leave out its `--feed`"
+        if empty and not (self.for_table and head):
+            fix = "leave out this file" if self.for_table else "leave out its `--feed`"
             raise BadRow(f"{self._source}: there are no rows\n  help: {fix}")
 
     def bad(self, line: int, what: object) -> BadRow:
@@ -130,7 +134,7 @@ class RowReader:
         """Return cells or JSON values as a row, or raise ValueError."""
         row: list[object] = []
         try:
-            for value, parse, conform in zip(given, parsers, self._conform, strict=True):
+            for value, parse, conform in zip(given, parsers, self.conform, strict=True):
                 row.append(conform(parse(value)))
         except ValueError as fault:
             kind = Ambiguous if isinstance(fault, Ambiguous) else ValueError
@@ -242,6 +246,45 @@ class _Table:
             if not record.fault and len(record.value) >= self._least:
                 for at in self._sums:
                     self._numbers.learn(record.value[self._order[at]])
+        if not reader.for_table:
+            yield from self._one_by_one(records, layout)
+        while batch := [*islice(records, BATCH)]:
+            if rows := self._by_columns(batch):
+                for (reader.line, _, _), row in zip(batch, rows, strict=True):
+                    yield row
+            else:
+                yield from self._one_by_one(batch, layout)
+
+    def _by_columns(self, records: Sequence[Record]) -> list[Row]:
+        """Return the rows of some records.  Return none if one may need more than its parsers."""
+        _, lines, faults = zip(*records, strict=True)
+        if any(faults) or {*map(len, lines)} != {self._least} or not all(map(any, lines)):
+            return []
+        cells = [*zip(*lines, strict=True)]
+        texts = ["\0".join(column) for column in cells]
+        may_be_header = {*folded(texts[self._order[0]]).split("\0")} & {*self._reader.names.folded}
+        has_quotes = not self._dialect.quoting and any('"' in text for text in texts)
+        words = {*chain(*compress(cells, map(_LETTER.search, texts)))}
+        if may_be_header or has_quotes or any(map(_TOTAL.fullmatch, words)):
+            return []
+        before, steps = self._numbers.known, (self._order, self._parsers, self._reader.conform)
+        try:
+            columns = [
+                [*map(conform, map(parse, cells[place]))]
+                for place, parse, conform in zip(*steps, strict=True)
+            ]
+        except ValueError:
+            columns = []
+        if not columns or self._numbers.known != before:  # the order of the cells decides the mark
+            self._numbers.known = before
+            return []
+        for at in self._sums:
+            self._sums[at] += sum(map(float, filter(None, columns[at])))
+        self._count += len(records)
+        return [*zip(*columns, strict=True)]
+
+    def _one_by_one(self, records: Iterable[Record], layout: Layout) -> Iterator[Row | BadRow]:
+        reader = self._reader
         for record in records:
             reader.line = record.line
             try:

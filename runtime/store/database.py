@@ -32,6 +32,7 @@ from bloomish.runtime.store.net import NetChanges
 from bloomish.runtime.store.tables import (
     DIGESTS,
     ENGINE,
+    SqlRow,
     StoredTable,
     quoted,
     sql_names,
@@ -48,6 +49,8 @@ META = "-bloomish"
 """The table with the format, the node, the schema and the state.  No collection is named so."""
 MANY = 10_000
 """How many rows are read at a time."""
+PARAMETERS = 999
+"""Each build of SQLite takes so many in one statement."""
 IN_MEMORY = 256 << 20
 """The engine reads a file of up to so many bytes from a copy in memory, which is faster."""
 HEAVY, GLANCE = 1 << 20, 0.001
@@ -84,6 +87,18 @@ class Content:
     omitted: Omitted | None
     has_next: bool
     """Whether the file must get the tables of the NEXT program."""
+
+
+def insert_rows(db: sqlite3.Connection, table: str, rows: Sequence[SqlRow]) -> None:
+    """Insert rows into the table with this quoted name.  Few statements take less time."""
+    width = len(rows[0]) if rows else 1
+    size, one = max(PARAMETERS // width, 1), f"({', '.join('?' * width)})"
+    whole, insert = len(rows) - len(rows) % size, f"INSERT INTO {table} VALUES "
+    if whole:
+        groups = ([*chain.from_iterable(rows[at : at + size])] for at in range(0, whole, size))
+        db.executemany(insert + ", ".join([one] * size), groups)
+    if whole < len(rows):
+        db.executemany(insert + one, rows[whole:])
 
 
 class Database:
@@ -362,8 +377,7 @@ class Database:
             new = [row for row in new if key(row) not in old_keys]
         if old and self._db.executemany(table.delete, old).rowcount != len(old):
             raise self._error("a row that should be deleted is missing", table.name)
-        if new:
-            self._db.executemany(table.insert, new)
+        insert_rows(self._db, quoted(table.sql_name), new)
         return change
 
     def _proof(self, last: CommitId, digests: Mapping[str, int], omitted: Omitted | None) -> str:

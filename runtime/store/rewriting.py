@@ -14,20 +14,26 @@ import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from functools import partial
-from itertools import chain, islice
+from itertools import islice
 
 from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.commit_marker import CommitId
-from bloomish.runtime.store.database import MANY, NEXT, SET_META, Database, in_memory, progress_of
+from bloomish.runtime.store.database import (
+    MANY,
+    NEXT,
+    PARAMETERS,
+    SET_META,
+    Database,
+    in_memory,
+    insert_rows,
+    progress_of,
+)
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.journal import next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows, Rearranged
 from bloomish.runtime.store.tables import DIGESTS, StoredTable, quoted
-
-PARAMETERS = 999
-"""Each build of SQLite takes so many in one statement."""
 
 
 def commit_of(program: str, last: CommitId) -> CommitId:
@@ -139,10 +145,9 @@ class RewritableDatabase(Database):
 
     def _fill(self, rows: Iterable[Row], table: StoredTable, draft: str) -> int:
         """Insert rows, and return their digest.  Few statements mean few waits for the GIL."""
-        left, size, digest = iter(rows), len(table.columns), 0
-        while some := table.to_sql(list(islice(left, max(PARAMETERS // size, 1)))):
-            marks = ", ".join([f"({', '.join('?' * size)})"] * len(some))
-            self._db.execute(f"INSERT INTO {draft} VALUES {marks}", [*chain.from_iterable(some)])
+        left, size, digest = iter(rows), max(PARAMETERS // len(table.columns), 1), 0
+        while some := table.to_sql(list(islice(left, size))):
+            insert_rows(self._db, draft, some)
             digest += table.digest(some)
         return digest % DIGESTS
 

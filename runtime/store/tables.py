@@ -66,7 +66,6 @@ class StoredTable:
     sql_name: str
     schema: str
     select: str
-    insert: str
     replace: str
     """Replaces the row that has the same key."""
     delete: str
@@ -213,7 +212,6 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> St
         sql_name,
         f"CREATE TABLE {table} ({', '.join(parts)}){tail}",
         f"SELECT {', '.join(names)} FROM {table}",
-        f"INSERT INTO {table} VALUES ({', '.join('?' * len(names))})",
         f"REPLACE INTO {table} VALUES ({', '.join('?' * len(names))})",
         f"DELETE FROM {table} WHERE {matches}",
         itemgetter(*keys) if keys else None,

@@ -4,6 +4,7 @@ import csv
 import io
 import json
 import logging
+from random import Random
 
 import pytest
 from hypothesis import given, settings
@@ -12,6 +13,7 @@ from hypothesis import strategies as st
 from bloomish import ir
 from bloomish.ir import limits
 from bloomish.lattices.values import Values
+from bloomish.runtime.input import row_text
 from bloomish.runtime.input.row_text import BadRow, RowReader
 
 
@@ -255,3 +257,28 @@ def test_what_pythons_csv_writes_is_read_back(rows, separator):
     rows = [(0, "", 0.5), *rows]
     writer.writerows([("n", "text", "x"), *rows])
     assert read(file.getvalue(), "n:int text:str x:float") == rows
+
+
+@pytest.mark.parametrize(("separator", "form"), [(",", "csv"), (";", "csv"), ("\t", "tsv")])
+def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatch):
+    monkeypatch.setattr(row_text, "BATCH", 3)
+    monkeypatch.setattr(row_text, "HEAD_LINES", 2)
+    kinds = {"name": "str", "n": "int", "price": "float"}
+    columns = [ir.Column(name, ir.Plain(kind)) for name, kind in kinds.items()]
+    odd = ["", "Total", "Name", "n", "price", '"a"', '"', "1.234", '"1,5"', "1,5", "2.5", "3", "6"]
+
+    def outcome(lines, for_table):
+        reader, found = RowReader("file", "t", columns, Values(), for_table), []
+        for row in reader.rows(lines, form, lambda fault: found.append(str(fault))):
+            found.append((reader.line, row))
+        return found, reader._noted
+
+    chance = Random(0)
+    for _ in range(100):
+        rows = [[*kinds], ["a", "1", "1"]]
+        for number in range(1, 12):
+            usual = [chance.choice(odd) if chance.random() < 0.07 else c for c in ("a", "1", "1")]
+            others = [[*kinds], ["Total", str(number), str(number)], ["", "", ""], ["a", "1"]]
+            rows.append(chance.choice(others) if chance.random() < 0.15 else usual)
+        lines = [separator.join(row) + "\n" for row in rows]
+        assert outcome(lines, True) == outcome(lines, False), lines
