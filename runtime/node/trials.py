@@ -1,4 +1,7 @@
-"""Tries the migrations of the offered version, when `serving/core/migrations.py` asks for that."""
+"""Tries the migrations of the offered version, when `serving/core/migrations.py` asks for that.
+
+A column with another kind of number counts as a migration, because it may round some value.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +9,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.migrations import CLOSING, new_migrations
+from bloomish.ir.migrations import CLOSING
 from bloomish.ir.service import SERVING
 from bloomish.runtime.evaluator import Evaluator, Row, RowRefused
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.store.lazy_rows import LazyRows
-from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated
+from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated, needs_trial
 from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
 from bloomish.runtime.store.upgrade import upgraded
 
@@ -33,7 +36,7 @@ class MigrationTrial:
     @staticmethod
     def of(running: ir.Program, offered: Version, evaluator: Evaluator) -> MigrationTrial | None:
         """Tell a replica of the migrations that it offers.  Return None if there are none."""
-        is_needed = new_migrations(running, offered.program)
+        is_needed = needs_trial(running, offered.program)
         return MigrationTrial(running, offered, evaluator) if is_needed else None
 
     def serve(self) -> bool:
@@ -52,7 +55,8 @@ class MigrationTrial:
         tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
         try:
             between, rows = migrated(self._old, new.program, tables, new.externals)
-            upgraded(between, new.program, rows, new.values, Path("the data"))
+            if between is not self._old:
+                upgraded(between, new.program, rows, new.values, Path("the data"))
         except (UpgradeRefused, RowRefused, MemoryError) as fault:
             return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
         derived = {name: some for name, some in rows.items() if some is not tables.get(name)}

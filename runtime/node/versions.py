@@ -19,7 +19,6 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, stored_text
-from bloomish.ir.migrations import new_migrations
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Evaluator, Row
@@ -29,7 +28,7 @@ from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.runtime.store.database import NEXT, PROGRAM
 from bloomish.runtime.store.lazy_rows import LazyRows
-from bloomish.runtime.store.migrations import Tables, at_switch, migrated
+from bloomish.runtime.store.migrations import Tables, at_switch, migrated, needs_trial
 from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
@@ -83,7 +82,7 @@ class Version:
     def restored(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
         """Return the tables of a backup after the migrations that they lack."""
         check_restore(old, self.program, tables)
-        return migrated(old, self.program, tables, self.externals)
+        return migrated(old, self.program, tables, self.externals, is_backup=True)
 
 
 def version_of(program: ir.Program, externals: Externals) -> Version:
@@ -137,8 +136,8 @@ def open_version(
         offered = {runs: offered[runs]}
     programs = {name: from_json(text) for name, text in offered.items()}
     for name, program in programs.items():
-        # A migration may be called off, and then the operator must be able to take it back.
-        if name == runs or not new_migrations(programs[runs], program):
+        # A trial may call an upgrade off, and then the operator must be able to take it back.
+        if name == runs or not needs_trial(programs[runs], program):
             check_upgrade(program, newest.program, path)
     version = newest
     if runs != newest.name:

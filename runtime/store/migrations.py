@@ -36,8 +36,11 @@ from bloomish.runtime.store.shapes import (
     declaration,
     durable_tables,
     first_rows,
+    kept_tables,
     misfits,
     old_name,
+    rounded,
+    widened,
 )
 
 Tables = Mapping[str, Iterable[Row]]
@@ -45,32 +48,56 @@ Tables = Mapping[str, Iterable[Row]]
 _KEPT, _AMOUNTS = "kept rows of ", "amounts for "
 
 
-def migrated_program(old: ir.Program, new: ir.Program) -> ir.Program:
+def needs_trial(old: ir.Program, new: ir.Program) -> bool:
+    """Return whether the rows decide if an upgrade succeeds, so that the log must close for it."""
+    may_round = any(any(widened(*pair)) for pair in kept_tables(old, new))
+    return bool(new_migrations(old, new)) or (may_round and CLOSING in durable_tables(old))
+
+
+def rounded_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
+    """Yield the columns of which a new program would change a value."""
+    for before, after in kept_tables(old, new):
+        yield from rounded(before, after, tables.get(before.name, ()))
+
+
+def migrated_program(old: ir.Program, new: ir.Program, is_backup: bool = False) -> ir.Program:
     """Return the old program with the tables that the new migrations leave.
 
-    Raise UpgradeRefused if one of these does not declare the tables as they are.
+    Raise UpgradeRefused if one of these does not declare the tables as they are.  A backup may be
+    older than some of these tables.
     """
-    return _Migrating(old, new, None, Externals()).run(new_migrations(old, new)).program()
+    state = _Migrating(old, new, None, Externals(), is_backup)
+    return state.run(new_migrations(old, new)).program()
 
 
 def migrated(
-    old: ir.Program, new: ir.Program, tables: Tables, externals: Externals
+    old: ir.Program, new: ir.Program, tables: Tables, externals: Externals, is_backup: bool = False
 ) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
-    """Return the same program, and its rows.  Raise UpgradeRefused if a migration fails."""
+    """Return the same program, and its rows.
+
+    Raise UpgradeRefused if a migration fails, or if the new program would round a number.
+    """
     wanted = new_migrations(old, new)
     if not wanted:
+        _refuse(rounded_rows(old, new, tables))
         return old, dict(tables)
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
     marks = {one.name: mark_of(one) for one in wanted}
     for name in (name for name, mark in marks.items() if finished.get(name, mark) != mark):
         raise UpgradeRefused(_has_run(name))
-    state = _Migrating(old, new, tables, externals)
+    state = _Migrating(old, new, tables, externals, is_backup)
     state.run([one for one in wanted if one.name not in finished])
     if old.service and not state.changed.isdisjoint(old.service.feed):
         state.rows[FEED_ORIGIN] = []  # no change tells of these rows, so all cursors must end
     state.shapes[FINISHED] = durable_tables(new)[FINISHED]
     state.rows[FINISHED] = [*(finished | marks).items()]
-    return state.program(), state.rows
+    _refuse(rounded_rows(between := state.program(), new, state.rows))
+    return between, state.rows
+
+
+def _refuse(problems: Iterable[str]) -> None:
+    if found := [*problems]:
+        raise UpgradeRefused("\n".join(found), found)
 
 
 def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
@@ -109,7 +136,7 @@ def at_switch(
     A replica that is behind has other rows than those on which the migration was tried.  It gets
     empty tables, and answers nothing until it has a snapshot.
     """
-    if not new_migrations(old, new):
+    if not needs_trial(old, new):
         return old, dict(tables)
     attempt, tables = decided_attempt(tables, version), {**tables, CLOSING: []}
     if attempt is not None:
@@ -137,18 +164,24 @@ class _Migrating:
     """The tables between two migrations.  Without `tables`, it follows only their shapes."""
 
     def __init__(
-        self, old: ir.Program, new: ir.Program, tables: Tables | None, externals: Externals
+        self,
+        old: ir.Program,
+        new: ir.Program,
+        tables: Tables | None,
+        externals: Externals,
+        is_backup: bool,
     ) -> None:
         self._old, self._new, self._externals = old, new, externals
-        self._has_rows = tables is not None
+        self._has_rows, self._is_backup = tables is not None, is_backup
         self.changed: set[str] = set()
         self.shapes = durable_tables(old)
         self.rows: dict[str, Iterable[Row]] = dict(tables or {})
 
     def run(self, migrations: Sequence[ir.Migration]) -> _Migrating:
         for place, migration in enumerate(migrations):
+            self._find_tables(migration)
             later = (table for one in migrations[place + 1 :] for table in old_tables(one))
-            wanted = {stored_name(one.name) for one in later}
+            wanted = {self._stored(one) for one in later}
             wanted |= {old_name(one, self.shapes) for one in durable_tables(self._new).values()}
             self._step(migration, wanted)
         return self
@@ -164,6 +197,17 @@ class _Migrating:
         others = (one for one in old.collections if one.name not in durable_tables(old))
         return replace(old, collections=(*self.shapes.values(), *others), service=service)
 
+    def _find_tables(self, migration: ir.Migration) -> None:
+        """Rename the old tables of a migration, and add those that a backup is too old to have."""
+        with_facts = {one.collection for one in self._new.facts}
+        for table in old_tables(migration):
+            name, stored = stored_name(table.name), self._stored(table)
+            if stored in self.shapes:
+                self.shapes[name] = replace(self.shapes.pop(stored), name=name)
+                self.rows[name] = self.rows.pop(stored, ())
+            elif self._is_backup and name not in with_facts:
+                self.shapes[name], self.rows[name] = replace(table, name=name, durable=True), []
+
     def _step(self, migration: ir.Migration, wanted: set[str]) -> None:
         assert self._new.service is not None
         declared = {stored_name(one.name): one for one in old_tables(migration)}
@@ -178,7 +222,7 @@ class _Migrating:
             elif table.name not in given:
                 given[table.name] = self._kept(table)
         derived = self._derived(migration, written, given) if self._has_rows else {}
-        gone = declared.keys() - wanted | {old_name(one, self.shapes) for one in written}
+        gone = declared.keys() - wanted | {self._stored(one) for one in written}
         for name in gone:
             self.shapes.pop(name, None)
             self.rows.pop(name, None)
@@ -187,6 +231,10 @@ class _Migrating:
             self.shapes[name] = replace(table, name=name, durable=True)
             self.rows[name] = derived.get(table.name, [])
         self.changed |= gone | {stored_name(one.name) for one in written}
+
+    def _stored(self, table: ir.Collection) -> str:
+        """Return the name under which a table of a migration has its rows now."""
+        return old_name(replace(table, name=stored_name(table.name)), self.shapes)
 
     def _declared(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
         """Return the rows of a table whose old shape a migration declares."""
@@ -197,6 +245,8 @@ class _Migrating:
                 f"the migration `{migration.name}` declares the table {name}, which the data lacks"
                 "\n  help: name a stored table, or delete a migration that this data does not need"
             )
+        if self._is_backup:  # the declaration fits the later versions, so it must stay as it is
+            _refuse(misfits(stored, table))
         if any(misfits(stored, table)) or not self._is_split_alike(stored, table):
             raise UpgradeRefused(
                 f"the migration `{migration.name}` declares {name} otherwise than it is stored\n"
@@ -216,11 +266,10 @@ class _Migrating:
 
     def _kept(self, table: ir.Collection) -> Iterable[Row]:
         """Return the rows of a table that a migration uses, and does not declare."""
-        name = old_name(replace(table, name=stored_name(table.name)), self.shapes)
+        name = self._stored(table)
         if name not in self.shapes:
             return first_rows(self._new, table, self._values) if self._has_rows else []
-        if problems := [*misfits(self.shapes[name], table)]:
-            raise UpgradeRefused("\n".join(problems))
+        _refuse(misfits(self.shapes[name], table))
         if not self._is_split_alike(self.shapes[name], table):
             raise UpgradeRefused(
                 f"{name} is split by another column than before\n  help: keep its first column"
@@ -230,7 +279,9 @@ class _Migrating:
     def _as(self, name: str, table: ir.Collection) -> Iterable[Row]:
         if not self._has_rows:
             return []
-        return converted(self.shapes[name], table, self.rows.get(name, ()), self._values)
+        stored, rows = self.shapes[name], self.rows.get(name, ())
+        _refuse(rounded(stored, table, rows))
+        return converted(stored, table, rows, self._values)
 
     @property
     def _values(self) -> Values:

@@ -108,20 +108,34 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
         )
 
 
-def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
-    """Yield the columns whose new type would change the value in some row."""
+def kept_tables(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Collection, ir.Collection]]:
+    """Yield the tables that both programs have, as the old one and the new one declare them."""
+    before = durable_tables(old)
+    for table in durable_tables(new).values():
+        if (name := old_name(table, before)) in before:
+            yield before[name], table
+
+
+def widened(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Column]]:
+    """Yield the columns that get another kind of number, each with its old place."""
     for column, source in zip(new.columns, _sources(old, new), strict=True):
         if source and fits(source.type, column.type) and converts(source.type, column.type):
-            conform, type_ = Values().conform(column.type), type_text(column.type)
-            for value in map(itemgetter(old.columns.index(source)), rows):
-                with suppress(Misfit):
-                    if conform(value) == value:
-                        continue
-                yield (
-                    f"the column `{column.name}` of {new.name} has {value_text(value)}, which is "
-                    f"no value of {type_}\n  help: keep its type{migration_help(old)}"
-                )
-                break
+            yield old.columns.index(source), column
+
+
+def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
+    """Yield the columns whose new type would change the value in some row."""
+    for place, column in widened(old, new):
+        conform, type_ = Values().conform(column.type), type_text(column.type)
+        for value in map(itemgetter(place), rows):
+            with suppress(Misfit):
+                if conform(value) == value:
+                    continue
+            yield (
+                f"the column `{column.name}` of {new.name} has {value_text(value)}, which is "
+                f"no value of {type_}\n  help: keep its type{migration_help(old)}"
+            )
+            break
 
 
 def _keeps_values(old: ir.Type, new: ir.Type) -> bool:

@@ -103,8 +103,8 @@ class Store:
         self._new_tables: Postponed | None = None
         """Writes the tables of a new program.  Until its end, the journal takes all commits."""
         self._new_rows: Mapping[str, Iterable[Row]] | None = None
-        self._has_failed = False
-        """Whether changes have been applied that the files may lack for good."""
+        self._has_unsynced = False
+        """Whether a commit has begun, and is not on disk.  After a failure, that stays so."""
         first = blake2b(address.encode(), digest_size=CHECKSUM_BYTES).digest()
         self._last = CommitId(number, first)
         try:
@@ -275,7 +275,7 @@ class Store:
     def _write(self) -> tuple[CommitId, bytes, float]:
         """Write the applied changes to the journal.  Return their commit, them, and the time."""
         content, self._pending = join_changes(*self._pending, known=self._journal.long), []
-        commit, self._has_failed = next_commit(self._last, content), True
+        commit, self._has_unsynced = next_commit(self._last, content), True
         try:
             self._journal.write(commit, content)
         except OSError as fault:
@@ -291,7 +291,7 @@ class Store:
             is_slow = time.monotonic() - began > SLOW_SYNC
             self._slow_syncs = (self._slow_syncs << 1 | is_slow) & 0xFF
             weight = self._journal.synced(content)
-            self._last, self._has_failed = commit, False  # whether or not the marker can name it
+            self._last, self._has_unsynced = commit, False  # whether or not the marker can name it
             self._marker.write(commit)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
@@ -386,7 +386,7 @@ class Store:
         With `later`, `tidy` writes them, and after a crash `finish_rewrite` must do that.
         """
         self._empty_journals()
-        if self._pending or self._has_failed:
+        if self._pending or self._has_unsynced:
             raise StoreError(f"{self.path}: it lacks the last changes of the old version")
         rows, commit = convert(self.lazy_rows()), commit_of(stored_text(program), self._last)
         write = partial(self._database.rewrite, program, values, own, rows, commit, notes)

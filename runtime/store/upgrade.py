@@ -32,7 +32,12 @@ from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.format2 import read_format_2
-from bloomish.runtime.store.migrations import Tables, edited_migrations, migrated_program
+from bloomish.runtime.store.migrations import (
+    Tables,
+    edited_migrations,
+    migrated_program,
+    rounded_rows,
+)
 from bloomish.runtime.store.rewriting import RewritableDatabase, commit_of
 from bloomish.runtime.store.shapes import (
     UpgradeRefused,
@@ -43,7 +48,6 @@ from bloomish.runtime.store.shapes import (
     migration_help,
     misfits,
     old_name,
-    rounded,
 )
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
@@ -157,6 +161,9 @@ def converter(
 
     def convert(tables: Tables) -> Tables:
         between, moved = migrate(old, tables) if migrate else (old, tables)
+        if migrate and CLOSING not in durable_tables(old):  # its log has switched without a trial
+            for problem in rounded_rows(between, new, moved):
+                log.warning("%s: the new version rounds numbers: %s", path, problem.split("\n")[0])
         return upgraded(between, new, moved, values, path)
 
     return convert
@@ -351,15 +358,9 @@ def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str
     """Yield what the new program would lose of these rows: remembered keys, or digits."""
     if (forgotten := [*forgotten_keys(old, new)]) and _has_keys(tables):
         yield from forgotten
-    yield from _rounded(old, new, tables)
-
-
-def _rounded(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
-    before = durable_tables(old)
-    replaced = {stored_name(t.name) for one in new_migrations(old, new) for t in old_tables(one)}
-    for table in durable_tables(new).values():
-        if (name := old_name(table, before)) in before.keys() - replaced:
-            yield from rounded(before[name], table, tables.get(name, ()))
+    # The trial of a migration looks at the tables that it declares.
+    declared = {stored_name(t.name) for one in new_migrations(old, new) for t in old_tables(one)}
+    yield from rounded_rows(old, new, {name: tables[name] for name in tables.keys() - declared})
 
 
 def check_rows(old: ir.Program, new: ir.Program, store: Store) -> None:
@@ -372,8 +373,11 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
 
     Many versions may lie between the two, and no old client is left.  So names may differ.
     """
-    problems = [*misread_state(old, new, _has_keys(tables)), *_rounded(old, new, tables)]
-    problems += moved_rows(migrated_program(old, new), new)
+    problems = [*misread_state(old, new, _has_keys(tables))]
+    try:
+        problems += moved_rows(migrated_program(old, new, is_backup=True), new)
+    except UpgradeRefused as refusal:
+        problems += refusal.problems
     if problems:
         lines = ("the backup was written by another version of the program:", *problems)
         fix = "  help: or restore it with the version that wrote it"

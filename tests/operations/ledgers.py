@@ -45,7 +45,8 @@ class Ledger:
 
     def tables(self) -> dict[str, str]:
         stored = f"word=str, stored={'str' if self.is_text else 'int'}"
-        legacy, level = ", legacy=int" * self.has_legacy, ", level=Default(int, 7)" * self.has_level
+        legacy = f", legacy={self.amount_type}" * self.has_legacy
+        level = ", level=Default(int, 7)" * self.has_level
         key = "user=Key(str), id=Key(str)"
         if not self.is_split:
             return {"payments": f"table({key}, {stored}, shop=str{legacy}{level})"}
@@ -124,10 +125,8 @@ def changed(old: Ledger, changes: Sequence[str], may_conflict: bool) -> Ledger:
     new = replace(old, migration="", earlier=old.earlier + 1)
     for name in sorted(changes, key="tidy".__ne__):  # a new `Renamed` stays for one version
         new = CHANGES[name](new)
-    stays = (new.scale, replace(new, has_level=False).tables()) == (
-        old.scale,
-        replace(old, has_level=False).tables(),
-    )
+    wider = replace(old, has_level=new.has_level, amount_type=new.amount_type)
+    stays = (new.scale, new.tables()) == (old.scale, wider.tables())
     if stays and not may_conflict:
         return new
     name = f"step{new.earlier}"

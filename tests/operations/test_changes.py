@@ -7,6 +7,7 @@ acknowledged payment once, under the id that its callers were told, in whatever 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
 from types import SimpleNamespace
@@ -23,6 +24,7 @@ from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.node.versions import version_of
 from bloomish.runtime.service.tokens import NEW
 from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.store.migrations import needs_trial
 from bloomish.runtime.store.upgrade import check_upgrade, upgraded
 from bloomish.targets.load import load
 from tests.operations import ledgers
@@ -84,7 +86,8 @@ class Operator:
             for role, one in built.items()
         ]
 
-    def run(self, upgrades: int) -> Counter[str]:
+    def run(self, upgrades: int, changes: Sequence[str] = ()) -> Counter[str]:
+        """Make some upgrades.  With `changes`, each one has these, and no conflict."""
         for run, software in zip(self.runs, self.softwares, strict=True):
             run.version, run.world.on_output = software.version.name, self._reply
             run.world.versions[run.version] = software
@@ -94,7 +97,8 @@ class Operator:
         self._client()
         self.world.run(1.0)
         for _ in range(upgrades):
-            self._upgrade(ledgers.some_changes(self.plans), self.plans.random() < 0.5)
+            some = [*changes] or ledgers.some_changes(self.plans)
+            self._upgrade(some, not changes and self.plans.random() < 0.5)
         self._judge()
         return self.common.happened
 
@@ -165,11 +169,13 @@ class Operator:
         else:
             self._restore(new, softwares)
         self._install(softwares, replaces=not may_conflict and self.plans.random() < 0.4)
-        if new.migration and self.plans.random() < 0.5:
+        is_tried = needs_trial(self.softwares[0].program, softwares[0].program)
+        if is_tried and self.plans.random() < 0.5:
             self._cut_power(self.plans.random() / 3)
         self.first._wait("end of the upgrade", lambda: self._has_switched() or self._problem())
         if self._has_switched():
             self.common.happened.update([*changes, *["migration"] * bool(new.migration)])
+            self.common.happened["trial of a wider type"] += is_tried and not new.migration
             self.ledger, self.softwares = new, softwares
         else:
             self.common.happened["called off"] += 1
@@ -279,6 +285,11 @@ def test_every_payment_is_there_once_after_upgrades(tmp_path, seed, groups):
 @pytest.mark.slow
 def test_commits_go_on_although_a_restarted_leader_wants_a_failed_migration_again(tmp_path):
     assert Operator(1, tmp_path, groups=2).run(upgrades=2)["called off"] == 2
+
+
+@pytest.mark.slow
+def test_all_groups_try_a_wider_type(tmp_path):
+    assert Operator(2, tmp_path, groups=2).run(1, ["widen"])["trial of a wider type"]
 
 
 @pytest.mark.campaign

@@ -4,6 +4,7 @@ import shutil
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -17,9 +18,17 @@ from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.versions import Version
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import export_rows
-from bloomish.runtime.store.upgrade import BATCHES, UpgradeRefused, check_upgrade, upgraded
+from bloomish.runtime.store.upgrade import (
+    BATCHES,
+    UpgradeRefused,
+    check_upgrade,
+    converter,
+    upgraded,
+)
 from bloomish.targets.load import load
+from tests.edits.sites import site_of
 from tests.services.test_calls import until
 from tests.services.test_upgraded_calls import as_stored, started
 
@@ -148,11 +157,105 @@ def test_a_migration_that_has_run_is_not_changed_in_silence(tmp_path, old, new, 
         assert after(DOUBLE.replace(old, new), tmp_path, old=DOUBLE) == ROWS
 
 
-def test_a_wider_type_rounds_no_stored_number(tmp_path):
-    wider = OLD.replace("number=Key(int)", "number=Key(float)")
-    assert after(wider, tmp_path) == ROWS
-    with pytest.raises(UpgradeRefused, match="has 9007199254740993, which is no value of float"):
+WIDER = OLD.replace("number=Key(int)", "number=Key(float)")
+ROUNDS = "has 9007199254740993, which is no value of float"
+
+
+@pytest.mark.parametrize("declared", ["", "int", "float"])
+def test_a_wider_type_rounds_no_stored_number(tmp_path, declared):
+    reads = f"""
+    numbers = table(guest=int)
+    fill = migration(visits=table(guest=Key(int), number=Key({declared})))
+    numbers(g) <+ fill.visits(g, _)
+"""
+    wider = WIDER + reads * bool(declared)
+    assert after(wider, tmp_path)["visits"] == ROWS["visits"]
+    with pytest.raises(UpgradeRefused, match=ROUNDS):
         after(wider, tmp_path, rows={"visits": [(1, 2**53 + 1)]})
+
+
+@pytest.mark.slow
+def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
+    def install(body, *names):
+        visit = "    visit = operation(n=int, ordered=True)\n    visits(0, n) <+ visit(n)\n"
+        file = tmp_path / f"till_{len(body)}.py"
+        file.write_text(f"{HEAD}{body}{visit}cluster = Cluster(till=Till * 2)")
+        if names:
+            site.install(file)
+        for name in names:
+            site.stop(name)
+            site.start(name)
+        return file
+
+    with site_of(tmp_path, install(OLD), "till-0", "till-1") as site:
+        install(WIDER, "till-0")
+        site.nodes["till-0"].ask("visit", 2**53 + 1)
+        site.nodes["till-0"].ask("visit", 1)
+        with patch("bloomish.runtime.node.versions.check_rows"):  # as if it had not got the row yet
+            install(WIDER, "till-1")
+        until(lambda: ROUNDS in site.run("status")[1])
+        assert site.rows("visits") == [(0, 1), (0, 2**53 + 1)]
+        install(OLD, "till-1")  # the operator can take it back
+        assert site.run("exec", "DELETE FROM visits WHERE number > 1", "--yes")[0] == 0
+        install(WIDER, "till-1", "till-0")
+        until(lambda: site.nodes["till-0"].collections["visits"].columns[1].type.name == "float")
+        assert repr(site.rows("visits")) == "[(0, 1.0)]"
+
+
+def test_a_log_that_switches_without_a_trial_tells_of_a_rounded_number(tmp_path, caplog):
+    old, new = as_stored(HEAD + OLD, tmp_path / "old.py"), version(WIDER, tmp_path)
+    convert = converter(old, new.program, new.values, new.switched, tmp_path)
+    assert convert({"visits": [(1, 2**53 + 1)]})["visits"] == [(1, 2.0**53)]
+    assert ROUNDS in caplog.text
+
+
+LATER = f"""{VISITS}
+    members = table(guest=Key(int), full=str, level=int)
+    stays = table(guest=Key(int), nights=int)
+    one = migration(guests={OLD_GUESTS})
+    two = migration(
+        people=table(guest=Key(int), name=str),
+        nights=table(guest=Key(int), n=int),
+    )
+    three = migration(
+        persons=table(guest=Key(int), full=Renamed(str, "name"), vip=Default(int, 3), renamed="all")
+    )
+    two.people(g, name) <+ one.guests(g, name, _)
+    stays(g, n) <+ two.nights(g, n)
+    three.persons(g, name) <+ two.people(g, name)
+    members(g, name, n + 1) <+ three.persons(g, name, n)
+"""
+
+
+@pytest.mark.parametrize(
+    ("stored", "rows"),
+    [
+        (OLD, ROWS),
+        (f"{VISITS}    all = table(guest=Key(int), name=str)\n", {"all": NAMES}),
+    ],
+    ids=["before all", "between"],
+)
+def test_a_backup_goes_through_the_changes_between_migrations(tmp_path, stored, rows):
+    old, new = version(stored, tmp_path).program, version(LATER, tmp_path)
+    ran = new.program.service.migrations[: 2 * ("all" in rows)]
+    old = replace(old, service=replace(old.service, migrations=ran))
+    between, tables = new.restored(old, rows)
+    found = upgraded(between, new.program, tables, new.values, tmp_path)
+    assert sorted(found["members"]) == [(*row, 4) for row in NAMES] and not [*found["stays"]]
+
+
+@pytest.mark.parametrize(
+    ("declared", "why"),
+    [
+        (OLD_GUESTS.replace("str)", "str, vip=bool)"), r"drop.guests has a new .*Default\(bool"),
+        (OLD_GUESTS.replace("name=", "full="), r"`full=Renamed\(str"),
+        (OLD_GUESTS.replace(", email=str", ""), r"migration\(guests=table\(.*email=str"),
+    ],
+)
+def test_a_restore_names_what_a_later_migration_lacks(tmp_path, declared, why):
+    new = version(f"{VISITS}    drop = migration(guests={declared})", tmp_path)
+    with pytest.raises(UpgradeRefused, match=f"(?s){why}"):
+        new.restored(version(OLD, tmp_path).program, ROWS)
 
 
 @pytest.mark.parametrize(
@@ -255,6 +358,18 @@ def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_pat
     file.write_text(file.read_text().replace("new.py", "bare.py"))
     with pytest.raises(StoreError, match=r"migration\(guests=table"):
         restore(tmp_path / "refused")
+
+
+@pytest.mark.slow
+def test_an_ordinary_restart_converts_nothing(tmp_path):
+    one = "\ncluster = Cluster(till=Till * 1)\n"
+    for number, body in enumerate((OLD, SPLIT)):
+        with started(tmp_path, f"first_{number}.py", HEAD + body + one) as node:
+            until(lambda: (log := node.status()["logs"][0])["version"] == log["newest"])
+        with patch.object(Store, "rewrite") as rewrite:
+            with started(tmp_path, f"moved_{number}.py", f"# a comment\n{HEAD}{body}{one}") as node:
+                node.decided()
+        assert not rewrite.called
 
 
 KINDS = """

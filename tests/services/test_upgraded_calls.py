@@ -1,19 +1,23 @@
 """No upgrade changes what a value means, or lets a repeated call take effect again."""
 
+import shutil
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
 from benchmarks.embedded import free_ports
-from bloomish import BloomishError, Failed, NodeUnavailable, join
-from bloomish.ir.signatures import forgotten_keys
+from bloomish import BloomishError, Failed, NodeUnavailable, connect, join
+from bloomish.ir.signatures import EARLIER, forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls
 from bloomish.runtime.client.collection import collections_in
+from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.service.tokens import NEW
 from bloomish.runtime.service.wire import SORTED, Attempts, Signature
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.load import load
+from tests.edits.sites import site_of
 from tests.services.test_calls import until
 
 SOURCE = """
@@ -158,6 +162,59 @@ def test_a_key_outlives_new_parameters(tmp_path):
         until(lambda: "more" in node.collections)
         again = node.acting_as("ada").ask("pay", 5, (("b", 1), ("a", 2)), **key)
         assert again.id == first.id
+
+
+def old_client_pays(node):
+    """Call as release 0.5.0 does, which sends its own hash.  Return whether that has succeeded."""
+    signature = Signature("pay", node.collections)
+    old = Attempts(signature, signature.arguments(("ada", 5, ()), {}), NEW, "its hash", given=True)
+    with suppress(Failed):
+        return node._wait(node._thing.calls.retry(old, 10))
+
+
+@pytest.mark.slow
+def test_a_service_forgets_an_earlier_signature_with_the_keys(tmp_path):
+    source = PAYMENTS.replace("    paid =", "    remember(hours=3 / 3600)\n    paid =")
+    with started(tmp_path, "before.py", source) as node:
+        node.ask("pay", "ada", 5, (), idempotency_key="k")
+    with started(tmp_path, "after.py", source.replace("amount=int", "amount=float")) as node:
+        until(lambda: node.contents(EARLIER))
+        until(lambda: not node.contents(EARLIER))  # although no call comes
+        assert old_client_pays(node)
+
+
+@pytest.mark.slow
+def test_a_minted_key_is_made_once_across_a_queue_an_upgrade_and_a_restore(tmp_path):
+    source = PAYMENTS.replace("paid(i, n) <+", 'paid(formatted("p{}", i), n) <+')
+    before, after, backup = (tmp_path / name for name in ("before.py", "after.py", "old.backup"))
+    before.write_text(source)
+    after.write_text(source.replace("amount=int", "amount=float"))
+
+    def pay(node, key):
+        return node.ask("pay", "ada", 5, (), idempotency_key=key, timeout=60).id
+
+    with site_of(tmp_path, before, "till-0") as site, ThreadPoolExecutor() as threads:
+        host, port = ClusterFile.read(site.file).directory.nodes["till-0"]
+        with connect(f"{host}:{port}", timeout=60) as client:
+            first = pay(client, "first")
+            assert site.run("backup", backup)[0] == 0
+            site.stop("till-0")
+            queued = threads.submit(pay, client, "second")
+            with site_of(tmp_path, after, "till-0") as elsewhere:  # at another port
+                until(lambda: elsewhere.rows(EARLIER))
+                second = pay(elsewhere.nodes["till-0"], "second")
+            site.install(after)
+            site.start("till-0")
+            assert (queued.result(), pay(client, "first")) == (second, first)
+            client.decided()
+        assert {key for key, _ in site.rows("paid")} == {f"p{first}", f"p{second}"}
+        site.stop("till-0")
+        shutil.rmtree(tmp_path / "till-0")
+        assert site.run("restore", backup, "--data", tmp_path / "{node}")[0] == 0
+        site.start("till-0")
+        assert [pay(site.nodes["till-0"], key) for key in ("first", "second")] == [first, second]
+        site.nodes["till-0"].decided()
+        assert {key for key, _ in site.rows("paid")} == {f"p{first}", f"p{second}"}
 
 
 NAMED_COLUMNS = """
