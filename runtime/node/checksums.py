@@ -5,9 +5,11 @@ breaks that, and so does damaged memory.  So each replica keeps *checksums* of i
 its position in the log, and compares them with those of the other members.
 `table_digests.py` computes them from the writes, and checks them with a slow scan.
 
-Replicas need no message to choose the same positions.  At rest, they all stand at one.  Under load,
-each pauses its log at the next multiple of a power of two, which follows from the rate of rounds.
-A node with several logs has no such position in common with others, and sums only at rest.
+At rest, all replicas stand at one position.  Under load, each pauses its log at the next multiple
+of a power of two, which follows from the rate of rounds.  That needs no message.
+
+Several logs advance at their own paces, so their replicas hold a *meeting*.  One member asks all to
+pause where they are.  Then it asks them to go on to the furthest round of each log, and sum there.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cached_property, partial, reduce
 from typing import Any
 
 from bloomish import ir
@@ -38,6 +40,8 @@ KEPT = 4
 """How many positions a replica remembers, for others that are behind."""
 TRIES = 3
 """How often a replica asks a member for one position.  The member may have skipped it."""
+LONGEST_PAUSE = 0.5
+"""After so many seconds, logs go on without the checksum for which they have paused."""
 
 AIM, STOP, PAUSED = "-aim", "-stop", "-paused"
 """The round before which the log should pause: as an input, as a table, and once it is reached."""
@@ -48,22 +52,25 @@ Sums = Mapping[str, str]
 
 
 def with_pauses(program: ir.Program) -> ir.Program:
-    """Add rules with which a log can pause before a round, if the program has exactly one log."""
+    """Add rules with which each log can pause before a round."""
     logs, names = log_prefixes(program), {one.name for one in program.collections}
-    if len(logs) != 1 or not names >= {logs[0] + ROUND, logs[0] + STEP}:
+    if not all(names >= {log + ROUND, log + STEP} for log in logs):
         return program
-    (log,), number, column = logs, ir.Var("number"), ir.Column("number", ir.Plain("int"))
+    return reduce(_with_pause, logs, program)
+
+
+def _with_pause(program: ir.Program, log: str) -> ir.Program:
+    def unless_stopped(rule: ir.Rule) -> ir.Rule:
+        absent = (ir.Atom(log + name, rule.args[:1], negated=True) for name in (AIM, STOP))  # type: ignore[arg-type]
+        return replace(rule, body=(*rule.body, *absent))
+
+    number, column = ir.Var("number"), ir.Column("number", ir.Plain("int"))
     aim, stop, applied = (ir.Atom(log + name, (number,)) for name in (AIM, STOP, APPLIED))
     any_aim = replace(aim, args=(ir.Wild(),))
     kinds: dict[str, ir.Kind] = {AIM: "input", STOP: "table", PAUSED: "scratch"}
     added = (ir.Collection(log + name, kind, (column,)) for name, kind in kinds.items())
     rules = (
-        *(
-            replace(rule, body=(*rule.body, ir.Atom(log + STOP, rule.args[:1], negated=True)))  # type: ignore[arg-type]
-            if rule.head == log + ROUND
-            else rule
-            for rule in program.rules
-        ),
+        *(unless_stopped(rule) if rule.head == log + ROUND else rule for rule in program.rules),
         ir.Rule(f"{log}-pausing_1", log + STOP, (number,), "<+", (aim,)),
         ir.Rule(f"{log}-pausing_2", log + STOP, (number,), "<-", (stop, any_aim)),
         ir.Rule(f"{log}-pausing_3", log + STEP, (ir.Const(True),), "<+", (any_aim,)),
@@ -125,6 +132,11 @@ class Checksums:
         """Where the logs were at the last look."""
         self._asked = Counter[str]()
         """How often each member was asked for the newest checksum."""
+        self.unmet = 0
+        """How many checksums of several logs were due since the last meeting."""
+        self._awaits_goal = False
+        """Whether a meeting has yet to say where to sum."""
+        self._paused_at: float | None = None
 
     @cached_property
     def tables(self) -> list[str]:
@@ -158,20 +170,49 @@ class Checksums:
             if (is_new or self._is_scan_due()) and self._is_between_rounds():
                 self._read()
             return False
-        if self._pauses:
-            distance = 1 << (self._rounds[0] - before[0] - 1).bit_length()
-            self._aim((self._rounds[0] // distance + 1) * distance)
-        return self._pauses
+        if not self._pauses:
+            return False
+        if len(self._logs) > 1:
+            self.unmet += 1
+            return False
+        distance = 1 << (self._rounds[0] - before[0] - 1).bit_length()
+        self._aim([(self._rounds[0] // distance + 1) * distance])
+        return True
 
-    def serve(self) -> bool:
-        """Take a checksum if the log has paused, and let it go on.  Return whether it paused."""
-        if not (self._pauses and self._evaluator.count(self._logs[0] + PAUSED)):
+    def pause(self, goal: Sequence[int] | None) -> list[int]:
+        """Pause the logs of a meeting, and return before which rounds.  Rows then wait for a tick.
+
+        With a `goal`, the logs go on to these rounds first, and the replica sums there.  Raise
+        ValueError if the goal does not fit the logs, or if these need no meeting.
+        """
+        if not self._pauses or len(self._logs) < 2:
+            raise ValueError("this node has no logs that pause together")
+        count = self._evaluator.count
+        stops = [self._cell(log + APPLIED) + count(log + ROUND) for log in self._logs]
+        if goal is not None:
+            is_round = (type(one) is int and 0 <= one < 1 << 63 for one in goal)
+            if len(goal) != len(stops) or not all(is_round):
+                raise ValueError(f"a goal has the number of a round for each of {len(stops)} logs")
+            stops = [*map(max, stops, goal)]
+        self.unmet, self._awaits_goal = 0, goal is None
+        self._aim(stops)
+        return stops
+
+    def serve(self, now: float) -> bool:
+        """Take a checksum if the logs have paused, and let them go on.  Return whether they do."""
+        count, logs = self._evaluator.count, self._logs
+        if not (self._pauses and any(count(log + PAUSED) for log in logs)):
+            self._paused_at = None
             return False
-        if self._evaluator.count(self._logs[0] + BUSY):
+        if self._paused_at is None:
+            self._paused_at = now
+        if not self._awaits_goal and all(map(self._has_stopped, logs)):
+            is_wanted = self._rounds and not self._is_summing and self._position() not in self.sums
+            if is_wanted and self._is_between_rounds():
+                self._read()
+        elif abs(now - self._paused_at) < LONGEST_PAUSE:
             return False
-        if not self._is_summing and self._position() not in self.sums and self._is_between_rounds():
-            self._read()
-        self._aim(NOWHERE)
+        self._aim([NOWHERE] * len(logs))
         return True
 
     def step(self) -> bool:
@@ -184,8 +225,14 @@ class Checksums:
             self._cost += time.thread_time() - began
         return has_more
 
-    def _aim(self, number: int) -> None:
-        self._evaluator.insert(self._logs[0] + AIM, [(number,)])
+    def _aim(self, stops: Sequence[int]) -> None:
+        for log, number in zip(self._logs, stops, strict=True):
+            self._evaluator.insert(log + AIM, [(number,)])
+
+    def _has_stopped(self, log: str) -> bool:
+        """Return whether a log has come to rest at its last aim."""
+        count = self._evaluator.count
+        return bool(count(log + PAUSED)) and not (count(log + AIM) or count(log + BUSY))
 
     def _cell(self, table: str) -> Any:
         return max((row[-1] for row in self._evaluator.contents(table)), default=0)  # type: ignore[type-var]

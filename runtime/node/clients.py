@@ -146,6 +146,7 @@ class ClientRequests:
             "status": self._status,
             "traffic": self._traffic,
             "checksums": self._checksums,
+            "pause_logs": self._pause_logs,
             "why_not_ready": self._why_not_ready,
             "rejected_rows": self._rejected_rows,
             "replay": self._replay,
@@ -488,6 +489,16 @@ class ClientRequests:
 
     def _checksums(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, self._node.core.checksums.sums)
+
+    def _pause_logs(
+        self, client: ClientConnection, request: int, goal: Sequence[int] | None
+    ) -> None:
+        try:
+            stops = self._node.core.checksums.pause(goal)
+        except ValueError as fault:
+            raise RequestError(str(fault)) from fault
+        self._node.wake()
+        self._reply(client, request, stops)
 
     def _why_not_ready(self, client: ClientConnection, request: int) -> None:
         self._reply(client, request, self._node.why_not_ready())

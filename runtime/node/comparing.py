@@ -5,12 +5,17 @@ from __future__ import annotations
 import asyncio
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
+from typing import TYPE_CHECKING
 
-from bloomish.runtime.node.checksums import PERIOD, differences_text
+from bloomish.runtime.node.checksums import LONGEST_PAUSE, PERIOD, differences_text
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.peers import ask_all
+from bloomish.runtime.node.peers import all_dialled, ask_all
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
 
 POLL = PERIOD / 4
 """Seconds between two looks whether there are rows to sum."""
@@ -33,6 +38,8 @@ async def _sum_and_compare(node: Node) -> None:
         await asyncio.sleep(POLL)
         if _timed(node, partial(core.checksums.look, time.monotonic())):
             node.wake()
+        if core.checksums.unmet and node.address in core.members:
+            await _meet(node)
         began = time.monotonic()
         while _timed(node, core.checksums.step):
             await asyncio.sleep(YIELDS * (time.monotonic() - began))
@@ -49,11 +56,41 @@ def _timed(node: Node, work: Callable[[], bool]) -> bool:
     return result
 
 
+def _heard(node: Node, members: Iterable[str]) -> list[str]:
+    silent = {one for log in node.core.logs.states() for one in log.silent}
+    return sorted({*members} - {node.address, *silent})
+
+
+async def _meet(node: Node) -> None:
+    """Bring the logs of all members to one position, at which each takes a checksum.
+
+    Each member with a lower name gets one period in which to do that first.
+    """
+    from bloomish.runtime.client.errors import RequestFailed  # the client takes long to import
+
+    async def pause(other: RemoteNode, goal: list[int] | None) -> list[int]:
+        with suppress(RequestFailed, TimeoutError):  # also if it runs an earlier release
+            return await asyncio.wait_for(other.pause_logs(goal), LONGEST_PAUSE / 2)
+        return []
+
+    async def pause_all(goal: list[int] | None) -> list[int]:
+        own = node.core.checksums.pause(goal)
+        node.wake()
+        theirs = await asyncio.gather(*(pause(other, goal) for other in others))
+        stops = [own, *(one for one in theirs if len(one) == len(own))]
+        return [*map(max, zip(*stops, strict=True))]
+
+    heard = _heard(node, node.core.members)
+    if node.core.checksums.unmet <= sum(one < node.address for one in heard):
+        return
+    async with all_dialled(node.transport.context, heard) as others:
+        if others:
+            await pause_all(await pause_all(None))
+
+
 async def _compare(node: Node, wanted: list[str]) -> None:
-    core, context = node.core, node.transport.context
-    silent = {one for log in core.logs.states() for one in log.silent}
-    others = [one for one in wanted if one not in silent]
-    answers = await ask_all(context, others, lambda other: other.checksums())
+    core, others = node.core, _heard(node, wanted)
+    answers = await ask_all(node.transport.context, others, lambda other: other.checksums())
     before = dict(core.checksums.differences)
     if core.compare({other: answers.get(other, {}) for other in others}):
         node.wake()

@@ -194,7 +194,7 @@ class Core:
         if recovery or (self.stalls.watch.faults and not done.again):
             self.stalls.end_search()
         self.tick_number = done.number
-        served = self._snapshots.serve() | self.checksums.serve()
+        served = self._snapshots.serve() | self.checksums.serve(now)
         if self._trial is not None:
             served |= self._trial.serve()
         again = served or done.again or bool(delivery.waiting)

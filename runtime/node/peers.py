@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar
 
 from bloomish.runtime.network.context import Context
@@ -39,6 +39,21 @@ async def dialled(
         raise Unreachable(str(fault)) from fault
     finally:
         await node.close()
+
+
+@asynccontextmanager
+async def all_dialled(context: Context, others: Sequence[str]) -> AsyncIterator[list[RemoteNode]]:
+    """Connect to some nodes at the same time.  Leave out those that do not answer in time."""
+    nodes: list[RemoteNode] = []
+
+    async def dial(other: str) -> None:
+        with suppress(Unreachable, TimeoutError):
+            async with asyncio.timeout(REACH):
+                nodes.append(await stack.enter_async_context(dialled(context, other)))
+
+    async with AsyncExitStack() as stack:
+        await asyncio.gather(*map(dial, others))
+        yield nodes
 
 
 async def ask_all(

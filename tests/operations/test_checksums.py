@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections import Counter
 from dataclasses import replace
+from itertools import count
 
 import pytest
 
+from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.node import checksums, comparing
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.table_digests import TableDigests
 from bloomish.runtime.store.changes import pack_changes
+from tests.operations import troubles
 from tests.operations.machines import Machine
 from tests.operations.runs import Run, software
 from tests.operations.test_commands import Site
 from tests.operations.test_health import A, B, C
 from tests.operations.workloads import WORKLOADS
-from tests.runtime.nodes.support import async_test
+from tests.runtime.nodes.support import async_test, until
 
 
 @pytest.mark.parametrize(
@@ -169,3 +174,49 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
         for file in files:
             file.unlink()
         await site.says("healthy")
+
+
+@pytest.mark.slow
+@async_test
+async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(checksums, "PERIOD", 0.2)
+    monkeypatch.setattr(comparing, "PERIOD", 0.2)
+    monkeypatch.setattr(comparing, "POLL", 0.05)
+    site, answered = Site(tmp_path, capsys, "tallies.py", shards=2), Counter[str]()
+
+    async def add(name, word):
+        await site.nodes[name].ask("add", word, timeout=60)
+        answered[word] += 1
+
+    async def write(name, first):
+        for number in count(first):
+            await add(name, f"word {number % 20}")
+
+    async def have_met_often():
+        positions = [{*await one.checksums()} for one in site.nodes.values()]
+        return len(set.intersection(*positions)) >= checksums.KEPT - 1
+
+    async def are_equal():
+        return len({frozenset(await one.contents("tally")) for one in site.nodes.values()}) == 1
+
+    async with site.stack:
+        await site.start(A, B, C)
+        async with asyncio.TaskGroup() as group:
+            writers = [group.create_task(write(one, n)) for n, one in enumerate((A, B, C) * 2)]
+            await until(have_met_often)
+            assert not any([(await one.status())["differences"] for one in site.nodes.values()])
+
+            with pytest.raises(RequestFailed, match="for each of 2 logs"):
+                await site.nodes[B].pause_logs([1, -1])
+            monkeypatch.setitem(troubles.SLIPS, "slip", 2)
+            await add(A, "slip")
+            await site.says("held other rows in tally, and has replaced them")
+            for writer in writers:
+                writer.cancel()
+        await until(are_equal)
+        tally = Counter(dict(await site.nodes[A].contents("tally")))
+        assert tally["slip"] == 1 and tally >= answered
+
+        monkeypatch.setattr(checksums, "PERIOD", 1e9)
+        await site.nodes[B].pause_logs()
+        await add(B, "after a meeting that nobody has ended")

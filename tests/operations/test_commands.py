@@ -31,16 +31,21 @@ class Site:
     """Replicas in this process, and the commands of an operator."""
 
     def __init__(
-        self, folder: Path, capsys: pytest.CaptureFixture[str], program: str = "numbered.py"
+        self,
+        folder: Path,
+        capsys: pytest.CaptureFixture[str],
+        program: str = "numbered.py",
+        shards: int = 1,
     ) -> None:
-        self.folder, self._capsys, self._program = folder, capsys, program
+        self.folder, self._capsys, self._program, self._shards = folder, capsys, program, shards
         self.ports = {name: free_port() for name in (*REPLICAS, "replica-3")}
         self.file = self.write("cluster.toml", *REPLICAS)
         self.nodes: dict[str, object] = {}
         self.stack = AsyncExitStack()
 
     def write(self, file: str, *names: str) -> Path:
-        lines = [f'program = "{HERE}/{self._program}"', "coordinate = true", "[nodes]"]
+        lines = [f'program = "{HERE}/{self._program}"', "coordinate = true"]
+        lines += [f"shards = {self._shards}", "[nodes]"]
         lines += [f'{name} = "127.0.0.1:{self.ports[name]}"' for name in names]
         (self.folder / file).write_text("\n".join(lines))
         return self.folder / file

@@ -16,6 +16,7 @@ import pytest
 from bloomish.programs.serving.partitions import cuts
 from bloomish.programs.sharding import shard_of
 from bloomish.runtime.node.durable_delivery import Frames
+from bloomish.runtime.store.changes import pack_changes
 from tests.operations.calls import call_of, campaign, versions_in
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.runs import STEPS, Run
@@ -41,6 +42,7 @@ class Group(Machines):
     def __init__(self, common: SimpleNamespace, software: Software, seed: int) -> None:
         self.common = common
         super().__init__(software, seed)
+        self.compares = True
         common.groups |= dict.fromkeys(software.names, self)
 
     def send(self, sender: Machine, frames: Frames) -> None:
@@ -67,19 +69,20 @@ class Operator:
         ]
         self.first = self.runs[0]
 
-    def run(self) -> Counter[str]:
+    def found(self) -> None:
         for run in self.runs:
             for name in run.software.founders:
                 Machine(run.world, name, "", "", run.version).start()
             run._fault()
             run._client()
+
+    def run(self) -> Counter[str]:
+        self.found()
         for _ in range(STEPS):
             run = self.first.chance.choice(self.runs)
             run._wait("health", run._is_healthy)
             run.world.run(run.chance.random())
             run.chance.choice([run.replace, run.add, run.remove, self.restore, self.upgrade])()
-        for run in self.runs:
-            run._judge()
         self._judge()
         return self.common.happened
 
@@ -130,6 +133,8 @@ class Operator:
                 machine.evaluator.contents(f"serving.{t}") for t in ("locks", "queue", "debts")
             )
 
+        for run in self.runs:
+            run._judge()
         self.first._wait("end of all commits", lambda: not any(map(is_busy, self._machines())))
         sent, got = ({word for _, word in rows(table)} for table in ("sent", "got"))
         assert sent == got, "a move is in one group only"
@@ -158,12 +163,37 @@ def softwares() -> list[Software]:
 
 
 def play(seed: int) -> Counter[str]:
-    return Operator(seed).run()
+    happened = Operator(seed).run()
+    assert happened["compared"] and not happened["differs"]
+    return happened
 
 
 @pytest.mark.slow
 def test_no_move_is_lost_or_torn() -> None:
     campaign(play, range(2))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("group", [0, 1])
+def test_a_changed_row_of_a_group_is_found_and_repaired_while_commits_cross(group: int) -> None:
+    operator = Operator(1)
+    run = operator.runs[group]
+    run.faulty = False
+    operator.found()
+    *others, damaged = run._machines()
+    run._wait("write", lambda: damaged.evaluator.contents("got"))
+    damaged.sync()
+    damaged.crash()
+    account, word = damaged.disk.stored(run.software.program)["got"][0]
+    damaged.disk.write([pack_changes({"got": ([(account, word)], [(account, word.upper())])})])
+    damaged.disk.sync()
+    damaged.start()
+    run._wait("repair", lambda: damaged.repairs)
+    assert f"{damaged.name}: held other rows in got" in run._problems()[0]
+    removed, added = damaged.repairs.pop().changes["got"]
+    assert removed == [(account, word.upper())] and (account, word) in added
+    operator._judge()
+    assert not any(one.repairs for one in others)
 
 
 @pytest.mark.campaign
