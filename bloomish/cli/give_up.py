@@ -8,10 +8,11 @@ from contextlib import suppress
 import click
 
 from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
-from bloomish.cli.status import ask_all, in_log
+from bloomish.cli.status import in_log
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
 from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.cluster.statuses import answering
 from bloomish.runtime.network.cluster_file import ClusterFile
 
 POLL = 0.3
@@ -48,7 +49,7 @@ async def _run(file: ClusterFile, position: int, patience: float) -> None:
     asked: set[str] = set()
     async with asyncio.timeout(patience):
         while True:
-            up = {name: one for name, one in (await ask_all(file)).items() if isinstance(one, dict)}
+            up = await answering(file)
             stalled = [
                 (name, log)
                 for name, status in up.items()

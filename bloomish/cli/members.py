@@ -32,7 +32,7 @@ from bloomish.runtime.client.client import (
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.health import foreign_disk_help, stale_disk_help
+from bloomish.runtime.node.health import foreign_disk_cure, stale_disk_cure
 
 POLL = 0.1
 """Seconds between two looks at the members."""
@@ -260,11 +260,12 @@ async def _check_disk(file: ClusterFile, log: _Log, name: str) -> None:
     """Refuse a disk that must not vote.  It may have the name of the member's own disk."""
     async with connect(name, cluster=file.path) as node:  # anew: by now it knows its identity
         if node.origin.is_foreign_to(log.node.origin):
-            raise BloomishError(f"{name} has a disk of another cluster\n{foreign_disk_help(name)}")
+            cure = foreign_disk_cure(name)
+            raise BloomishError(f"{name} has a disk of another cluster\n  help: {cure}")
         status = await node.status()
         if any(one.get("stale") for one in status["logs"]):
-            cure = stale_disk_help(name, status)
-            raise BloomishError(f"{name} runs with an older copy of its disk\n{cure}")
+            cure = stale_disk_cure(name, status)
+            raise BloomishError(f"{name} runs with an older copy of its disk\n  help: {cure}")
 
 
 async def _check_newcomer(file: ClusterFile, log: _Log, name: str, members: set[str]) -> None:

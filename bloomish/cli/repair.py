@@ -8,10 +8,11 @@ from typing import Any
 import click
 
 from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
-from bloomish.cli.status import ask_all, in_log
+from bloomish.cli.status import in_log
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.cluster.statuses import answering
 from bloomish.runtime.network.cluster_file import ClusterFile
 
 POLL = 0.1
@@ -46,7 +47,7 @@ def repair(giver: str, cluster_file: str, patience: float) -> int:
 
 
 async def _run(file: ClusterFile, giver: str, patience: float) -> None:
-    up = {name: one for name, one in (await ask_all(file)).items() if isinstance(one, dict)}
+    up = await answering(file)
     logs = [log for log in up.get(giver, {}).get("logs", ()) if giver in log["members"]]
     if not logs:
         raise BloomishError(

@@ -9,13 +9,13 @@ from typing import Any
 import click
 
 from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
-from bloomish.cli.status import ask_all
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.cluster.statuses import answering
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.clocks import NOTICED, duration, wrong_clocks
+from bloomish.runtime.node.clocks import CORRECT_CLOCK, NOTICED, duration, wrong_clocks
 
 SET_TIME_BACK, SETBACKS, GROUPS = (
     f"{SERVING}.{name}" for name in ("set_time_back", "setbacks", "groups")
@@ -61,13 +61,12 @@ async def _run(file: ClusterFile, patience: float) -> None:
 
 async def _services(file: ClusterFile) -> list[Clocks]:
     """Return the clocks of the replicas that are ready, for each service with all its groups."""
-    statuses = {name: one for name, one in (await ask_all(file)).items() if isinstance(one, dict)}
-    replicas = {name: one for name, one in statuses.items() if one.get("service")}
+    replicas = {name: one for name, one in (await answering(file)).items() if one.get("service")}
     ready = {name: one for name, one in replicas.items() if not one["why_not_ready"]}
     if not ready:
         raise BloomishError("no replica of a service is ready\n  help: see `bloomish status`")
-    if wrong := "\n".join(wrong_clocks(replicas)):
-        raise BloomishError(f"{wrong}\n  help: correct the clocks first")
+    if wrong := "\n".join(f"{name}: {text}" for name, text in wrong_clocks(replicas)):
+        raise BloomishError(f"{wrong}\n  help: first {CORRECT_CLOCK}")
     services: dict[frozenset[str], dict[str, Any]] = {}
     for name, status in ready.items():
         async with connect(name, cluster=file.path) as node:

@@ -6,7 +6,6 @@ import asyncio
 import json
 import sys
 from collections.abc import Iterator
-from dataclasses import asdict
 from typing import Any
 
 import click
@@ -20,7 +19,7 @@ from bloomish.cli.web import CONSOLE, until_signalled, web_server
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.cluster.statuses import (
-    PATIENCE,
+    escrow_rights,
     led_services,
     state_of,
     statuses_of,
@@ -86,12 +85,13 @@ def status(
         raise click.UsageError(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
         )
-    statuses = asyncio.run(ask_all(file))
+    statuses = asyncio.run(statuses_of(file))
     found = health(statuses)
     problems = found.problems
     if form == "json":
         nodes = {name: one for name, one in statuses.items() if isinstance(one, dict)}
-        print(json.dumps({"healthy": not problems, **asdict(found), "nodes": nodes}, indent=2))
+        verdict = {"healthy": not problems, "problems": problems, "warnings": found.warnings}
+        print(json.dumps({**verdict, "nodes": nodes}, indent=2))
         return 1 if problems else 0
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
     console.width = 10_000  # a narrow table would cut off the ends that tell names apart
@@ -119,11 +119,6 @@ def _serve(cluster_file: str, writes: bool, address: str, *options: str | None) 
     return asyncio.run(serve())
 
 
-async def ask_all(file: ClusterFile) -> dict[str, dict[str, Any] | str]:
-    """Return the status of each node, or why it does not answer."""
-    return await statuses_of(file, PATIENCE)
-
-
 def in_log(log: dict[str, Any], collection: str) -> str:
     """Return the full name of a collection of a log that a status lists."""
     return f"{log['path']}.{collection}" if log["path"] else collection
@@ -131,12 +126,11 @@ def in_log(log: dict[str, Any], collection: str) -> str:
 
 def _rights(statuses: Statuses) -> Iterator[str]:
     """Yield who holds which escrow rights, as the leaders know it."""
-    for service in led_services(statuses).values():
-        for held in service.get("rights", ()):
-            keys = [f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]]
-            if more := held["keys"] - len(keys):
-                keys.append(f"and {counted(more, 'more key')}: {held['amount']:,} in all")
-            yield f"rights: {held['replica']} holds {', '.join(keys)}"
+    for held in escrow_rights(statuses):
+        keys = held["largest"]
+        if more := held["keys"] - len(keys):
+            keys.append(f"and {counted(more, 'more key')}: {held['amount']} in all")
+        yield f"rights: {held['replica']} holds {', '.join(keys)}"
 
 
 def _commits(statuses: Statuses) -> Iterator[str]:

@@ -10,15 +10,14 @@ from typing import Any
 
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.health import Status, Statuses
+from bloomish.runtime.node.health import HELP, Status, Statuses
 
 PATIENCE = 3.0
 """Seconds that a node may take to answer."""
+SLOW = f"{HELP}look at the load, the memory and the disk of its machine. If it stays so, restart it"
 
 
-async def statuses_of(
-    file: ClusterFile, patience: float, traffic: bool = False
-) -> dict[str, dict[str, Any] | str]:
+async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dict[str, Any] | str]:
     """Return the status of each node, or why it does not answer.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
@@ -27,7 +26,7 @@ async def statuses_of(
     async def ask(name: str) -> dict[str, Any] | str:
         why = ""
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(PATIENCE):
                 async with connect(name, cluster=file.directory, tls=file.tls, wait=False) as node:
                     why, began = await node.why_not_ready(), time.monotonic()
                     status = await node.status()
@@ -39,11 +38,19 @@ async def statuses_of(
                             status["traffic"] = await node.traffic()
                     return status
         except TimeoutError:
-            return why or f"no answer within {patience:g} s; {await _diagnosis(*file.nodes[name])}"
+            if why:
+                return why if HELP in why else why + SLOW
+            return f"no answer within {PATIENCE:g} s; {await _diagnosis(*file.nodes[name])}"
         except (RequestFailed, OSError) as fault:
             return str(fault)
 
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
+
+
+async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:
+    """Return the status of each node that answers."""
+    statuses = await statuses_of(file)
+    return {name: one for name, one in statuses.items() if not isinstance(one, str)}
 
 
 async def _diagnosis(host: str, port: int) -> str:
@@ -52,9 +59,9 @@ async def _diagnosis(host: str, port: int) -> str:
         async with asyncio.timeout(1):
             _, writer = await asyncio.open_connection(host, port)
     except OSError:
-        return "its machine is down or cut off"
+        return f"its machine is down or cut off{HELP}look at its machine, and at the network to it"
     writer.close()
-    return "its port is open, so it is slow, starting or stopped by a signal"
+    return f"its port is open, so it is slow, starting or stopped by a signal{SLOW}"
 
 
 def state_of(status: Status | str) -> str:
@@ -73,6 +80,17 @@ def led_services(statuses: Statuses) -> dict[str, Status]:
         for name, one in statuses.items()
         if not isinstance(one, str) and state_of(one) == "leads"
     }
+
+
+def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
+    """Yield who holds which rights, as the leaders know it.  The amounts are texts.
+
+    JavaScript would round long numbers.
+    """
+    for service in led_services(statuses).values():
+        for held in service.get("rights", ()):
+            largest = [f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]]
+            yield held | {"amount": f"{held['amount']:,}", "largest": largest}
 
 
 def upgrades(statuses: Statuses) -> Iterator[str]:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from bloomish.runtime.cluster.statuses import PATIENCE, statuses_of
+from bloomish.runtime.cluster.statuses import statuses_of
 from bloomish.runtime.console.history import History
 from bloomish.runtime.console.overview import overview
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -32,7 +32,7 @@ class Monitor:
         async with self._turn:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
                 file, began = self.file(), time.time()
-                statuses = await statuses_of(file, PATIENCE, traffic=True)
+                statuses = await statuses_of(file, traffic=True)
                 self._history.add(began, statuses)
                 self._looked, self._ended = (file, statuses), time.monotonic()
             return self._looked

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-from bloomish.runtime.cluster.statuses import led_services, state_of, upgrades
-from bloomish.runtime.console.cures import with_cure
+from bloomish.runtime.cluster.statuses import escrow_rights, led_services, state_of, upgrades
 from bloomish.runtime.console.history import Interval, traffic_in, versions_in
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, role_name
 from bloomish.runtime.node.clocks import NOTICED
-from bloomish.runtime.node.health import BEHIND, DISK_FREE, Status, Statuses, health
+from bloomish.runtime.node.health import (
+    BEHIND,
+    DISK_FREE,
+    Finding,
+    Status,
+    Statuses,
+    health,
+    logs_in,
+    members_in,
+)
 
 Json = dict[str, Any]
 SLOW = 0.5
@@ -21,10 +28,10 @@ SLOW = 0.5
 
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, the nodes, the groups, the escrow rights, and the tasks and timers."""
-    found, services = health(statuses), led_services(statuses)
+    found, services = health(statuses).findings, led_services(statuses)
     return {
-        "problems": [_finding(text, statuses) for text in found.problems],
-        "warnings": [_finding(text, statuses) for text in found.warnings],
+        "problems": [_finding(one) for one in found if not one.is_warning],
+        "warnings": [_finding(one) for one in found if one.is_warning],
         "upgrades": list(upgrades(statuses)),
         "nodes": [
             {"name": name, "role": role_name(name), "address": host_port_text(file.nodes[name])}
@@ -33,11 +40,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
             for name, status in statuses.items()
         ],
         "groups": list(_groups(statuses)),
-        "rights": [
-            held | {"amount": f"{held['amount']:,}", "largest": _amounts(held)}
-            for service in services.values()
-            for held in service.get("rights", ())
-        ],
+        "rights": list(escrow_rights(statuses)),
         "scheduled": [
             {"name": name, "node": node, **state}
             for node, service in services.items()
@@ -46,18 +49,8 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     }
 
 
-def _finding(finding: str, statuses: Statuses) -> Json:
-    """Return a finding with its cure, and with the node that it begins with."""
-    text, cure = with_cure(finding)
-    node, _, rest = text.partition(": ")
-    if node not in statuses:
-        return {"node": None, "text": text, "cure": cure}
-    return {"node": node, "text": rest, "cure": cure}
-
-
-def _amounts(held: Status) -> list[str]:
-    """Return the largest rights as text, because JavaScript rounds long numbers."""
-    return [f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]]
+def _finding(finding: Finding) -> Json:
+    return {"node": finding.node or None, "text": finding.text, "cure": finding.cure}
 
 
 def _node(name: str, status: Status, recent: Interval) -> Json:
@@ -97,13 +90,9 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
 
 def _groups(statuses: Statuses) -> Iterator[Json]:
     """Yield each log with its members, and with its locks as its leader knows them."""
-    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
-    for name, status in statuses.items():
-        for log in () if isinstance(status, str) else status["logs"]:
-            logs[role_name(name), log["path"]][name] = log
-    services = led_services(statuses)
+    logs, services = logs_in(statuses), led_services(statuses)
     for (role, path), states in logs.items():
-        members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
+        members = members_in(states)
         leader = next((name for name, log in states.items() if log["leads"]), None)
         yield {
             "name": role if sum(other == role for other, _ in logs) == 1 else f"{role} {path}",

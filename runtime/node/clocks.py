@@ -32,6 +32,7 @@ CLOCK_STEP = f"{SERVING}.backward_step"
 _FLOAT = ir.Plain("float")
 _STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
 _AGREED = (ir.Column("time", ir.Lattice("Max", (_FLOAT,))),)
+CORRECT_CLOCK = "correct the wrong one of the two clocks, for example with NTP"
 _CURES = {
     True: "correct the clocks, then run `bloomish reset-time`",
     False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
@@ -136,16 +137,16 @@ def duration(seconds: float) -> str:
     return str(timedelta(seconds=round(min(seconds, timedelta.max.days * 86400))))
 
 
-def wrong_clocks(statuses: Statuses) -> Iterator[str]:
-    """Yield each node whose clock is far from that of the machine that has asked for its status."""
+def wrong_clocks(statuses: Statuses) -> Iterator[tuple[str, str]]:
+    """Yield each node whose clock is far from that of the machine that has asked, and a text."""
     for name, status in statuses.items():
         if abs(ahead := status.get("clock", {}).get("ahead_of_client", 0.0)) > NOTICED:
             side = "ahead of" if ahead > 0 else "behind"
-            yield f"{name}: its clock is {duration(abs(ahead))} {side} the clock of this machine"
+            yield name, f"its clock is {duration(abs(ahead))} {side} the clock of this machine"
 
 
-def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str]]:
-    """For each agreed time that is ahead of the clocks, yield whether it is harmful, and a text."""
+def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str, str]]:
+    """For each agreed time that is ahead, yield whether that is harmful, a text, and the cure."""
     leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
     for name, status in statuses.items():
         if (clock := status.get("clock")) and clock["agreed"] is not None:
@@ -155,6 +156,6 @@ def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str]]:
         if (ahead := sorted(some)[(len(some) - 1) // 2]) > NOTICED:
             text = (
                 f"the agreed time of {role} is {duration(ahead)} ahead of its clocks, so `now()` "
-                f"is wrong, and deadlines come late\n  help: {_CURES[is_service]}"
+                "is wrong, and deadlines come late"
             )
-            yield ahead > HARMFUL, text
+            yield ahead > HARMFUL, text, _CURES[is_service]

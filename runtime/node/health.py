@@ -2,13 +2,15 @@
 
 A cluster is *healthy* if it works, and would survive as many failures as its size allows.  So each
 member must be up, have its vote, and be heard by the others.  A *warning* needs no haste.
+
+Each finding has its cure.  `bloomish status`, the console and errors take the cure from here.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from rich.filesize import decimal
@@ -19,7 +21,7 @@ from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import expiry_warning
 from bloomish.runtime.node.checksums import differences_text
-from bloomish.runtime.node.clocks import times_ahead, wrong_clocks
+from bloomish.runtime.node.clocks import CORRECT_CLOCK, times_ahead, wrong_clocks
 from bloomish.runtime.node.logs import STUCK
 
 BEHIND = 100
@@ -30,6 +32,7 @@ SURVIVES = 3
 """A log with fewer members stops when one of them fails."""
 FRESH = 15.0
 """For so many seconds a repair is a problem, so that a script that polls sees the difference."""
+HELP = "\n  help: "
 
 Status = Mapping[str, Any]
 """The status of a node, or the state of one of its logs.  Older releases lack some keys."""
@@ -37,87 +40,93 @@ Statuses = Mapping[str, Status | str]
 """By node: its status, or why it does not answer."""
 
 
-@dataclass
-class Health:
-    """What somebody should look at."""
+@dataclass(frozen=True)
+class Finding:
+    """What somebody should look at, and what to do about it."""
 
-    problems: list[str] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
+    text: str
+    cure: str
+    node: str = ""
+    """The node that the text is about, if it is about one."""
+    is_warning: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.node and f'{self.node}: '}{self.text}{HELP}{self.cure}"
+
+
+@dataclass(frozen=True)
+class Health:
+    """All findings about a cluster."""
+
+    findings: list[Finding]
+
+    @property
+    def problems(self) -> list[str]:
+        return [str(one) for one in self.findings if not one.is_warning]
+
+    @property
+    def warnings(self) -> list[str]:
+        return [str(one) for one in self.findings if one.is_warning]
 
 
 def health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
-    found, spare = Health(), set[str]()
     up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
-    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
-    for name, one in up.items():
-        for log in one["logs"]:
-            logs[role_name(name), log["path"]][name] = log
-    of_logs: list[str] = []
-    for (role, path), states in logs.items():
-        members = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
-        others = [name for name in statuses if role_name(name) == role and name not in members]
-        of_role = f" of {role}" if any(other != role for other, _ in logs) else ""
-        of_logs += _of_log(f"the log {path}".strip() + of_role, states, members, statuses)
-        if 0 < len(members) < SURVIVES:
-            size = counted(len(members), "member")
-            found.warnings.append(f"with {size}, no replica{of_role} may fail")
-        for name in others if members else ():
-            is_needed = len(members) < SURVIVES and name in up
-            spare |= set() if is_needed else {name}
-            (of_logs if is_needed else found.warnings).append(
-                f"{name}: no member of the log\n"
-                f"  help: `bloomish members add {name}`, or delete it from the cluster file"
-            )
+    of_logs, spare = _of_logs(statuses)
+    found: list[Finding] = []
     for name, status in statuses.items():
         if name not in spare:
-            found.problems += [f"{name}: {problem}" for problem in _of_node(status)]
-        if name in up and (warning := expiry_warning(up[name].get("certificate_days"))):
-            found.warnings.append(f"{name}: {warning}")
-        if name in up and up[name].get("service"):
-            found.warnings += [f"{name}: {warning}" for warning in _of_service(up[name])]
-    found.problems += _of_identities({name: up[name] for name in up if name not in spare})
-    found.problems += _of_differences(up)
-    found.problems += of_logs
-    services = {name: one.get("service") or {} for name, one in up.items()}
-    if closed := [name for name, one in services.items() if one.get("migrating")]:
-        found.problems.append(f"{', '.join(closed)}: no call runs until a migration has ended")
-    for problem in sorted({one.get("migration_problem") or "" for one in services.values()} - {""}):
-        found.warnings.append(
-            f"the upgrade is called off: {problem}\n"
-            "  help: correct the migration or the rows, and restart each replica in turn"
-        )
-    for name, one in up.items():
-        for repair in one.get("repairs", ()):
-            (found.problems if repair["seconds_ago"] < FRESH else found.warnings).append(
-                f"{name}: held other rows in {repair['tables']}, and has replaced them\n"
-                f"  help: look at the rows in {repair['file']}, then move that file away"
-            )
-    found.warnings += wrong_clocks(up)
-    for is_problem, text in times_ahead(up):
-        (found.problems if is_problem else found.warnings).append(text)
-    return found
+            found += (Finding(*one, name) for one in _of_node(name, status))
+        if name in up:
+            found += (Finding(*one, name, is_warning=True) for one in _warnings_of(up[name]))
+    found += _of_identities({name: up[name] for name in up if name not in spare})
+    found += (*_of_differences(up), *of_logs, *_of_commits(up))
+    found += (*_of_migrations(up), *_of_repairs(up))
+    found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
+    found += (Finding(text, cure, "", not harms) for harms, text, cure in times_ahead(up))
+    return Health(found)
 
 
-def foreign_disk_help(name: str) -> str:
+def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, Status]]:
+    """Return, by role and path, each log as the replicas that answer see it."""
+    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
+    for name, status in statuses.items():
+        for log in () if isinstance(status, str) else status["logs"]:
+            logs[role_name(name), log["path"]][name] = log
+    return logs
+
+
+def members_in(states: Mapping[str, Status]) -> Sequence[str]:
+    """Return the members of the latest epoch that a replica knows."""
+    members: Sequence[str] = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
+    return members
+
+
+def foreign_disk_cure(name: str) -> str:
     """Return the cure for a replica that runs with a disk of another cluster."""
     return (
-        f"  help: start {name} with its own data folder. If that is lost, start it with an empty "
+        f"start {name} with its own data folder. If that is lost, start it with an empty "
         f"one, then `bloomish members replace {name}`"
     )
 
 
-def stale_disk_help(name: str, status: Status) -> str:
+def stale_disk_cure(name: str, status: Status) -> str:
     """Return the cure for a replica that runs with an older copy of its disk."""
     pending = (status.get("service") or {}).get("pending")
     wait = f"wait until the log has its {counted(pending, 'free call')}; then " if pending else ""
     return (
-        f"  help: {wait}start {name} with an empty data folder, then `bloomish members replace "
+        f"{wait}start {name} with an empty data folder, then `bloomish members replace "
         f"{name}`. If no majority is left, `bloomish restore` from the newest store"
     )
 
 
-def _of_identities(up: Mapping[str, Status]) -> Iterator[str]:
+def _split(message: str, cure: str = "") -> tuple[str, str]:
+    """Return what a message says is wrong, and its own cure, or else the given one."""
+    text, _, own = message.partition(HELP)
+    return text, own or cure
+
+
+def _of_identities(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the replicas whose cluster is not that of most others."""
     origins = {
         name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
@@ -128,69 +137,139 @@ def _of_identities(up: Mapping[str, Status]) -> Iterator[str]:
     for name, count in foes.items():
         if count and count == max(foes.values()):
             named = ", ".join(f"{other} ({one.name or 'none'})" for other, one in origins.items())
-            yield (
-                f"{name}: has a disk of another cluster; these are replicas of different clusters: "
-                f"{named}\n{foreign_disk_help(name)}"
+            yield Finding(
+                f"has a disk of another cluster; these are replicas of different clusters: {named}",
+                foreign_disk_cure(name),
+                name,
             )
 
 
-def _of_differences(up: Mapping[str, Status]) -> Iterator[str]:
+def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the replicas that differ from a majority, and differences that no majority decides."""
     outvoted = {name for name, one in up.items() if one.get("outvoted")}
     for name in sorted(outvoted):
-        yield (
-            f"{name}: {differences_text(up[name]['differences'])}\n"
-            "  help: wait; it takes the rows of the majority by itself"
-        )
-    undecided = [
-        f"{name}: {differences_text(one['differences'])}"
-        for name, one in up.items()
-        if name not in outvoted and one.get("differences", {}).keys() - outvoted
-    ]
-    if undecided:
-        undecided[-1] += (
-            "\n  help: look for a function that is not deterministic. If no majority agrees, "
-            "choose a replica: `bloomish repair --from NAME`"
-        )
-    yield from undecided
+        cure = "wait; it takes the rows of the majority by itself"
+        yield Finding(differences_text(up[name]["differences"]), cure, name)
+    for name, one in up.items():
+        if name not in outvoted and one.get("differences", {}).keys() - outvoted:
+            yield Finding(
+                differences_text(one["differences"]),
+                "look for a function that is not deterministic. If no majority agrees, "
+                "choose a replica: `bloomish repair --from NAME`",
+                name,
+            )
 
 
-def _of_node(status: Status | str) -> Iterator[str]:
+def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
+    for name, one in up.items():
+        for repair in one.get("repairs", ()):
+            yield Finding(
+                f"held other rows in {repair['tables']}, and has replaced them",
+                f"look at the rows in {repair['file']}, then move that file away",
+                name,
+                is_warning=repair["seconds_ago"] >= FRESH,
+            )
+
+
+def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield each group of a partitioned service whose commits cannot get to another group."""
+
+    def is_cut_off(status: Status, group: str) -> bool:
+        peers = {peer for peer in status["queues"] if role_name(peer) == group}
+        return bool(peers) and peers.issubset(status["unreachable"])
+
+    for role in sorted({*map(role_name, up)}):
+        replicas = [one for name, one in up.items() if role_name(name) == role]
+        replicas = [one for one in replicas if not one.get("why_not_ready")]
+        commits = ((replicas[0].get("service") if replicas else None) or {}).get("commits") or {}
+        for group in sorted(commits.get("owed", ())):
+            if all(is_cut_off(one, group) for one in replicas):
+                yield Finding(
+                    f"{role} cannot reach {group}, so its commits wait, with "
+                    f"{counted(commits['locked'], 'locked key')} and "
+                    f"{counted(commits['queued'], 'queued call')}",
+                    f"start the replicas of {group}, or look at the network between the groups, "
+                    "and at their cluster files. The commits then end by themselves",
+                )
+
+
+def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
+    services = {name: one.get("service") or {} for name, one in up.items()}
+    if closed := [name for name, one in services.items() if one.get("migrating")]:
+        yield Finding(
+            f"{', '.join(closed)}: no call runs until a migration has ended",
+            "wait until each group has run the migration",
+        )
+    for problem in sorted({one.get("migration_problem") or "" for one in services.values()} - {""}):
+        yield Finding(
+            f"the upgrade is called off: {problem}",
+            "correct the migration or the rows, and restart each replica in turn",
+            is_warning=True,
+        )
+
+
+def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:
+    """Yield each problem of one node, with its cure."""
     if isinstance(status, str):
-        yield status
+        yield _split(
+            status,
+            "start it again; its log says why it has stopped. If its disk is lost, start it with "
+            f"an empty one, then `bloomish members replace {name}`",
+        )
         return
     if status["rejected_rows"]:
-        yield f"{status['rejected_rows']:,} rejected rows; they made a tick fail"
+        yield (
+            f"{status['rejected_rows']:,} rejected rows; they made a tick fail",
+            "the node's log names the rule that fails. `node.rejected_rows()` returns the rows, "
+            "and `node.replay()` tries them again",
+        )
     if status["counters"]["violations"]:
-        yield f"{status['counters']['violations']:,} rows of invariants"
+        yield (
+            f"{status['counters']['violations']:,} rows of invariants",
+            "the node's log has these rows. Keep the data, and look for the cause",
+        )
     if status["disk_free_bytes"] is not None and status["disk_free_bytes"] < DISK_FREE:
-        yield f"the disk has only {decimal(status['disk_free_bytes'])} left"
+        yield (
+            f"the disk has only {decimal(status['disk_free_bytes'])} left",
+            "make room; the node stops when a write fails",
+        )
     for view in status.get("suspended", ()):
-        yield f"{view} is suspended, because a rule fails on the stored rows; see the node's log"
+        yield (
+            f"{view} is suspended, because a rule fails on the stored rows; see the node's log",
+            "correct the rule or the rows; the node tries again by itself",
+        )
     if lost := (status.get("service") or {}).get("lost"):
         yield (
             f"has answered {counted(len(lost), 'free call')} that the log cannot take, because an "
             "operator has written, or because the version or the "
-            f"members have changed: {', '.join(lost)}\n"
-            f"  help: repeat them; the table {SERVING}.lost of this replica has their writes. "
-            "Then empty its folder, and run `bloomish members replace`"
+            f"members have changed: {', '.join(lost)}",
+            f"repeat them; the table {SERVING}.lost of this replica has their writes. "
+            "Then empty its folder, and run `bloomish members replace`",
         )
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
-        yield f"none of its commands has got through the log for {waited:.0f} s"
+        yield (
+            f"none of its commands has got through the log for {waited:.0f} s",
+            "it does not reach the leader, or the leader reaches no majority. "
+            "Cure the other problems",
+        )
     for log in status["logs"]:
         if log["demanded"]:
             yield (
                 "applies no commands, because the others run another version of the program "
-                f"({log['demanded']})"
+                f"({log['demanded']})",
+                "install their version of the program there, and restart it",
             )
         if log["behind"] > BEHIND:
-            yield f"{log['behind']:,} slots behind"
+            yield (
+                f"{log['behind']:,} slots behind",
+                "it catches up by itself. If the number grows, look at its disk and its processor",
+            )
         if log.get("repair_from") and not status.get("outvoted"):
-            yield f"replaces its rows by those of {log['repair_from']}"
+            yield f"replaces its rows by those of {log['repair_from']}", "wait until it has them"
         yield from map(_of_stall, log.get("stalls", ()))
 
 
-def _of_stall(stall: Status) -> str:
+def _of_stall(stall: Status) -> tuple[str, str]:
     if missing := ", ".join(stall["missing"]):
         cure = (
             f"it waits until {missing} can finish it or cannot. Start a member that is down, "
@@ -202,75 +281,124 @@ def _of_stall(stall: Status) -> str:
         )
     return (
         f"cannot finish the command at position {stall['position']}: {stall['command']}\n"
-        f"  because {stall['reason']}\n  help: {cure}"
+        f"  because {stall['reason']}",
+        cure,
     )
 
 
-def _of_service(status: Status) -> Iterator[str]:
-    service = status["service"]
+def _warnings_of(status: Status) -> Iterator[tuple[str, str]]:
+    """Yield each warning about one node, with its cure."""
+    if warning := expiry_warning(status.get("certificate_days")):
+        yield _split(warning)
+    if not (service := status.get("service")):
+        return
     for operation, (rows, tries) in service["still_due"].items():
         due = f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
         error = service.get("last_errors", {}).get(operation)
-        yield f"{due}; the last error: {error}" if error else due
+        yield (
+            f"{due}; the last error: {error}" if error else due,
+            "remove the cause; the service tries these rows again by itself",
+        )
     for operation, why in service.get("failing", {}).items():
-        yield f"{operation}.due fails: {why}"
+        cure = "correct the rule, or change the row with `bloomish exec`"
+        yield f"{operation}.due fails: {why}", cure
     if service["pending"] and status["why_not_ready"]:
-        yield f"{counted(service['pending'], 'free call')} only on this replica's disk"
+        yield (
+            f"{counted(service['pending'], 'free call')} only on this replica's disk",
+            "keep this disk until the replica reaches the log again",
+        )
     for log in status["logs"]:
         for silent in log["silent"] if log["leads"] else ():
-            yield f"cannot forget the ids of some calls until {silent} is back or removed"
+            cure = f"start {silent}, or `bloomish members remove {silent}`"
+            yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
             for one in service.get("rights", ()):
                 if one["replica"] == silent:
                     share = f"{one['amount']:,} of {one['counter']}"
-                    yield f"nobody can spend {share} until {silent} is back or removed"
+                    yield f"nobody can spend {share} until {silent} is back or removed", cure
+
+
+def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
+    """Return what is wrong with the logs, and the nodes that no log needs."""
+    found, spare, logs = list[Finding](), set[str](), logs_in(statuses)
+    for (role, path), states in logs.items():
+        members = members_in(states)
+        others = [name for name in statuses if role_name(name) == role and name not in members]
+        of_role = f" of {role}" if any(other != role for other, _ in logs) else ""
+        found += _of_log(f"the log {path}".strip() + of_role, states, members, statuses)
+        if 0 < len(members) < SURVIVES:
+            text = f"with {counted(len(members), 'member')}, no replica{of_role} may fail"
+            cure = "add replicas with `bloomish members add NAME`"
+            found.append(Finding(text, cure, is_warning=True))
+        for name in others if members else ():
+            is_spare = len(members) >= SURVIVES or isinstance(statuses[name], str)
+            spare |= {name} if is_spare else set()
+            cure = f"`bloomish members add {name}`, or delete it from the cluster file"
+            found.append(Finding("no member of the log", cure, name, is_warning=is_spare))
+    return found, spare
 
 
 def _of_log(
-    log: str, states: Mapping[str, Status], members: tuple[str, ...], statuses: Statuses
-) -> Iterator[str]:
+    log: str, states: Mapping[str, Status], members: Sequence[str], statuses: Statuses
+) -> Iterator[Finding]:
     """Yield what is wrong with a log.  `states` has it as each replica that answers sees it."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
-    versions = {states[name]["version"] for name in voters}
     for name in members:
-        status = statuses.get(name)
-        if status is None:
-            yield (
-                f"{name}: a member, but not in the cluster file\n"
-                f"  help: write it into the file, or `bloomish members remove {name}`"
-            )
-        elif isinstance(status, str):
-            continue
-        elif name in states and states[name].get("stale"):
-            yield (
-                f"{name}: has no vote, because its disk is an older copy; a later state is known "
-                f"to {', '.join(states[name]['stale'])}\n{stale_disk_help(name, status)}"
-            )
-        elif name in states and versions and states[name]["version"] not in versions:
-            yield (
-                f"{name}: has no vote, and runs version {states[name]['version']} of the program; "
-                f"the others run {min(versions)}\n"
-                f"  help: start it with their program, then `bloomish members replace {name}`"
-            )
-        elif name not in voters:
-            yield (
-                f"{name}: has no vote, because it runs with another disk or lacks the state yet\n"
-                f"  help: if its disk was lost, `bloomish members replace {name}`"
-            )
-        else:
-            if states[name].get("unconfirmed"):
-                yield f"{name}: has started, and does not vote until the others confirm its disk"
-            cut = set(voters).intersection(states[name]["silent"], status["unreachable"])
-            if cut:
-                yield f"{name}: cannot reach {', '.join(sorted(cut))}"
+        if not isinstance(status := statuses.get(name), str):
+            yield from (Finding(*one, name) for one in _of_member(name, status, states, voters))
     late = {tuple(pair) for one in states.values() for pair in one.get("voted_stale", ())}
     for name, witness in sorted(late):
-        yield (
+        yield Finding(
             f"{name} has voted with an older copy of its disk while {witness} was away, so "
-            "acknowledged commands may be lost, and the replicas may differ\n"
-            f"  help: stop all replicas, and `bloomish restore` from one store. That of {witness} "
-            "has the commands from before the copy was put back, and the others have those since"
+            "acknowledged commands may be lost, and the replicas may differ",
+            f"stop all replicas, and `bloomish restore` from one store. That of {witness} "
+            "has the commands from before the copy was put back, and the others have those since",
         )
     if 2 * len(voters) <= len(members) or not any(one["quorum"] for one in states.values()):
-        yield f"{log} has no majority: no command can be decided"
+        yield Finding(
+            f"{log} has no majority: no command can be decided",
+            "start the members that are down. If most disks are lost, `bloomish restore` from a "
+            "backup or from the newest store",
+        )
     elif not any(one["leads"] for one in states.values()):
-        yield f"{log} has no leader at the moment"
+        cure = "wait some seconds; the replicas elect one"
+        yield Finding(f"{log} has no leader at the moment", cure)
+
+
+def _of_member(
+    name: str, status: Status | None, states: Mapping[str, Status], voters: Sequence[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield why a member that is not down cannot do its part, each time with the cure."""
+    versions = {states[one]["version"] for one in voters}
+    if status is None:
+        yield (
+            "a member, but not in the cluster file",
+            f"write it into the file, or `bloomish members remove {name}`",
+        )
+    elif name in states and states[name].get("stale"):
+        yield (
+            "has no vote, because its disk is an older copy; a later state is known "
+            f"to {', '.join(states[name]['stale'])}",
+            stale_disk_cure(name, status),
+        )
+    elif name in states and versions and states[name]["version"] not in versions:
+        yield (
+            f"has no vote, and runs version {states[name]['version']} of the program; "
+            f"the others run {min(versions)}",
+            f"start it with their program, then `bloomish members replace {name}`",
+        )
+    elif name not in voters:
+        yield (
+            "has no vote, because it runs with another disk or lacks the state yet",
+            f"if its disk was lost, `bloomish members replace {name}`",
+        )
+    else:
+        if states[name].get("unconfirmed"):
+            yield (
+                "has started, and does not vote until the others confirm its disk",
+                "start the members that are down",
+            )
+        if cut := set(voters).intersection(states[name]["silent"], status["unreachable"]):
+            yield (
+                f"cannot reach {', '.join(sorted(cut))}",
+                "look at the network between them, and at their cluster files",
+            )

@@ -1,21 +1,27 @@
 """What the console makes of statuses: the findings with their cures, and the traffic."""
 
+import asyncio
 from collections import Counter
 
 import pytest
 
-from bloomish.runtime.console.cures import CURES, with_cure
 from bloomish.runtime.console.history import History, quantile
-from bloomish.runtime.node.health import health
+from bloomish.runtime.console.overview import _finding
+from bloomish.runtime.node import clocks
+from bloomish.runtime.node.health import HELP, health
 from bloomish.runtime.node.latencies import BOUNDS, Histogram
+from tests.operations.test_commands import Site
 from tests.operations.test_health import A, B, C, status
+from tests.partitions.simulated import keys_in
+from tests.partitions.test_nodes import cluster_file
+from tests.runtime.nodes.replicas import free_port
+from tests.runtime.nodes.support import async_test
 
 
-def troubles():
-    """Yield the statuses of clusters that together have each finding without a `help:`."""
+def test_the_console_and_status_give_each_finding_the_same_cure():
     service = {
         "still_due": {"mail": (2, 5)},
-        "last_errors": {"mail": "ValueError('the log has no leader')"},
+        "last_errors": {"mail": "an error\n  help: of the user"},
         "failing": {"expire": "division by zero"},
         "pending": 1,
         "migrating": True,
@@ -23,28 +29,48 @@ def troubles():
     }
     sick = status(A, silent=(C,), unreachable=[C], why_not_ready="stuck", service=service)
     sick |= {"rejected_rows": 1000, "counters": {"violations": 1}, "disk_free_bytes": 5}
-    sick |= {"suspended": ["total"], "undecided_seconds": 60}
+    sick |= {"suspended": ["total"], "undecided_seconds": 60, "certificate_days": 3}
     sick["clock"] = {"ahead_of_client": 3600, "agreed": None}
     sick["logs"][0] |= {"demanded": "new", "behind": 1000, "repair_from": B, "unconfirmed": True}
-    yield {A: sick, B: status(B), C: status(C)}
-    silence = "no answer within 3 s; "
-    yield {A: status(A), B: f"{silence}its port is open", C: f"{silence}its machine is down"}
-    yield {A: status(A), B: status(B), C: f"cannot reach {C}: refused"}
-    yield {A: f"{silence}its machine is down", B: status(B), C: status(C)}
-    yield {A: status(A, (A,))}
+    found = health({A: sick, B: "refused\n  help: its own cure", C: status(C)})
+    shown = [_finding(one) for one in found.findings]
+    assert len(shown) == 19 and all(one["cure"] and HELP not in one["cure"] for one in shown)
+    assert {"node": B, "text": "refused", "cure": "its own cure"} in shown
+    printed = "".join(found.problems + found.warnings)
+    assert all(f"{one['text']}{HELP}{one['cure']}" in printed for one in shown)
 
 
-def test_each_finding_has_a_cure_and_each_cure_has_a_finding():
-    found = [health(statuses) for statuses in troubles()]
-    findings = [text for one in found for text in (*one.problems, *one.warnings)]
-    assert [text for text in findings if not with_cure(text)[1]] == []
-    assert {with_cure(text)[1] for text in findings} == {
-        cure.format(name=C) for cure in CURES.values()
-    }
+@pytest.mark.slow
+@async_test
+async def test_it_names_a_wrong_clock(tmp_path, capsys, monkeypatch):
+    def clock_status(program, evaluator, now):
+        return clocks.clock_status(program, evaluator, now + 7200.4 * (evaluator.node == B))
+
+    monkeypatch.setattr("bloomish.runtime.node.node.clock_status", clock_status)
+    site = Site(tmp_path, capsys)
+    site.file = site.write("one.toml", B)
+    async with site.stack:
+        await site.start(B)
+        await site.shows(B, "ahead of the clock of this machine", "NTP")
 
 
-def test_a_finding_keeps_its_own_cure():
-    assert with_cure("a-0: 5 slots behind\n  help: wait") == ("a-0: 5 slots behind", "wait")
+@pytest.mark.slow
+@async_test
+async def test_it_names_the_group_for_which_locked_keys_wait(tmp_path, capsys):
+    site, (first,), (second,) = Site(tmp_path, capsys), keys_in(0, 2), keys_in(1, 2)
+    site.file = cluster_file(tmp_path, [free_port(), free_port()])
+    async with site.stack:
+        await site.start("library0-0", "library1-0")
+        await site.nodes["library0-0"].ask("share", first, second, "red", timeout=60)
+        await site.stop("library1-0")
+        call = asyncio.ensure_future(
+            site.nodes["library0-0"].ask("share", first, second, "blue", timeout=60)
+        )
+        trouble = "library0 cannot reach library1, so its commits wait, with 1 locked key"
+        await site.shows(None, trouble, "start the replicas of library1")
+        await site.start("library1-0")
+        await call
+        await site.says("healthy")
 
 
 def counting(name, id_, ok, refused=0, **more):

@@ -142,7 +142,9 @@ def test_the_page_has_rows_a_failing_task_and_a_killed_node(post, browser):
     page.until(lambda: {"down", "leads", "up"} <= {row[1] for row in page.rows()})
     command = [sys.executable, "-m", "bloomish", "status", "--cluster", file, "--format", "json"]
     problem = json.loads(subprocess.run(command, capture_output=True).stdout)["problems"][0]
-    page.says(".findings li.bad", problem.replace(":", " does not answer:", 1) + "Start it again")
+    text, cure = problem.split("\n  help: ")
+    assert cure.startswith("start it again")
+    page.says(".findings li.bad", text.replace(":", " does not answer:", 1) + "Start it again")
 
     console.process.send_signal(signal.SIGINT)
     page.says("#outdated", "does not answer")

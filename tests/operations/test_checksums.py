@@ -141,8 +141,9 @@ def test_a_difference_without_a_majority_names_all():
             "differences": {other: ["tags"] for other in others},
         }  # fmt: skip
 
-    first, last = health({A: status(B), B: status(A)}).problems
-    assert first == f"{A}: holds other rows than {B} in tags" and "repair --from NAME" in last
+    first, last = health({A: status(B), B: status(A)}).findings
+    assert (first.node, first.text, last.node) == (A, f"holds other rows than {B} in tags", B)
+    assert "repair --from NAME" in first.cure
 
 
 @pytest.mark.slow
@@ -157,6 +158,7 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
         await site.nodes[A].ask("put", "x", timeout=60)
         for name, others in ((A, f"{B}, {C}"), (B, f"{A}, {C}"), (C, f"{A}, {B}")):
             await site.says(f"{name}: holds other rows than {others} in stamps\n")
+        await site.shows(C, "holds other rows than", "bloomish repair --from")
         assert not any([(await node.status())["outvoted"] for node in site.nodes.values()])
         code, said = await site.run("backup", backup)
         assert code == 1 and "choose a replica with --node" in said

@@ -8,13 +8,16 @@ import io
 import shutil
 import ssl
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from bloomish import NodeUnavailable, connect, join
 from bloomish.cli.main import run
+from bloomish.runtime.console.monitor import Monitor
 from bloomish.runtime.network import certificates
+from bloomish.runtime.network.cluster_file import ClusterFile
 from tests.runtime.nodes.replicas import REPLICAS, free_port
 from tests.runtime.nodes.support import async_test, until
 
@@ -72,6 +75,21 @@ class Site:
             return text in (await self.run("status"))[1]
 
         await until(said)
+
+    async def shows(self, node: str | None, text: str, cure: str) -> str:
+        """Wait until the console has such a finding.  Return its cure, which `status` gives too."""
+        monitor, found = Monitor(partial(ClusterFile.read, self.file)), []
+
+        async def is_shown() -> bool:
+            state = await monitor.state(0)
+            findings = (*state["problems"], *state["warnings"])
+            found[:] = [one for one in findings if one["node"] == node and text in one["text"]]
+            return bool(found)
+
+        await until(is_shown)
+        assert cure in found[0]["cure"]
+        await self.says(f"\n  help: {found[0]['cure']}\n")
+        return found[0]["cure"]
 
 
 @async_test

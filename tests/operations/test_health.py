@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 from bloomish.cli.main import run
 from bloomish.runtime.evaluator import LeftOut
-from bloomish.runtime.node.health import health
+from bloomish.runtime.node.health import HELP, health
 from bloomish.runtime.node.logs import LogState
 from bloomish.runtime.node.service_status import service_status
 from tests.runtime.nodes.replicas import free_port
@@ -25,6 +25,13 @@ def status(name: str, members: tuple[str, ...] = (A, B, C), silent: tuple[str, .
     }  # fmt: skip
 
 
+def said(findings: list[str]) -> list[str]:
+    """Return findings without their cures.  Each must have one."""
+    parts = [one.split(HELP) for one in findings]
+    assert all(cure for _, cure in parts)
+    return [text for text, _ in parts]
+
+
 def test_a_node_that_is_no_member_is_a_problem_only_if_it_is_needed() -> None:
     three = {name: status(name) for name in (A, B, C)}
     for spare in (status(D), "cannot reach it"):
@@ -38,7 +45,7 @@ def test_a_member_must_be_in_the_file_and_be_reached_by_the_others() -> None:
     (problem,) = health({name: status(name) for name in (A, B)}).problems
     assert problem.startswith(f"{C}: a member, but not in the cluster file")
     cut = {A: status(A, silent=(C,), unreachable=[C]), B: status(B), C: status(C)}
-    assert health(cut).problems == [f"{A}: cannot reach {C}"]
+    assert said(health(cut).problems) == [f"{A}: cannot reach {C}"]
 
 
 def test_a_service_warns_of_work_that_gets_nowhere() -> None:
@@ -46,7 +53,7 @@ def test_a_service_warns_of_work_that_gets_nowhere() -> None:
     contents = (rows | {"serving.live": [()]}).__getitem__
     service = service_status(SimpleNamespace(contents=contents, left_out=LeftOut()))
     leader = status(A, silent=(C,), service=service, why_not_ready="it is stuck")
-    assert health({A: leader, B: status(B), C: "down"}).warnings == [
+    assert said(health({A: leader, B: status(B), C: "down"}).warnings) == [
         f"{A}: mail: 2 rows still due after up to 5 calls",
         f"{A}: 1 free call only on this replica's disk",
         f"{A}: cannot forget the ids of some calls until {C} is back or removed",
@@ -62,11 +69,12 @@ def test_a_new_machine_with_another_version_is_named() -> None:
 
 
 def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys, monkeypatch) -> None:
-    monkeypatch.setattr("bloomish.cli.status.PATIENCE", 0.2)
+    monkeypatch.setattr("bloomish.runtime.cluster.statuses.PATIENCE", 0.2)
     file = tmp_path / "cluster.toml"
     with socket.create_server(("127.0.0.1", 0)) as mute:
         ports = {A: mute.getsockname()[1], B: free_port()}
         file.write_text("[nodes]\n" + "".join(f'{n} = "127.0.0.1:{p}"\n' for n, p in ports.items()))
         assert run(["status", "--cluster", str(file), "--format", "json"]) == 1
     slow, dead = json.loads(capsys.readouterr().out)["problems"]
-    assert "it is slow" in slow and "cannot reach" in dead
+    assert "it is slow" in slow and "help: look at the load" in slow
+    assert "cannot reach" in dead and "help: start it again" in dead

@@ -125,7 +125,7 @@ def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, m
 
     file, (port,), clock = tmp_path / "cluster.toml", free_ports(1), time.time
     file.write_text(f'program = "{__name__}"\n[nodes]\nholds-0 = "127.0.0.1:{port}"\n')
-    monkeypatch.setattr("bloomish.cli.status.PATIENCE", 60)
+    monkeypatch.setattr("bloomish.runtime.cluster.statuses.PATIENCE", 60)
     monkeypatch.setattr("bloomish.runtime.node.clocks.NOTICED", 600)
     with ExitStack() as stack:
         with monkeypatch.context() as patch:
@@ -171,8 +171,8 @@ def test_the_time_of_an_inserted_log_is_reported_and_a_restore_sets_it_back():
     run.go(1.5)
     node = run.world.nodes["server-0"]
     status = {"clock": clock_status(program, node.evaluator, EPOCH)}
-    ((is_problem, text),) = times_ahead({"server-0": status})
-    assert is_problem and "restore" in text
+    ((is_problem, _, cure),) = times_ahead({"server-0": status})
+    assert is_problem and "restore" in cure
     tables = {name: run.rows("server-0", name) for name in node.disk}
     ((_, new),) = restored(program, "v", "server-0", tables, {"server-0": "d"}, "i", EPOCH)
     assert "agreed_clock" in node.disk and new["agreed_clock"] == [(EPOCH,)]
@@ -184,7 +184,7 @@ def test_one_clock_that_is_behind_is_named_and_no_agreed_time_is_blamed():
 
     statuses = {"r-0": status(9000.0), "r-1": status(9001.0), "r-2": status(1800.0), "r-3": {}}
     assert [*wrong_clocks(statuses)] == [
-        "r-2: its clock is 2:00:00 behind the clock of this machine"
+        ("r-2", "its clock is 2:00:00 behind the clock of this machine")
     ]
     assert [*times_ahead(statuses)] == []
-    assert [problem for problem, _ in times_ahead({"r-0": status(8990.0)})] == [False]
+    assert [problem for problem, *_ in times_ahead({"r-0": status(8990.0)})] == [False]
