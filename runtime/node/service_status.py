@@ -36,9 +36,11 @@ def service_status(
     `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
     """
     still_due: dict[str, tuple[int, int]] = {}
-    for operation, _, calls, *_ in serving_rows(evaluator, "row_pause"):
-        rows, most = still_due.get(operation, (0, 0))
-        still_due[operation] = (rows + 1, max(most, calls))
+    unchecked = {*serving_rows(evaluator, "unchecked_row")}
+    for operation, row, calls, *_ in serving_rows(evaluator, "row_pause"):
+        if (operation, row) not in unchecked:
+            rows, most = still_due.get(operation, (0, 0))
+            still_due[operation] = (rows + 1, max(most, calls))
     errors = dict(serving_rows(evaluator, "last_error"))
     pending = len(serving_rows(evaluator, "pending_call"))
     rights, commits = _rights(evaluator), _commits(evaluator)

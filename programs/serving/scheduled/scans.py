@@ -92,10 +92,16 @@ class ScanRules(Clocks, LocalRuns, Scans, LogPort):
 
     # --- what `status` shows
 
+    # Its first attempt has ended, perhaps with success, and no scan has followed.
+    unchecked_row = table(operation=str, row=Any)
     due_time = table(operation=Key(str), row=Key(Any), time=float)  # since when a row is due
     # How many rows of a timer or task are due, and the oldest one with its time.
     due_backlog = scratch(operation=Key(str), rows=int, oldest=(float, Any))
 
+    unchecked_row(name, row) <+ (
+        Scans.ended_attempt(name, row) & notin(row_pause(name, row, _, _, _))
+    )
+    unchecked_row(name, row) <- Scans.finished_scan(name) & unchecked_row(name, row)
     due_time(name, row, now()) <+ Scans.due_row(name, row) & notin(due_time(name, row, _))
     due_time(name, row, since) <- (
         Scans.finished_scan(name) & due_time(name, row, since) & notin(Scans.due_row(name, row))
