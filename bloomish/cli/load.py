@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -76,7 +77,11 @@ async def _run(place: Place, paths: Sequence[tuple[str, str]], skips: bool, pati
             editor = await Editor.of(source, patience)
             node = editor.node
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
-        files = read_files(editor, paths, progress)
+        gc.disable()  # all rows stay until the end, so looking for garbage would be in vain
+        try:
+            files = read_files(editor, paths, progress)
+        finally:
+            gc.enable()
         work, problem = Load(files, skips, progress), ""
         try:
             for number, role in groups or [(0, place.node)]:
