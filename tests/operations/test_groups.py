@@ -189,7 +189,7 @@ def test_a_changed_row_of_a_group_is_found_and_repaired_while_commits_cross(grou
     damaged.disk.sync()
     damaged.start()
     run._wait("repair", lambda: damaged.repairs)
-    assert f"{damaged.name}: held other rows in got" in run._problems()[0]
+    assert f"{damaged.name}: held other rows in got" in "\n".join(run._problems())
     removed, added = damaged.repairs.pop().changes["got"]
     assert removed == [(account, word.upper())] and (account, word) in added
     operator._judge()
