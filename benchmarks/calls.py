@@ -1,4 +1,4 @@
-"""What the start of a service's node costs, and what watches and endless calls cost the others.
+"""What the start of a service's node costs, and what watches, endless calls and a time limit cost.
 
 Three replicas sync to disk.  Processor times are those of the nodes' processes.
 """
@@ -24,6 +24,8 @@ from bloomish.runtime.cluster.cluster import RunningCluster
 log = logging.getLogger(__name__)
 TARGET = str(Path(__file__).parent / "programs" / "notes.py")
 WATCHES, CLIENTS = 1_000, 16
+TURN = 25
+"""How many calls each client makes in a turn."""
 FRESH = itertools.count()
 
 
@@ -32,12 +34,13 @@ def run(quick: bool) -> Iterable[Row]:
     yield asyncio.run(_start())
     yield from asyncio.run(_watches(1 if quick else 5, 100 if quick else 1_000))
     yield from asyncio.run(_endless(3 if quick else 60))
+    yield asyncio.run(_time_limit(2 if quick else 100))
 
 
 @asynccontextmanager
-async def _running() -> AsyncIterator[tuple[RunningCluster, list[RemoteNode]]]:
+async def _running(name: str = "cluster") -> AsyncIterator[tuple[RunningCluster, list[RemoteNode]]]:
     with TemporaryDirectory() as folder:
-        async with launch(TARGET, data=folder) as cluster:
+        async with launch(f"{TARGET}:{name}", data=folder) as cluster:
             nodes = [await cluster.connect(node) for node in cluster.running]
             yield cluster, nodes
             for node in nodes:
@@ -135,3 +138,23 @@ async def _endless(seconds: float) -> list[Row]:
         beside(name, "calls/s", rate, "without these", usual, at_least=0.5),
         at_most(f"{name}: longest pause", "s", pause, 2),
     ]
+
+
+async def _time_limit(turns: int) -> Row:
+    """Compare a call without functions in two services.  Short turns cancel the machine's drift."""
+    log.info("the time limit")
+
+    async def seconds(node: RemoteNode) -> float:
+        async def client() -> None:
+            for _ in range(TURN):
+                await node.ask("put", next(FRESH) % WATCHES, 0)
+
+        began = time.perf_counter()
+        await asyncio.gather(*(client() for _ in range(CLIENTS)))
+        return time.perf_counter() - began
+
+    async with _running() as (_, (limited, *_)), _running("plain") as (_, (plain, *_)):
+        taken = [(await seconds(limited), await seconds(plain)) for _ in range(turns)]
+    ours, theirs = (median(one) / (CLIENTS * TURN) * 1e6 for one in zip(*taken, strict=True))
+    name = "a call without functions, under a time limit"
+    return beside(name, "µs", ours, "no limit", theirs, at_most=1.02)

@@ -1,4 +1,4 @@
-"""The service that `python -m benchmarks calls` runs."""
+"""The services that `python -m benchmarks calls` runs."""
 
 from bloomish import Cluster, Key, Service, function, operation, query, table, time_limit, variables
 
@@ -13,17 +13,24 @@ def counted_down(n: int) -> int:
     return n
 
 
-class Notes(Service):
-    time_limit(seconds=5)
+class PlainNotes(Service):
+    """No call of it can take long, so its program has no rules for time limits."""
 
     notes = table(key=Key(int), n=int)
     put = operation(key=int, n=int)
-    spin = operation(n=int)
     get = query(key=int).returns(n=int)
 
     notes(key, n) <+- put(key, n)
-    notes(0, counted_down(n)) <+- spin(n)
     get.answer(n) <= get(key) & notes(key, n)
 
 
+class Notes(PlainNotes):
+    time_limit(seconds=5)
+
+    spin = operation(n=int)
+
+    PlainNotes.notes(0, counted_down(n)) <+- spin(n)
+
+
 cluster = Cluster(notes=Notes * 3)
+plain = Cluster(notes=PlainNotes * 3)
