@@ -53,6 +53,9 @@ def _payments(ledger: Ledger, groups: list[Any]) -> Any:
 
 
 class Operator:
+    longest_delay = 8
+    """Within so many seconds comes the payment that makes a migration fail."""
+
     def __init__(self, seed: int, folder: Any, groups: int) -> None:
         self.seed, self.folder, self.plans = seed, folder, Random(seed)
         self.ledger = Ledger(groups, is_free=not groups and seed % 2 == 0)
@@ -165,7 +168,8 @@ class Operator:
         assert not [*forgotten_keys(self.softwares[0].program, softwares[0].program)]
         if may_conflict:  # the second payment races with the migration
             self._begin(self._payment(LONER))
-            self.world.after(self.plans.uniform(0, 8), lambda: self._begin(self._payment(LONER)))
+            delay = self.plans.uniform(0, self.longest_delay)
+            self.world.after(delay, lambda: self._begin(self._payment(LONER)))
         else:
             self._restore(new, softwares)
         self._install(softwares, replaces=not may_conflict and self.plans.random() < 0.4)
@@ -284,7 +288,9 @@ def test_every_payment_is_there_once_after_upgrades(tmp_path, seed, groups):
 
 @pytest.mark.slow
 def test_commits_go_on_although_a_restarted_leader_wants_a_failed_migration_again(tmp_path):
-    assert Operator(1, tmp_path, groups=2).run(upgrades=2)["called off"] == 2
+    operator = Operator(1, tmp_path, groups=2)
+    operator.longest_delay = 0
+    assert operator.run(upgrades=2)["called off"] == 2
 
 
 @pytest.mark.slow

@@ -178,7 +178,7 @@ def test_a_wider_type_rounds_no_stored_number(tmp_path, declared):
 def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
     def install(body, *names):
         visit = "    visit = operation(n=int, ordered=True)\n    visits(0, n) <+ visit(n)\n"
-        file = tmp_path / f"till_{len(body)}.py"
+        file = tmp_path / "till.py"  # the path is the cluster's name
         file.write_text(f"{HEAD}{body}{visit}cluster = Cluster(till=Till * 2)")
         if names:
             site.install(file)
@@ -188,9 +188,9 @@ def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
         return file
 
     with site_of(tmp_path, install(OLD), "till-0", "till-1") as site:
+        site.nodes["till-0"].ask("visit", 1)
         install(WIDER, "till-0")
         site.nodes["till-0"].ask("visit", 2**53 + 1)
-        site.nodes["till-0"].ask("visit", 1)
         with patch("bloomish.runtime.node.versions.check_rows"):  # as if it had not got the row yet
             install(WIDER, "till-1")
         until(lambda: ROUNDS in site.run("status")[1])
