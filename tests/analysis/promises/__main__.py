@@ -1,6 +1,7 @@
 """Generates programs, and lets runs of the simulator try to contradict their green verdicts."""
 
 import argparse
+import gc
 import sys
 import time
 from collections import Counter
@@ -24,6 +25,7 @@ def main():
         _, made = trial(asked.show)
         print(made.text, made[1:], outcome(made, asked.show), sep="\n")
         return 0
+    gc.set_threshold(100_000)  # otherwise Python spends much of the time looking for garbage
     seen, counts, repeats = set(), Counter(), 0
     for seed in count(asked.first):
         late = asked.seconds and time.process_time() > asked.seconds
