@@ -12,7 +12,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from tests.pages import ROOT
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")  # once it is loaded, `new` would refuse its name
 def project(tmp_path_factory):
     folder = tmp_path_factory.mktemp("new") / "Box-Office"
     assert run(["new", str(folder)]) == 0
