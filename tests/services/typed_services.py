@@ -128,6 +128,8 @@ PARTIAL_WRITES = [
     "marks(K) <- @",
     "lines(K, n, y) <+- @ & each(y, vs, position=n)",
     "total.add(x, 1) <+ @ & each(x, ks, position=_)",
+    "pairs <+ @ & rows(k=K)",
+    "rows <+- @ & lines(k=K, n=0)",
 ]
 """The writes of the kind "columns"."""
 CALLERS = [
