@@ -33,15 +33,22 @@ LONGEST = 1 << 26
 """How many bytes an answer may have."""
 
 
+def free_port() -> int:
+    """Return a port that nobody uses, and that the system gives to nobody else for a minute.
+
+    A port that is only free may go to any new connection before its server starts.  So this one is
+    left with a closed connection in TIME_WAIT, which does not hinder a server with SO_REUSEADDR.
+    """
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        host, port = listener.getsockname()
+        with socket.create_connection((host, port)):
+            listener.accept()[0].close()
+    return int(port)
+
+
 def free_ports(count: int) -> list[int]:
-    """Return ports that nobody uses at the moment."""
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
+    """Return different ports that nobody uses."""
+    return [free_port() for _ in range(count)]
 
 
 def say(answer: object) -> None:

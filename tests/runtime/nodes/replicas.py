@@ -2,23 +2,17 @@
 
 from __future__ import annotations
 
-import socket
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from benchmarks.embedded import free_port
 from bloomish import connect
 from bloomish.runtime.client.client import RemoteNode
 from tests.runtime.nodes.support import PATIENCE
 
 NODE = [sys.executable, "-m", "bloomish", "node"]
 REPLICAS = [f"replica-{number}" for number in range(3)]
-
-
-def free_port() -> int:
-    """Return a port that nobody uses now."""
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
 
 
 def cluster_file(folder: Path, hosts: Sequence[str]) -> Path:
