@@ -378,9 +378,13 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     Snapshots must also carry the state of the program that reads `deliver`. When `copying` holds,
     derive `part` from that state, in rows that begin with a name. When `installed` holds, replace
     the state by its rows.
+
+    The rows of `inserted_command` are the next round, and need no message. Derive them only from
+    that state, so that all replicas insert the same rounds.
     """
 
     busy = scratch(yes=bool)
+    inserted_command = scratch(command=Any)
     installed = scratch(slot=int, parts=Any)
     copying = named("imaged", scratch(replica=Address))
     part = scratch(row=Any)
@@ -391,6 +395,8 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     log = use(Stalls)
     log.told(replica) <= submitters(replica)
     log.busy(yes) <= busy(yes)
+    log.inserted_round(True) <= inserted_command(_)
+    InRounds.due(slot, command) <= log.current_round(slot, _) & inserted_command(command)
 
     # --- into the log, at the leader; again when it has become the leader
 
@@ -482,7 +488,7 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     InRounds.abandoned_rank(rank, reason) <= log.left_out(rank, reason)
     stalled_entry(entry.session, entry.number, entry.command) <= (
         log.stalled(slot, _, _) & log.line(base, rank, entries) & (slot == base + rank)
-        & each(row, entries) & (entry == as_record(row, Entry))
+        & notin(inserted_command(_)) & each(row, entries) & (entry == as_record(row, Entry))
     )
     Remembering.speaking(session) <= stalled_entry(session, _, _)
     void_entry(session, number) <= (
@@ -495,6 +501,7 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     ranked_command(index(command), command) <= (
         stalled_entry(session, number, command) & notin(void_entry(session, number))
     )
+    ranked_command(index(command), command) <= log.stalled(_, _, _) & inserted_command(command)
     log.stalled_command(rank, command) <= ranked_command(rank, command) & log.stalled(_, rank, _)
 
     # --- snapshots include the commands that were seen

@@ -115,11 +115,16 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     the keys that it touches: see `rounds.py`. For snapshots, the program derives `part` from its
     state when `copying` holds, and replaces its state by `installed`. No command is applied in
     these ticks, nor while `busy` holds.
+
+    While `inserted_round` holds, the next round is one of the program, and `apply` has no rows.
+    That must follow from the rounds before, so that all replicas count the same rounds.
     """
 
     propose = scratch(command=Any, keys=Any)
     apply = scratch(number=int, command=Any)
     busy = scratch(yes=bool)
+    inserted_round = scratch(yes=bool)
+    current_round = scratch(number=int, commands=Any)
     round_hold = scratch(yes=bool)      # this replica applies no round, but it gives snapshots
     damaged_state = scratch(yes=bool)   # its rows are wrong, so it gives none
 
@@ -133,7 +138,9 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     lacks_state = scratch(yes=bool)                             # a new replica lacks the state
     protocol(
         by=("ballot order", "majorities meet", "one round per tick"),
-        regained=(log, apply, applied, current, truncated, installed, Witnesses.witnessed),
+        regained=(
+            log, current_round, apply, applied, current, truncated, installed, Witnesses.witnessed,
+        ),
     )
 
     promised <= [(NEVER,)]
@@ -348,10 +355,10 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     step = scratch(on=bool)
     due = scratch(slot=int, base=int, end=int)
     line = scratch(base=int, rank=int, commands=Any)
-    current_round = scratch(number=int, commands=Any)
 
     due(slot, base, base + batch.size) <= (
         current(slot, base) & log(slot, batch) & notin(Versions.halted(_))
+        & notin(inserted_round(_))
     )
     line(base, as_record(one, Round).rank, as_record(one, Round).commands) <= (
         current(slot, base) & log(slot, batch) & (batch.size > 0) & each(one, batch.content)
@@ -366,6 +373,14 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     current(slot + 1, end) <+ current_round(number, _) & due(slot, _, end) & (number + 1 == end)
     current(slot + 1, end) <+ due(slot, end, end)
 
+    # An inserted round moves the rest of the batch by one position.
+    current_round(number, ()) <= (
+        step(_) & applied(number) & inserted_round(_)
+        & notin(Snapshots.copying(_)) & notin(installed(_, _)) & notin(busy(_))
+        & notin(round_hold(_))
+    )
+    current(slot, base + 1) <+ current_round(_, _) & inserted_round(_) & current(slot, base)
+
     # A step is an event: its results vanish after the tick, so they need no maintenance.
     step(True) <+ learned(_, _)
     step(True) <+ current_round(_, _)
@@ -375,6 +390,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     step(True) <+ busy(_)
     # After a start. Not `<=`: if the round failed, the beat would be rejected, and nothing skipped.
     step(True) <+ Epochs.detector.beat(_) & due(_, _, _)
+    step(True) <+ Epochs.detector.beat(_) & inserted_round(_)
 
     # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
 

@@ -30,6 +30,7 @@ class LogPort(Program):
     position = order.log.applied            # (number): the round that this replica applies next
     entering_command = order.entering       # (entry, command): the leader is about to log it
     round_entry = order.applying            # an entry of this round, even if it is a repetition
+    due_command = order.due                 # (position, command): it belongs to this round
     delivered_command = order.deliver       # (position, command): it is due, and is not skipped
     skip_reason = scratch(command=Any, message=str)     # why a due command is not delivered
 
@@ -75,8 +76,7 @@ class LogPort(Program):
     new_command = order.submit              # (command): it is logged once, unless this node crashes
     standing_command = order.keep           # (command): it is logged once, while it is derived
     command_keys = order.touched            # (command, keys): others with other keys share a round
-    due_command = order.due                 # (position, command): derive it only during a pause
-    round_pause = order.busy                # (yes): the log applies no round in this tick
+    inserted_command = order.inserted_command   # (command): the base puts it into the next round
     snapshot_row = order.part               # (row): a part of the state, while there is a taker
     upgrade_blocker = order.log.lacking     # (replica): it is not ready for another version
     epoch_wish = scratch(epoch=int)         # the leader shall end this epoch, and change nothing

@@ -324,7 +324,7 @@ class _Remedies:
             if self._probe([*rows, *_rows_of({**ranges, name: []})]) is None:
                 self.stalled = faults[min(faults)]
                 return rows
-        # The log cannot stall, or the commands belong to no round.
+        # The log cannot stall, or it has the rules of a release whose commands may have no round.
         for fault in faults.values():
             if is_too_large(fault) or self._is_interruption(fault):
                 raise UnrecoverableTick(fault)

@@ -15,7 +15,7 @@ from bloomish.runtime.service.tokens import NEW
 from bloomish.runtime.service.wire import Attempts, Signature
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
-from tests.operations.workloads import Write
+from tests.operations.workloads import Write, ends_as
 
 
 def versions_in(file: str) -> dict[str, Version]:
@@ -41,7 +41,7 @@ def call_of(
         return Attempts(signature, arguments, NEW, signature.id_of(word, arguments)).row(word)
 
     is_early = name in program.service.free
-    return Write(name, row, table, -1, is_early, lambda answer: answer[1][0] == records.OK)
+    return Write(name, row, table, -1, is_early, ends_as(records.OK), ends_as(records.FAILED))
 
 
 def campaign(play: Callable[[int], Counter[str]], seeds: range, *more: str) -> None:

@@ -1,8 +1,15 @@
 """A service in two groups: each move leaves a word at its source and at its target."""
 
-from bloomish import Cluster, Service, _, counter, operation, partition, table, variables
+from bloomish import Cluster, Service, _, counter, function, operation, partition, table, variables
+from tests.operations import troubles
 
 a, word = variables("a word")
+
+
+@function
+def fare(word: str) -> int:
+    troubles.meet(word)
+    return 1
 
 
 # fmt: off
@@ -17,7 +24,7 @@ class Moves(Service):
     sent(a, word) <+ move(a, _, word)
     balance.add(a, -1) <+ move(a, _, _)
     got(a, word) <+ move(_, a, word)
-    balance.add(a, 1) <+ move(_, a, _)
+    balance.add(a, fare(word)) <+ move(_, a, word)
 # fmt: on
 
 

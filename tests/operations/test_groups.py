@@ -7,6 +7,7 @@ at both of its accounts or at neither, once, and no lock is left.
 from __future__ import annotations
 
 import random
+import re
 from collections import Counter
 from functools import cache, partial
 from types import SimpleNamespace
@@ -194,6 +195,49 @@ def test_a_changed_row_of_a_group_is_found_and_repaired_while_commits_cross(grou
     assert removed == [(account, word.upper())] and (account, word) in added
     operator._judge()
     assert not any(one.repairs for one in others)
+
+
+def play_with_failing_function(seed: int) -> Counter[str]:
+    """Let the function fail at some replicas, among faults.  Count the stalls after a lock."""
+    operator, stalls = Operator(seed), set()
+
+    def failing(word: str) -> list[int]:
+        chance = random.Random(f"{seed} {word}")
+        return chance.sample(range(3), chance.choice([0, 0, 0, 1, 2, 3]))
+
+    def on_function(machine: Machine, word: str) -> None:
+        if int(machine.name[-1]) in failing(word):
+            raise MemoryError
+
+    world = operator.first.world
+    world.happened["failing function"] += 1
+    for run in operator.runs:
+        run.world.on_function = on_function
+    operator.found()
+    for _ in range(300):
+        world.run(2 * LOOK)
+        for machine in operator._machines():
+            if machine.up and machine.rows("inserted_round"):
+                for stall in machine.status()["logs"][0]["stalls"]:
+                    stalls.add(word := re.search(r"word \d+", stall["reason"])[0])
+                    assert repr(word) in stall["command"]
+    for run in operator.runs:
+        run.faulty = run.writing = False
+    operator._judge()
+    assert not world.happened["differs"]
+    for run in operator.runs:
+        assert all(len(failing(word)) == 3 for word in run.failed), "one machine has failed a call"
+        assert all(len(failing(word)) < 3 for word in run.acknowledged)
+    return Counter("at all" if len(failing(word)) == 3 else "at some" for word in stalls)
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [pytest.param(2, marks=pytest.mark.slow), pytest.param(40, marks=pytest.mark.campaign)],
+)
+def test_a_call_that_has_waited_for_a_lock_stalls_like_any_other(seeds: int) -> None:
+    stalls = sum(map(play_with_failing_function, range(seeds)), Counter[str]())
+    assert stalls["at some"] and stalls["at all"]
 
 
 @pytest.mark.campaign

@@ -80,7 +80,7 @@ def coordinated() -> Workload:
     return Workload(version, (write,), hostile=hostile, more_tables=("pledges", "audits"))
 
 
-def _is(outcome: str) -> Callable[[Any], bool]:
+def ends_as(outcome: str) -> Callable[[Any], bool]:
     return lambda answer: answer[1][0] == outcome
 
 
@@ -95,7 +95,7 @@ def _service(target: str, ordered: str, table: str) -> Workload:
         def row(word: str) -> Any:
             return Attempts(signature, (word,), NEW, signature.id_of(word, (word,))).row(word)
 
-        return Write(name, row, table, 0, is_local, _is(records.OK), _is(records.FAILED))
+        return Write(name, row, table, 0, is_local, ends_as(records.OK), ends_as(records.FAILED))
 
     writes = (write("note", "notes", True), write(ordered, table, False))
     return Workload(version, writes, pending="serving.pending_call")

@@ -2,9 +2,9 @@
 
 A call that meets a lock, or a waiting call, joins the queues of all its keys here at once. The
 queues are in the base, and the log goes on. When a call is the first in all its queues, and its
-keys are unlocked, the replica delivers its command again. That takes a tick between two rounds, and
-no message. A commit takes its groups in ascending order, so no calls wait for each other in a
-circle. Locks never time out.
+keys are unlocked, the replica delivers its command again. That takes a round of its own, and no
+message. A commit takes its groups in ascending order, so no calls wait for each other in a circle.
+Locks never time out.
 """
 
 from bloomish import (
@@ -136,10 +136,7 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
     next_command(position, id_, command) <= (
         free_count(position, id_, number) & parked_command(position, id_, number, command)
     )
-    LogPort.round_pause(True) <= next_command(_, _, _)
-    LogPort.due_command(position, command) <= (
-        next_command(_, _, command) & LogPort.position(position) & notin(LogPort.new_snapshot(_, _))
-    )
+    LogPort.inserted_command(command) <= next_command(_, _, command)
     Locks.resumed_call(position, id_) <= Rounds.round_end(_) & next_command(position, id_, _)
     queue_entry(key, position, id_) <- (
         Locks.resumed_call(position, id_) & queue_entry(key, position, id_)
