@@ -9,14 +9,16 @@ nothing, and asks the others at each beat whether they are past that round.
   has renounced it, the command is *given up*, and the round is applied without it.
 - A replica that has renounced a command applies the round only when that one is given up. So all
   that finish a round leave out the same commands.
+- If each member has renounced a command, but not the same one, none can finish the round. Only
+  then do all renounce the first of these commands, although it may succeed at some of them.
 - A command that may only be slow is tried again after a pause, unless the operator gives it up.
 - The log cannot remove a member while it stalls. So the others *waive* a silent member that the
   operator removes: they promise not to take its state. When all have, they do not wait for it.
 """
 
 from bloomish import (
-    Address, Any, Key, Max, _, channel, collect, count, each, here, input, notin, protocol,
-    scratch, table, variables,
+    Address, Any, Key, Max, _, channel, collect, count, each, here, input, min_, notin,
+    protocol, scratch, table, variables,
 )
 from bloomish.programs.log.functions import step
 from bloomish.programs.log.interface import Member
@@ -133,7 +135,7 @@ class Stalls(Repairs):
         & Repairs.log(slot, batch) & notin(stalled_member(replica, position))
     )
 
-    # --- promises. Replicas may blame different commands, so each joins the promises of the others
+    # --- promises
 
     wished_away = table(position=int)                               # by the operator
     heard_promise = table(member=Member, position=int, rank=int, reason=str)
@@ -145,10 +147,6 @@ class Stalls(Repairs):
 
     renounced(position, rank, reason) <+ stall(rank, reason, 0) & Repairs.applied(position)
     renounced(position, rank, reason) <+ wished_away(position) & stalled(position, rank, reason)
-    renounced(position, rank, reason) <+ (
-        heard_promise(_, position, rank, reason) & open_promise(position, _, _)
-        & notin(renounced(position, rank, _))
-    )
     own_disk(Member(here, disk)) <= Repairs.acting(_) & Repairs.disk(disk)
     renunciation(replica, member, position, rank, reason) <~ (
         renounced(position, rank, reason) & own_disk(member) & other_member(replica)
@@ -222,6 +220,26 @@ class Stalls(Repairs):
     newly_given_up(position, rank) <= known_given_up(_, position, rank)
     given_up(position, rank, slot) <+ newly_given_up(position, rank) & Repairs.current(slot, _)
     Repairs.step(True) <+ newly_given_up(_, _)
+
+    # --- all members stall, but no command has the promises of all
+
+    heard_open_promise = scratch(member=Member, rank=int, reason=str)
+    able_member = scratch(member=Member)                            # it may yet finish the round
+    first_blamed = scratch(rank=int)
+
+    heard_open_promise(member, rank, reason) <= (
+        heard_promise(member, position, rank, reason) & open_promise(position, _, _)
+        & notin(given_up(position, rank, _))
+    )
+    able_member(member) <= (
+        open_promise(position, _, _) & Repairs.member_disks(member)
+        & notin(heard_open_promise(member, _, _)) & notin(excused(position, member))
+    )
+    first_blamed(min_(rank)) <= heard_open_promise(_, rank, _)
+    renounced(position, rank, reason) <+ (
+        first_blamed(rank) & heard_open_promise(_, rank, reason) & Repairs.applied(position)
+        & notin(able_member(_)) & notin(newly_given_up(_, _)) & notin(renounced(position, rank, _))
+    )
 
     # --- delete what is finished
 

@@ -200,10 +200,13 @@ def test_a_changed_row_of_a_group_is_found_and_repaired_while_commits_cross(grou
 def play_with_failing_function(seed: int) -> Counter[str]:
     """Let the function fail at some replicas, among faults.  Count the stalls after a lock."""
     operator, stalls = Operator(seed), set()
+    # If all replicas fail in one round, each in another call, one of these calls is given up.
+    weak = [number for number in range(3) if number != seed % 4]
 
     def failing(word: str) -> list[int]:
         chance = random.Random(f"{seed} {word}")
-        return chance.sample(range(3), chance.choice([0, 0, 0, 1, 2, 3]))
+        count = chance.choice([0, 0, 0, 1, 2, 3])
+        return chance.sample(range(3) if count == 3 else weak, count)
 
     def on_function(machine: Machine, word: str) -> None:
         if int(machine.name[-1]) in failing(word):
@@ -226,7 +229,8 @@ def play_with_failing_function(seed: int) -> Counter[str]:
     operator._judge()
     assert not world.happened["differs"]
     for run in operator.runs:
-        assert all(len(failing(word)) == 3 for word in run.failed), "one machine has failed a call"
+        least = 3 if len(weak) < 3 else 1
+        assert all(len(failing(word)) >= least for word in run.failed), "a machine failed a call"
         assert all(len(failing(word)) < 3 for word in run.acknowledged)
     return Counter("at all" if len(failing(word)) == 3 else "at some" for word in stalls)
 

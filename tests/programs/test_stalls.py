@@ -30,11 +30,11 @@ class Replica(Scripted):
         return super().rows(f"order.log.{collection}")
 
 
-def stalled(beats: int = 0) -> Replica:
-    """Return replica B, which has stalled in the command "bad"."""
+def stalled(beats: int = 0, rank: int = 0) -> Replica:
+    """Return replica B, which has stalled in the command with this rank."""
     node = Replica(Showing, B, {"replica": NAMES})
-    node.gets("entry", (1, ROUND)).tick().hears("stall", (0, "why", beats))
-    assert node.rows("stalled_command") == [(0, "bad")]
+    node.gets("entry", (1, ROUND)).tick().hears("stall", (rank, "why", beats))
+    assert node.rows("stalled_command") == [(rank, ("bad", "good")[rank])]
     return node
 
 
@@ -51,10 +51,21 @@ def test_a_promise_outlasts_a_crash_and_every_member_must_give_one() -> None:
     assert node.hears("stall_report", (A, 1))["round_passed"] == [(A, B, 1, (0,))]
 
 
-def test_replicas_that_blame_different_commands_give_up_both() -> None:
-    node = stalled()
-    assert promises(node, (A, ""), rank=1) == promises(node, (A, ""), (C, "")) == []
-    assert promises(node, (C, ""), rank=1) == [] and node.rows("applied") == [(2,)]
+def test_a_command_that_fails_at_some_does_not_fall_with_one_that_fails_at_all() -> None:
+    node = stalled(rank=1)
+    assert promises(node, (A, "")) == []
+    both = [((C, ""), 1, rank, "why") for rank in (0, 1)]
+    assert node.hears("renunciation", ((A, ""), 1, 1, "why"), *both)["applied"] == [("bad",)]
+
+
+def test_if_no_member_can_finish_a_round_only_its_first_blamed_command_is_given_up() -> None:
+    node = stalled(rank=1)
+    assert promises(node, (A, "")) == [] and node.rows("renounced") == [(1, 1, "why")]
+    assert promises(node, (C, "")) == [] and node.rows("given_up") == [(1, 0, 1)]
+    assert node.hears("round_passed", (C, 1, (0,)))["state_demand"] == [(C, B, 2)]
+    node = stalled(rank=0)
+    assert promises(node, (A, ""), (C, ""), rank=1) == []
+    assert promises(node, (A, ""), (C, "")) == [("good",)]
 
 
 def test_a_slow_command_is_tried_again_unless_the_operator_gives_it_up() -> None:
