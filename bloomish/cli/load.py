@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -23,6 +22,7 @@ from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.edits.editor import Editor
 from bloomish.runtime.edits.loading import Load, LoadRefused, read_files
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.garbage import collector_paused
 
 REPORT = 5.0
 """Without a terminal, a line says every so many seconds how far the load is."""
@@ -77,11 +77,8 @@ async def _run(place: Place, paths: Sequence[tuple[str, str]], skips: bool, pati
             editor = await Editor.of(source, patience)
             node = editor.node
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
-        gc.disable()  # all rows stay until the end, so looking for garbage would be in vain
-        try:
+        with collector_paused():
             files = read_files(editor, paths, progress)
-        finally:
-            gc.enable()
         work, problem = Load(files, skips, progress), ""
         try:
             for number, role in groups or [(0, place.node)]:

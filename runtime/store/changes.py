@@ -7,7 +7,6 @@ number.  Joined changes begin with the *definitions* of these numbers, unless a 
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import lru_cache, partial
 from struct import Struct
@@ -18,6 +17,7 @@ import msgpack
 from bloomish.ir.scalars import from_extension, to_extension
 from bloomish.ir.sets import set_of
 from bloomish.runtime.evaluator import Row
+from bloomish.runtime.garbage import collector_paused
 
 Changes = Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
 """Removed and added rows of durable tables."""
@@ -131,17 +131,12 @@ def unpack_changes(
         long, joined = long_values(joined)
         find = long.__getitem__
     unmarked = partial(_unmarked, find)
-    collects = gc.isenabled()
-    gc.disable()  # it would look for garbage many times, and there is none
-    try:
+    with collector_paused():
         unpacker = msgpack.Unpacker(
             use_list=False, raw=False, ext_hook=unmarked, max_buffer_size=0, read_size=len(joined)
         )
         unpacker.feed(joined)
         return list(zip(unpacker, unpacker, strict=True))
-    finally:
-        if collects:
-            gc.enable()
 
 
 def _pack(value: object) -> bytes:
