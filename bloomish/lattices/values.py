@@ -8,7 +8,7 @@ Decimal.  It takes a dataclass for a tuple, and the member of an Enum for its va
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from functools import partial
 from typing import Any
@@ -23,6 +23,8 @@ from bloomish.lattices.records import with_records
 from bloomish.lattices.structure import ARITY, expand
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
+MANY = 32
+"""So many rows in one value are checked column by column."""
 DEPTH = 64
 """The greatest depth of nested tuples in an `Any` column."""
 
@@ -262,6 +264,20 @@ def _scalar(scalar: Scalar, value: object) -> Any:
         raise _misfit(value, ir.Plain(scalar.name), str(fault)) from None
 
 
+def are_simple(values: Sequence[Any]) -> bool:
+    """Return whether all values are ints of 64 bits, or all are ASCII texts.  This is fast."""
+    kinds = {*map(type, values)}
+    if kinds == {int}:
+        return bool(min(values) >= INT_MIN and max(values) <= INT_MAX)
+    return kinds == {str} and all(map(str.isascii, values))
+
+
+def _columns(rows: Sequence[Any]) -> list[Sequence[Any]]:
+    """Return the columns of tuples that have one length, and nothing for other values."""
+    is_table = {*map(type, rows)} == {tuple} and len({*map(len, rows)}) == 1
+    return [*zip(*rows, strict=True)] if is_table else []
+
+
 def _any(value: object, depth: int = 0) -> Any:
     if value is None or type(value) is bool:
         return value
@@ -271,6 +287,9 @@ def _any(value: object, depth: int = 0) -> Any:
     if depth == DEPTH:
         raise Misfit(f"a value is nested deeper than {DEPTH}")
     if isinstance(value, (tuple, list)):
+        if len(value) >= MANY and depth == 0 and (columns := _columns(value)):
+            cells = (c if are_simple(c) else [_any(cell, 2) for cell in c] for c in columns)
+            return tuple(zip(*cells, strict=True))
         return tuple(_any(part, depth + 1) for part in value)
     if isinstance(value, (frozenset, set)):
         return set_of(_any(part, depth + 1) for part in value)

@@ -112,7 +112,10 @@ def lines(
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
     for line in _split(chain([head], chunks), encoding, name, idle, verbatim):
-        number += bool(line)
+        number += line != ""
+        if line.isascii() and '"' not in line and "\0" not in line:
+            yield line
+            continue
         in_cell = quotes % 2
         quotes += line.count('"') if verbatim else 0
         try:
@@ -146,7 +149,7 @@ def _split(
             )
         if others:
             yield begun.getvalue() + "\n"
-            yield from (line + "\n" for line in others[:-1])
+            yield from [line + "\n" for line in others[:-1]]
             number += len(others)
             begun = io.StringIO()
             begun.write(others[-1])

@@ -8,9 +8,9 @@ from __future__ import annotations
 import io
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import repeat
+from itertools import chain, islice, repeat
 from typing import Any, NamedTuple
 
 from bloomish.ir import limits
@@ -46,15 +46,33 @@ class Dialect:
     quotes_mark_text: bool = False
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
-    def records(self, lines: Iterable[Line]) -> Iterator[Record]:
-        """Yield the cells of each row that is not empty."""
+    def batches(self, lines: Iterator[Line], size: int) -> Iterator[list[Record]]:
+        """Yield what `records` yields, for about so many lines at a time."""
+        while batch := [*islice(lines, size)]:
+            if records := self._unquoted(batch) or [*self.records(batch, lines)]:
+                yield records
+
+    def _unquoted(self, lines: Sequence[Line]) -> list[Record]:
+        """Split lines all at once.  Return nothing unless they are rows of one width."""
+        numbers, texts = zip(*lines, strict=True)
+        text = self.separator.join(texts)
+        count, *others = {*map(str.count, texts, repeat(self.separator))}
+        if others or '"' in text or len(text) > limits.ROW or count >= limits.CELLS:
+            return []
+        cells = map(str.strip, text.split(self.separator), repeat(_PADDING))
+        rows = [*zip(*[cells] * (count + 1), strict=True)]
+        records = map(_new, repeat(Record), zip(numbers, rows, repeat("")))
+        return [*records] if all(map(any, rows)) else []
+
+    def records(self, lines: Iterable[Line], later: Iterable[Line] = ()) -> Iterator[Record]:
+        """Yield the cells of each row that is not empty.  A quoted cell may end in `later`."""
         rest, paddings = iter(lines), repeat(_PADDING)
         for number, line in rest:
             if len(line) > limits.ROW:
                 yield Record(number, fault=_TOO_LONG)
             elif self.quoting and '"' in line:
                 try:
-                    cells = self._quoted(line, rest)
+                    cells = self._quoted(line, chain(rest, later))
                 except ValueError as fault:
                     yield Record(number, fault=str(fault))
                     continue

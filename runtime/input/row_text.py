@@ -12,17 +12,25 @@ import logging
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
-from itertools import chain, compress, dropwhile, islice
+from itertools import chain, dropwhile
 from typing import Any, Literal
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import type_text
-from bloomish.lattices.values import Conform, Values, shortened
+from bloomish.lattices.values import Conform, Values, are_simple, shortened
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.input.cells import Ambiguous, Numbers, cell_parser, holds_numbers, typed_json
+from bloomish.runtime.input.cells import (
+    Ambiguous,
+    Numbers,
+    cell_parser,
+    holds_numbers,
+    may_be_empty,
+    typed_json,
+)
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.input.layout import (
     ABSENT,
@@ -50,7 +58,9 @@ HEAD_LINES, HEAD_CHARACTERS = 200, 2**20
 """How much of a table is searched for its separator, its header and its decimal mark."""
 BATCH = 1000
 """So many rows for a table are read column by column.  Other rows must not wait for later ones."""
-_LETTER = re.compile("[tsg]", re.IGNORECASE)
+_BUILTIN: dict[ir.Type, Callable[[str], object]] = {ir.Plain("int"): int, ir.Plain("str"): str}
+"""Python reads most cells of these types as their parsers do, and faster."""
+_STEMS = ("total", "sum", "gesamt")
 """Each word for a total has one of these."""
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:?", re.IGNORECASE)
 
@@ -237,7 +247,8 @@ class _Table:
         quotes_all = layout.header and dict(head)[layout.start].startswith('"')
         marks = self._dialect.separator == "," and not quotes_all
         dialect = replace(self._dialect, quotes_mark_text=marks)
-        records = dialect.records(dropwhile(lambda one: one[0] < layout.start, lines))
+        rest = dropwhile(lambda one: one[0] < layout.start, lines)
+        records = dialect.records(rest)
         if layout.header:
             self._header(next(records))
         if layout.titles:
@@ -248,7 +259,7 @@ class _Table:
                     self._numbers.learn(record.value[self._order[at]])
         if not reader.for_table:
             yield from self._one_by_one(records, layout)
-        while batch := [*islice(records, BATCH)]:
+        for batch in dialect.batches(rest, BATCH):
             if rows := self._by_columns(batch):
                 for (reader.line, _, _), row in zip(batch, rows, strict=True):
                     yield row
@@ -264,15 +275,13 @@ class _Table:
         texts = ["\0".join(column) for column in cells]
         may_be_header = {*folded(texts[self._order[0]]).split("\0")} & {*self._reader.names.folded}
         has_quotes = not self._dialect.quoting and any('"' in text for text in texts)
-        words = {*chain(*compress(cells, map(_LETTER.search, texts)))}
+        lowered = "".join(texts).casefold()
+        words = {*chain(*cells)} if any(stem in lowered for stem in _STEMS) else ()
         if may_be_header or has_quotes or any(map(_TOTAL.fullmatch, words)):
             return []
-        before, steps = self._numbers.known, (self._order, self._parsers, self._reader.conform)
+        before = self._numbers.known
         try:
-            columns = [
-                [*map(conform, map(parse, cells[place]))]
-                for place, parse, conform in zip(*steps, strict=True)
-            ]
+            columns = [self._column(at, cells) for at in range(len(self._order))]
         except ValueError:
             columns = []
         if not columns or self._numbers.known != before:  # the order of the cells decides the mark
@@ -282,6 +291,16 @@ class _Table:
             self._sums[at] += sum(map(float, filter(None, columns[at])))
         self._count += len(records)
         return [*zip(*columns, strict=True)]
+
+    def _column(self, at: int, by_column: Sequence[Sequence[str]]) -> Sequence[Any]:
+        """Return the values of one column in some rows, or raise ValueError."""
+        column, place = self._reader.columns[at], self._order[at]
+        cells, builtin = by_column[place], _BUILTIN.get(column.type)
+        if builtin and place != ABSENT and not may_be_empty(column):
+            with suppress(ValueError):
+                if are_simple(values := [*map(builtin, cells)]):
+                    return values
+        return [*map(self._reader.conform[at], map(self._parsers[at], cells))]
 
     def _one_by_one(self, records: Iterable[Record], layout: Layout) -> Iterator[Row | BadRow]:
         reader = self._reader

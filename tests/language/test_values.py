@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
 from bloomish.lattices.structure import lattice
-from bloomish.lattices.values import DEPTH, Misfit, Values
+from bloomish.lattices.values import DEPTH, MANY, Misfit, Values
 
 INT, FLOAT, STR, ANY = (ir.Plain("int"), ir.Plain("float"), ir.Plain("str"), ir.Plain("Any"))
 VALUES = Values()
@@ -62,6 +62,24 @@ def test_strings_order_as_their_utf_8_bytes(a: str, b: str) -> None:
 def test_conform_of_any_changes_nothing(value: Any) -> None:
     found = VALUES.lift(value, ANY)
     assert order_key(found) == order_key(value)
+
+
+def test_many_rows_in_one_value_get_the_form_that_each_gets_alone():
+    conform, chance = VALUES.conform(ANY), random.Random(0)
+    odd = [-0.0, True, None, "é", "\udc80", 2**63, float("nan"), [1], {1}, {}, b"", "a", 1]
+
+    def outcome(form, rows):
+        try:
+            return repr(form(rows))
+        except Misfit:
+            return "misfit"
+
+    for cell in odd:
+        for place in range(3):
+            rows = [(number, str(number)) for number in range(MANY)]
+            row = rows[at := chance.randrange(MANY)]
+            rows[at] = (*row[:place], cell, *row[place + 1 :])
+            assert outcome(conform, rows) == outcome(lambda all_: (*map(conform, all_),), rows)
 
 
 FORMS: list[tuple[ir.Type, Any, Any]] = [

@@ -259,6 +259,17 @@ def test_what_pythons_csv_writes_is_read_back(rows, separator):
     assert read(file.getvalue(), "n:int text:str x:float") == rows
 
 
+def test_plain_columns_of_a_table_may_be_absent_or_empty():
+    text, number = ir.Plain("str"), ir.Plain("int")
+    columns = [
+        ir.Column("name", text, nullable=text),
+        ir.Column("n", number),
+        ir.Column("rank", number, default=(7,)),
+    ]
+    reader = RowReader("file", "t", columns, Values(), for_table=True)
+    assert [*reader.rows(["name,n\n", "a,1\n", ",2\n"], "csv")] == [("a", 1, 7), (None, 2, 7)]
+
+
 @pytest.mark.parametrize(("separator", "form"), [(",", "csv"), (";", "csv"), ("\t", "tsv")])
 def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatch):
     monkeypatch.setattr(row_text, "BATCH", 3)
@@ -266,6 +277,7 @@ def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatc
     kinds = {"name": "str", "n": "int", "price": "float"}
     columns = [ir.Column(name, ir.Plain(kind)) for name, kind in kinds.items()]
     odd = ["", "Total", "Name", "n", "price", '"a"', '"', "1.234", '"1,5"', "1,5", "2.5", "3", "6"]
+    odd += ["1_0", "é", "\\N", str(2**63)]
 
     def outcome(lines, for_table):
         reader, found = RowReader("file", "t", columns, Values(), for_table), []
