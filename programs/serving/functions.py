@@ -11,6 +11,7 @@ import msgpack
 from bloomish import function
 from bloomish.ir.limits import TOO_MANY_ROWS, TOO_SLOW
 from bloomish.ir.order import order_key
+from bloomish.ir.scalars import from_extension
 from bloomish.programs.log.rounds import size_of
 
 LARGEST = 1 << 20
@@ -56,6 +57,12 @@ def too_large_to_answer(rows: Any) -> bool:
 
 def _packable(value: object) -> object:
     return list(value) if isinstance(value, frozenset) else str(value)
+
+
+@function
+def edited_rows(packed: Any) -> Any:
+    """Return the rows that an edit carries as MessagePack."""
+    return msgpack.unpackb(packed, use_list=False, ext_hook=from_extension)
 
 
 @function

@@ -132,7 +132,10 @@ class Ordered(NamedTuple):
 
 
 class TableChange(NamedTuple):
-    """Rows that an edit removes from a table, and rows that it adds."""
+    """Rows that an edit removes from a table, and rows that it adds.
+
+    In an `Edit`, each side is packed into bytes. So the log stores and sends it without reading it.
+    """
 
     table: str
     old: Any

@@ -5,8 +5,10 @@ from __future__ import annotations
 import getpass
 import os
 import socket
-from collections.abc import Iterator, Sequence
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
@@ -25,7 +27,7 @@ from bloomish.programs.serving.records import (
 )
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.framing import pack, packer
 from bloomish.runtime.query.source import Source
 from bloomish.runtime.service.answers import Refused
 
@@ -43,15 +45,18 @@ def note_of(summary: str, text: str = "") -> Note:
     return Note(*(one.encode(errors="replace").decode()[:1000] for one in fields))
 
 
-def pieces(rows: Sequence[Row], size: int = LARGEST) -> Iterator[Sequence[Row]]:
-    """Split rows, so that each piece has at most about so many bytes, or only one row."""
-    count = min(len(rows), -(-len(pack(rows)) // size))
-    if count > 1:
-        for number in range(count):
-            piece = rows[number * len(rows) // count : (number + 1) * len(rows) // count]
-            yield from pieces(piece, size + size // 4)
-    elif rows:
-        yield rows
+def packed(change: TableChange) -> TableChange:
+    """Return a change as an edit carries it."""
+    return TableChange(change.table, pack(change.old), pack(change.new))
+
+
+def pieces(rows: Iterable[Row], size: int = LARGEST) -> Iterator[tuple[slice, int]]:
+    """Yield the places and the bytes of pieces that have at most so many bytes, or only one row."""
+    before, start = [*accumulate(map(len, map(packer(), rows)), initial=0)], 0
+    while start < len(before) - 1:
+        end = max(bisect_right(before, before[start] + size) - 1, start + 1)
+        yield slice(start, end), before[end] - before[start]
+        start = end
 
 
 @dataclass(frozen=True)
@@ -110,16 +115,17 @@ class Editor:
         await self.node.calls.catch_up(self.patience)
 
     async def _send(self, kind: str, changes: Sequence[TableChange], note: Note) -> None:
-        parts = []
-        if len(pack(changes)) > 2 * LARGEST:
+        parts, sent = [], [*map(packed, changes)]
+        if sum(len(one.old) + len(one.new) for one in sent) > 2 * LARGEST:
             for table, old, new in changes:
                 ahead = (
-                    *(TableChange(table, rows, ()) for rows in pieces(old)),
-                    *(TableChange(table, (), rows) for rows in pieces(new)),
+                    *(TableChange(table, old[some], ()) for some, _ in pieces(old)),
+                    *(TableChange(table, (), new[some]) for some, _ in pieces(new)),
                 )
-                parts += [await self._call(Edit(PART, self.version, note, [c], ())) for c in ahead]
-            changes = [TableChange(one.table, (), ()) for one in changes]
-        await self._call(Edit(kind, self.version, note, changes, parts))
+                for change in map(packed, ahead):
+                    parts.append(await self._call(Edit(PART, self.version, note, [change], ())))
+            sent = [packed(TableChange(one.table, (), ())) for one in changes]
+        await self._call(Edit(kind, self.version, note, sent, parts))
 
     async def _call(self, edit: Edit) -> str:
         return await self.node.calls.edit(edit, self.patience)

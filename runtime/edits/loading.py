@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -89,7 +90,8 @@ def read_files(editor: Editor, paths: Sequence[tuple[str, str]], progress: Progr
 def _check_keys(service: Written, files: Sequence[File]) -> None:
     """Raise BloomishError if the files of a table have different rows with one key."""
     table, size = files[0].table, service.key_size(files[0].table)
-    keys = {row[:size] for file in files for row in file.rows}
+    key = itemgetter(0 if size == 1 else slice(size))
+    keys = {*map(key, chain.from_iterable(file.rows for file in files))}
     if len(keys) == sum(len(file.rows) for file in files):
         return
     first: dict[object, tuple[File, int]] = {}
@@ -130,7 +132,8 @@ class Load:
                 numbers = [one for one in numbers if belongs(file.table, file.rows[one])]
             if self._skips:
                 numbers = await self._new_keys(editor, file, numbers)
-            left += _pieces_of(file, numbers)
+            rows = map(file.rows.__getitem__, numbers)
+            left += (_Piece(file, numbers[some], size) for some, size in pieces(rows, STEP))
         while left:
             del left[: await self._step(editor, left)]
 
@@ -162,13 +165,6 @@ class Load:
             else:
                 self.loaded += sum(len(one.numbers) for one in step)
                 return end
-
-
-def _pieces_of(file: File, numbers: Sequence[int]) -> Iterator[_Piece]:
-    start = 0
-    for rows in pieces([*map(file.rows.__getitem__, numbers)], STEP):
-        yield _Piece(file, numbers[start : start + len(rows)], len(pack(rows)))
-        start += len(rows)
 
 
 def _summary(step: Sequence[_Piece]) -> str:

@@ -99,6 +99,15 @@ def test_a_refused_load_goes_on_after_the_repair_and_may_keep_changed_rows(site,
     assert len(site.rows("authors")) == 40 and (30, "another", None) in site.rows("authors")
 
 
+@pytest.mark.parametrize("rows", [b"\xc1", b"\x91\x91\x01", b"\x91\x80", b"\x01", ()])
+def test_an_edit_with_malformed_rows_fails_alone(site, monkeypatch, rows):
+    with monkeypatch.context() as patch:
+        patch.setattr(editor, "packed", lambda change: change._replace(old=b"\x90", new=rows))
+        status, said = site.load(authors=lines("author,name", AUTHORS))
+    assert status == 1 and said.endswith("loaded 0 of 40 rows\n") and not site.rows("authors")
+    assert site.load(authors=lines("author,name", AUTHORS))[0] == 0
+
+
 def test_a_misspelt_column_does_not_get_its_default(site):
     status, said = site.load(authors="author,name,bron\n1,ann,1970")
     assert status == 2 and "missing: born; no such column: bron" in said

@@ -8,7 +8,8 @@ import pytest
 from bloomish import Refused, compile
 from bloomish.analysis.services.compiler.edits import early_tables
 from bloomish.ir.service import Written
-from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note
+from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChange
+from bloomish.runtime.edits.editor import packed
 from bloomish.runtime.node.health import health
 from bloomish.runtime.node.service_status import service_status
 from bloomish.runtime.service.tokens import NEW
@@ -85,9 +86,9 @@ def test_an_edit_waits_for_pending_calls_ends_all_rights_and_free_calls_come_bac
     run.ask("c", "buy", 1, 9)  # by its rights, while it is cut off
     operator = cluster.clients_of("a")
     with pytest.raises(Refused, match=r"\(changed\) stock"):
-        operator.edit("a", [("stock", [(1, 599)], [(1, 0)])]).result()
+        operator.edit("a", [TableChange("stock", [(1, 599)], [(1, 0)])]).result()
     assert run.rows("a", "serving.valid_right")
-    operator.edit("a", [("stock", [(1, 590)], [(1, 0)])]).result()
+    operator.edit("a", [TableChange("stock", [(1, 590)], [(1, 0)])]).result()
     run.go(0.2)
     assert not run.rows("c", "serving.rights") and not run.rows("c", "serving.early_allowed")
     run.go(4.0)
@@ -107,7 +108,8 @@ def test_an_older_copy_of_a_disk_logs_no_free_call_after_an_edit(is_noticed):
     run.world.run(1)
     leader, old = run.world.all[A], run.world.all[B]
     copy, ((version,),) = deepcopy(old.disk), leader.evaluator.contents("serving.version")
-    edit = Edit(WRITE, version, Note("", "", "", ""), (("notes", (), (("loaded",),)),), ())
+    change = packed(TableChange("notes", (), [("loaded",)]))
+    edit = Edit(WRITE, version, Note("", "", "", ""), (change,), ())
 
     def row(word):
         return word, NEW.parts, ("edit", False, False), edit

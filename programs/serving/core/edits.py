@@ -14,6 +14,7 @@ from bloomish.programs.serving.core.answers import Answers
 from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.logged_calls import LoggedCalls
 from bloomish.programs.serving.core.requests import Requests
+from bloomish.programs.serving.functions import edited_rows
 from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.records import (
     EDIT, OK, PART, PASSED, REFUSED, TRIAL, WRITE, Attempt, Call, DatedEdit, Edit, Note,
@@ -77,9 +78,10 @@ class EditRules(Answers, Catalog, Edits, LoggedCalls, Requests):
         Edits.delivered_edit(id_, _, edit) & each(part, edit.parts)
         & stored_part(part, changes) & each(entry, changes)
     )
-    Edits.delivered_change(id_, change.table, change.old, change.new) <= (
+    Edits.delivered_change(id_, change.table, old, new) <= (
         edit_change(id_, change) & Edits.delivered_edit(id_, _, edit)
         & Catalog.version(edit.version)
+        & (old == edited_rows(change.old)) & (new == edited_rows(change.new))
     )
     running_edit(id_, edit) <= (
         Edits.delivered_edit(id_, _, edit) & LoggedCalls.logged.call(id_, _, _)

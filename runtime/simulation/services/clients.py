@@ -15,9 +15,10 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.service import REPLY, SERVING, VERSION, result_input
 from bloomish.lattices.values import Misfit
-from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note
+from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note, TableChange
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.edits.editor import packed
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 from bloomish.runtime.service.wire import CALLER, Attempts, Signature, callable_inputs
@@ -185,11 +186,11 @@ class Clients:
             values, named = values[:-1], named | {CALLER: values[-1]}
         return self.call(session, node, call.operation, values, named, ended)
 
-    def edit(self, node: str, changes: Sequence[Any]) -> SimulatedCall:
-        """Begin an edit of an operator: triples of a table, its old rows and its new rows."""
+    def edit(self, node: str, changes: Sequence[TableChange]) -> SimulatedCall:
+        """Begin an edit of an operator."""
         facts = self._world.cluster.member(node).program.facts
         version = next(str(one.rows[0][0]) for one in facts if one.collection == VERSION)
-        edit = Edit(WRITE, version, Note("", "", "", ""), tuple(changes), ())
+        edit = Edit(WRITE, version, Note("", "", "", ""), tuple(map(packed, changes)), ())
         id = f"edit {next(self._numbers)}"
         call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)
         self.under_way, self.last_call = self.under_way + 1, self._world.now

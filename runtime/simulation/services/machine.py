@@ -22,6 +22,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
+from bloomish.programs.serving.functions import edited_rows
 from bloomish.programs.serving.records import CHANGED, EDIT, DatedEdit, Edit
 from bloomish.runtime.evaluator import Row, TickFailed
 from bloomish.runtime.reference.calls import (
@@ -202,8 +203,9 @@ class Machine:
         """Return a call as a replica holds it.  Two more arguments may say where a page begins."""
         if name == EDIT:
             changes = Edit(*DatedEdit(*cast("Any", arguments)).edit).changes
+            read = edited_rows.__wrapped__
             typed = (
-                (table, *(tuple(map(self.schemas[table].row, rows)) for rows in sides))
+                (table, *(tuple(map(self.schemas[table].row, read(rows))) for rows in sides))
                 for table, *sides in changes
             )
             return Call(name, tuple(typed), id, time)
