@@ -160,7 +160,7 @@ TESTS = [
     "notin(pairs(K, _))",
     "known(K)",
     "ranked(K, 1, _)",
-    "(size(vs) > 0) & ranked(when(1 // size(vs) > 0, K, j), 1, _)",
+    "(size(vs) > 0) & ranked(when(1 // size(vs) > 0, r.key, j), 1, _)",
     "picked(K, V)",
     "total(K, n) & (n < 0)",
     "marks(K, m) & m.contains(V)",
@@ -295,7 +295,7 @@ class Writer:
         return text.replace("@", call).replace("$", name)
 
 
-def _loaded(text, name):
+def loaded(text, name):
     linecache.cache[name] = (len(text), None, text.splitlines(True), name)
     names = {"__name__": "typed_service"}
     with warnings.catch_warnings(action="ignore", category=UserWarning):  # of totals over lists
@@ -315,7 +315,7 @@ def generated(seed, kind=""):
         while True:
             text = head + "".join(f"    {line}\n" for line in lines)
             try:
-                return text, _loaded(text, f"<typed service {seed} {kind}>")
+                return text, loaded(text, f"<typed service {seed} {kind}>")
             except ProgramError as error:
                 place = error.span.line - head.count("\n") - 1
             if not 0 <= place < len(lines) or " = " in lines[place]:

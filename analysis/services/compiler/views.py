@@ -9,6 +9,7 @@ from __future__ import annotations
 from copy import copy
 
 from bloomish import ir
+from bloomish.analysis.services.compiler.late_checks import checks_late
 from bloomish.checks.strata import components
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
@@ -78,8 +79,10 @@ class Views:
             for arg, column in zip(one.args, self._columns(one.collection), strict=True)
             if isinstance(column.type, ir.Lattice)
         }
-        return computes(rule) or any(
-            isinstance(one, ir.Each) and one.source not in sets for one in rule.body
+        return (
+            computes(rule)
+            or any(isinstance(one, ir.Each) and one.source not in sets for one in rule.body)
+            or checks_late(self._service, rule)
         )
 
     def is_safe(self, name: str) -> bool:

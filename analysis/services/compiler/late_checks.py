@@ -1,0 +1,91 @@
+"""Finds the rules that check a value only when they run.  Some row may make such a rule fail.
+
+The type checker lets an `Any` pass as a list, as a condition or as something with a size.  It
+leaves the items of lists, the depth of a value and the merge of a user's lattice to the evaluator.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from bloomish import ir
+from bloomish.checks.type_relations import ANY, BOOL, plain
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.walk import Node, parts, variables_of, walk
+from bloomish.lattices.structure import is_optional, item_of
+
+_Sources = Mapping[ir.HeadArg, set[ir.Type]]
+"""For each variable, the types of the columns in which a match has its value."""
+_PICKING = ("min", "max", "choose", "argmin", "argmax")
+
+
+def checks_late(service: Written, rule: ir.Rule) -> bool:
+    """Return whether a rule may meet a value that it cannot take, even if it computes nothing."""
+    sources: dict[ir.HeadArg, set[ir.Type]] = {}
+    used: list[Node] = []
+    for literal in rule.body:
+        if isinstance(literal, ir.Atom):
+            used += (arg for arg in literal.args if not isinstance(arg, ir.Var))
+        else:
+            used.append(literal)
+    for one in filter(is_positive, rule.body):
+        for cell, column in zip(one.args, service.collections[one.collection].columns, strict=True):
+            sources.setdefault(cell, set()).add(column.type)
+    own = {one.name for one in service.program.lattices}
+    for arg, column in zip(rule.args, service.collections[rule.head].columns, strict=True):
+        inside = [*_within(column.type)]
+        if any(isinstance(one, ir.Lattice) and one.name in own for one in inside):
+            return True
+        if not _fits_as_it_is(arg, column.type, sources):
+            if any(map(item_of, inside)):
+                return True
+            used.append(arg)
+    read = (sources.get(ir.Var(name), ()) for node in used for name in variables_of(node))
+    return any(ANY in _within(type_) for types in read for type_ in types) or any(
+        not _is_bool(test, sources) for test in _tests_of(rule)
+    )
+
+
+def _within(type_: ir.Type) -> Iterator[ir.Type]:
+    """Yield a type, and all types that it is made of."""
+    yield type_
+    if isinstance(type_, ir.Plain):
+        yield from _within(type_.of) if type_.of else ()
+    else:
+        for part in type_.items if isinstance(type_, ir.TupleOf) else type_.args:
+            yield from _within(part)
+
+
+def _fits_as_it_is(arg: ir.HeadArg | None, column: ir.Type, sources: _Sources) -> bool:
+    match arg:
+        case ir.Const() | ir.Aggregate("count" | "index", ir.Var() | None):
+            return True
+        case ir.Aggregate("collect", ir.Var() as value):
+            item = item_of(column)
+            return item in sources.get(value, ()) and ANY not in _within(column)
+        case ir.Aggregate(name, value) if name in _PICKING:
+            return _fits_as_it_is(value, column, sources)
+        case ir.Var():
+            return arg in sources and (column == ANY or column in sources[arg])
+    return False
+
+
+def _tests_of(rule: ir.Rule) -> Iterator[ir.Expr]:
+    """Yield the expressions that must be bools."""
+    yield from (one.test for one in rule.body if isinstance(one, ir.Condition))
+    for node in walk(rule):
+        match node:
+            case ir.Unary("not") | ir.Binary("and" | "or"):
+                yield from parts(node)
+            case ir.When(test):
+                yield test
+
+
+def _is_bool(test: ir.Expr, sources: _Sources) -> bool:
+    if isinstance(test, ir.When):
+        return _is_bool(test.then, sources) and _is_bool(test.otherwise, sources)
+    types = sources.get(test, ())
+    return not isinstance(test, ir.Var) or any(
+        plain(t) == BOOL and not is_optional(t) for t in types
+    )
