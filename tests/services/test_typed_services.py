@@ -68,6 +68,12 @@ def test_a_service_agrees_with_one_machine(seed):
     agrees_with_one_machine(seed, "")
 
 
+@pytest.mark.slow
+def test_a_query_with_pages_needs_no_rule():
+    assert "q.answer" not in generated(20101, "")[0]
+    agrees_with_one_machine(20101, "")
+
+
 @pytest.mark.slow(quick=["10"])
 @pytest.mark.parametrize("seed", [0, 1, 10])
 def test_a_partitioned_service_agrees_with_one_machine(seed):

@@ -154,4 +154,5 @@ def _with_pages(
         atom(found.name, *row),
         ir.Condition(is_wanted),
     )
-    return [*map(widened, rules), ir.Rule(f"{answer.name}.page", answer.name, row, "<=", body)]
+    page = [ir.Rule(f"{answer.name}.page", answer.name, row, "<=", body)]
+    return [*map(widened, rules), *page * any(rule.head == answer.name for rule in rules)]
