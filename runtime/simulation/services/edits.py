@@ -42,9 +42,9 @@ class Operator:
         for _ in range(TRIES):
             tables = self._chance.sample(self._service.tables, min(2, len(self._service.tables)))
             changes = (self._change(state, table, group) for table in tables)
-            call = Call(EDIT, tuple(one for one in changes if one.old or one.new))
-            if call.args and (blindly or self._machine.run(state, call).kind == "ok"):
-                self._clients.edit(node, call.args)
+            edit = tuple(one for one in changes if one.old or one.new)
+            if edit and (blindly or self._machine.run(state, Call(EDIT, edit)).kind == "ok"):
+                self._clients.edit(node, edit)
                 return
 
     def _change(self, state: State, table: str, group: int) -> TableChange:
