@@ -70,8 +70,12 @@ EXCEPTIONS = {
     # It takes sets apart in the order of a message, and keeps 1 and True apart in them.
     *(("programs/log/packing.py", f"bloomish.ir.{name}") for name in ("order", "sets")),
     ("programs/serving/names.py", "bloomish.notation.collections"),
-    # It recognises the messages of limits, and compares rows with a cursor in the order of `first`.
-    *(("programs/serving/functions.py", f"bloomish.ir.{name}") for name in ("limits", "order")),
+    # It recognises the messages of limits, compares rows with a cursor in the order of `first`, and
+    # unpacks the values of an edit.
+    *(
+        ("programs/serving/functions.py", f"bloomish.ir.{name}")
+        for name in ("limits", "order", "scalars")
+    ),
     # It writes the rules of a program from those of a service.
     *(
         ("programs/state/replication.py", f"bloomish.{name}")
