@@ -16,7 +16,7 @@ from bloomish.runtime.network.certificates import (
     renew_certificates,
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.tls import Credentials, expiry_warning
+from bloomish.runtime.network.tls import RENEW, Credentials, expiry_warning
 
 
 @click.command()
@@ -60,6 +60,6 @@ def _check_expiry(folder: Path, names: Sequence[str]) -> None:
     known = (Credentials.of(folder, name).days_left() for name in names)
     days = min((one for one in known if one is not None), default=inf)
     if days <= 0:
-        raise BloomishError(f"{folder}: {expiry_warning(days)}")
+        raise BloomishError(f"{folder}: {expiry_warning(days)}\n  help: {RENEW}")
     if warning := expiry_warning(days):
-        click.echo(f"warning: {warning}")
+        click.echo(f"warning: {warning}\n  help: {RENEW}")

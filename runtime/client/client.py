@@ -402,7 +402,7 @@ class RemoteNode(SharedState):
         """Return the checksums of the node's tables, by position in its log."""
         return dict(await self._session.request("checksums"))
 
-    async def pause_logs(self, goal: Sequence[int] | None = None) -> list[int]:
+    async def _pause_logs(self, goal: Sequence[int] | None = None) -> list[int]:
         """Pause the node's logs for a checksum.  `runtime/node/checksums.py` explains it."""
         return [*await self._session.request("pause_logs", goal)]
 

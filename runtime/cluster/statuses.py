@@ -10,15 +10,15 @@ from typing import Any
 
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.health import HELP, Status, Statuses
+from bloomish.runtime.node.health import HELP, NoAnswer, Status, Statuses
 
 PATIENCE = 3.0
 """Seconds that a node may take to answer."""
-SLOW = f"{HELP}look at the load, the memory and the disk of its machine. If it stays so, restart it"
+SLOW = "look at the load, the memory and the disk of its machine. If it stays so, restart it"
 
 
 async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dict[str, Any] | str]:
-    """Return the status of each node, or why it does not answer.
+    """Return the status of each node, or a `NoAnswer`.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
     """
@@ -38,11 +38,9 @@ async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dic
                             status["traffic"] = await node.traffic()
                     return status
         except TimeoutError:
-            if why:
-                return why if HELP in why else why + SLOW
-            return f"no answer within {PATIENCE:g} s; {await _diagnosis(*file.nodes[name])}"
+            return _as_told(why, SLOW) if why else await _diagnosis(*file.nodes[name])
         except (RequestFailed, OSError) as fault:
-            return str(fault)
+            return _as_told(str(fault))
 
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
 
@@ -53,15 +51,24 @@ async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:
     return {name: one for name, one in statuses.items() if not isinstance(one, str)}
 
 
-async def _diagnosis(host: str, port: int) -> str:
+def _as_told(message: str, cure: str = "") -> NoAnswer:
+    """Return the reason in a message of a node.  That is one text, which may end with a cure."""
+    why, _, own = message.partition(HELP)
+    return NoAnswer(why, own or cure)
+
+
+async def _diagnosis(host: str, port: int) -> NoAnswer:
     """Tell a slow node from a dead one. The kernel accepts connections for a busy process."""
+    late = f"no answer within {PATIENCE:g} s"
     try:
         async with asyncio.timeout(1):
             _, writer = await asyncio.open_connection(host, port)
     except OSError:
-        return f"its machine is down or cut off{HELP}look at its machine, and at the network to it"
+        cure = "look at its machine, and at the network to it"
+        return NoAnswer(f"{late}; its machine is down or cut off", cure)
     writer.close()
-    return f"its port is open, so it is slow, starting or stopped by a signal{SLOW}"
+    why = "its port is open, so it is slow, starting or stopped by a signal"
+    return NoAnswer(f"{late}; {why}", SLOW)
 
 
 def state_of(status: Status | str) -> str:

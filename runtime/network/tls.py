@@ -18,6 +18,7 @@ from bloomish.deprecated.running import certificate_name
 
 EXPIRES_SOON = 30
 """Operators are warned so many days before a certificate expires."""
+RENEW = "`bloomish certificates DIR --cluster FILE --renew`"
 
 
 class CredentialsMissing(FileNotFoundError):
@@ -103,11 +104,10 @@ class Renewed:
 
 
 def expiry_warning(days: float | None) -> str:
-    """Return a warning if a certificate has only so many days left, or ""."""
+    """Return a warning if a certificate has only so many days left, or "".  `RENEW` cures it."""
     if days is None or days > EXPIRES_SOON:
         return ""
-    when = f"expires in {days:.0f} days" if days > 0 else "has expired"
-    return f"a certificate {when}\n  help: `bloomish certificates DIR --cluster FILE --renew`"
+    return f"a certificate expires in {days:.0f} days" if days > 0 else "a certificate has expired"
 
 
 def wrong_name(certificate: dict[str, Any] | None, address: str) -> str:

@@ -70,7 +70,7 @@ async def _meet(node: Node) -> None:
 
     async def pause(other: RemoteNode, goal: list[int] | None) -> list[int]:
         with suppress(RequestFailed, TimeoutError):  # also if it runs an earlier release
-            return await asyncio.wait_for(other.pause_logs(goal), LONGEST_PAUSE / 2)
+            return await asyncio.wait_for(other._pause_logs(goal), LONGEST_PAUSE / 2)
         return []
 
     async def pause_all(goal: list[int] | None) -> list[int]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Self
 
 from rich.filesize import decimal
 
@@ -19,7 +19,7 @@ from bloomish.ir.errors import counted
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.network.tls import expiry_warning
+from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.checksums import differences_text
 from bloomish.runtime.node.clocks import CORRECT_CLOCK, times_ahead, wrong_clocks
 from bloomish.runtime.node.logs import STUCK
@@ -38,6 +38,17 @@ Status = Mapping[str, Any]
 """The status of a node, or the state of one of its logs.  Older releases lack some keys."""
 Statuses = Mapping[str, Status | str]
 """By node: its status, or why it does not answer."""
+
+
+class NoAnswer(str):
+    """Why a node does not answer.  Without a `cure`, the node is taken to have stopped."""
+
+    cure: str
+
+    def __new__(cls, why: str, cure: str = "") -> Self:
+        made = super().__new__(cls, why)
+        made.cure = cure
+        return made
 
 
 @dataclass(frozen=True)
@@ -118,12 +129,6 @@ def stale_disk_cure(name: str, status: Status) -> str:
         f"{wait}start {name} with an empty data folder, then `bloomish members replace "
         f"{name}`. If no majority is left, `bloomish restore` from the newest store"
     )
-
-
-def _split(message: str, cure: str = "") -> tuple[str, str]:
-    """Return what a message says is wrong, and its own cure, or else the given one."""
-    text, _, own = message.partition(HELP)
-    return text, own or cure
 
 
 def _of_identities(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -211,11 +216,11 @@ def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
 def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:
     """Yield each problem of one node, with its cure."""
     if isinstance(status, str):
-        yield _split(
-            status,
+        restart = (
             "start it again; its log says why it has stopped. If its disk is lost, start it with "
-            f"an empty one, then `bloomish members replace {name}`",
+            f"an empty one, then `bloomish members replace {name}`"
         )
+        yield str(status), (isinstance(status, NoAnswer) and status.cure) or restart
         return
     if status["rejected_rows"]:
         yield (
@@ -289,7 +294,7 @@ def _of_stall(stall: Status) -> tuple[str, str]:
 def _warnings_of(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each warning about one node, with its cure."""
     if warning := expiry_warning(status.get("certificate_days")):
-        yield _split(warning)
+        yield warning, RENEW
     if not (service := status.get("service")):
         return
     for operation, (rows, tries) in service["still_due"].items():

@@ -25,7 +25,7 @@ from prometheus_client.core import (
 )
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 
-from bloomish.runtime.network.tls import expiry_warning
+from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.latencies import BOUNDS
 from bloomish.runtime.node.node import Node
 
@@ -145,7 +145,7 @@ def _handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:
                     why = status["why_not_ready"]
                     text = f"{why or 'ready'}\n"
                     if warning := expiry_warning(status["certificate_days"]):
-                        text += f"warning: {warning}\n"
+                        text += f"warning: {warning}\n  help: {RENEW}\n"
                     self._answer(503 if why else 200, text.encode())
                 else:
                     self._answer(404, b"there are /health, /ready and /metrics\n")

@@ -8,7 +8,7 @@ import pytest
 from bloomish.runtime.console.history import History, quantile
 from bloomish.runtime.console.overview import _finding
 from bloomish.runtime.node import clocks
-from bloomish.runtime.node.health import HELP, health
+from bloomish.runtime.node.health import HELP, NoAnswer, health
 from bloomish.runtime.node.latencies import BOUNDS, Histogram
 from tests.operations.test_commands import Site
 from tests.operations.test_health import A, B, C, status
@@ -32,7 +32,7 @@ def test_the_console_and_status_give_each_finding_the_same_cure():
     sick |= {"suspended": ["total"], "undecided_seconds": 60, "certificate_days": 3}
     sick["clock"] = {"ahead_of_client": 3600, "agreed": None}
     sick["logs"][0] |= {"demanded": "new", "behind": 1000, "repair_from": B, "unconfirmed": True}
-    found = health({A: sick, B: "refused\n  help: its own cure", C: status(C)})
+    found = health({A: sick, B: NoAnswer("refused", "its own cure"), C: status(C)})
     shown = [_finding(one) for one in found.findings]
     assert len(shown) == 19 and all(one["cure"] and HELP not in one["cure"] for one in shown)
     assert {"node": B, "text": "refused", "cure": "its own cure"} in shown

@@ -209,7 +209,7 @@ async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, m
             assert not any([(await one.status())["differences"] for one in site.nodes.values()])
 
             with pytest.raises(RequestFailed, match="for each of 2 logs"):
-                await site.nodes[B].pause_logs([1, -1])
+                await site.nodes[B]._pause_logs([1, -1])
             monkeypatch.setitem(troubles.SLIPS, "slip", 2)
             await add(A, "slip")
             await site.says("held other rows in tally, and has replaced them")
@@ -220,5 +220,5 @@ async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, m
         assert tally["slip"] == 1 and tally >= answered
 
         monkeypatch.setattr(checksums, "PERIOD", 1e9)
-        await site.nodes[B].pause_logs()
+        await site.nodes[B]._pause_logs()
         await add(B, "after a meeting that nobody has ended")
