@@ -52,6 +52,8 @@ class Counters:
     """Frames that were not sent again because earlier ones still wait in the queue."""
     violations: int = 0
     """Rows of invariants."""
+    commands_skipped_alone: int = 0
+    """Commands that a log which cannot stall has skipped for a fault of this machine."""
     trace_records_lost: int = 0
 
     def as_dict(self) -> dict[str, int]:

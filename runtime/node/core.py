@@ -266,6 +266,9 @@ class Core:
         return followed(first, more)
 
     def _recover(self, failure: TickFailed, now: float) -> Recovery:
+        if self._skips and not self.stalls:  # only to learn whether this machine is to blame
+            self.stalls.watch.let_run()
+            WATCH.set(self.stalls.watch)
         recovery = recover(
             self.evaluator,
             self.rejected_rows,

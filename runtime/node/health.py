@@ -8,8 +8,8 @@ Each finding has its cure.  `bloomish status`, the console and errors take the c
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -91,7 +91,7 @@ def health(statuses: Statuses) -> Health:
         if name in up:
             found += (Finding(*one, name, is_warning=True) for one in _warnings_of(up[name]))
     found += _of_identities({name: up[name] for name in up if name not in spare})
-    found += (*_of_differences(up), *of_logs, *_of_commits(up))
+    found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_repairs(up))
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
     found += (Finding(text, cure, "", not harms) for harms, text, cure in times_ahead(up))
@@ -161,6 +161,21 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
                 differences_text(one["differences"]),
                 "look for a function that is not deterministic. If no majority agrees, "
                 "choose a replica: `bloomish repair --from NAME`",
+                name,
+            )
+
+
+def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Finding]:
+    """Yield the replicas that have skipped commands which others may have applied."""
+    sizes = Counter(map(role_name, nodes))
+    for name, one in up.items():
+        skipped = one["counters"].get("commands_skipped_alone")
+        if skipped and sizes[role_name(name)] > 1:
+            yield Finding(
+                f"has skipped {counted(skipped, 'command')} for a fault of its machine, so it may "
+                "differ from the other replicas; its log cannot stall",
+                "the node's log names the fault. Compare its tables with those of another replica. "
+                "A restart ends this report. Use `Replicated` in place of `Sequenced`",
                 name,
             )
 

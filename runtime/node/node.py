@@ -476,6 +476,7 @@ class Node:
             what = "a call has failed outside the log" if is_local else "skipped a command of a log"
             self.warn(f"skipped {skipped.rule}", f"{what}: {self._explained(skipped)}")
             self._trace_event("skipped", str(skipped))
+        self.counters.commands_skipped_alone += recovery.skipped_alone
         if (stalled := recovery.stalled) is not None:
             self.counters.ticks_failed += 1
             self.warn("stalled", f"cannot finish a command of a log: {self._explained(stalled)}")

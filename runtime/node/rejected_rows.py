@@ -113,6 +113,8 @@ class Recovery:
     """Why a log skipped a command, if it did."""
     stalled: TickFailed | None = None
     """Why a log has stalled in a command, if it has."""
+    skipped_alone: int = 0
+    """How many commands a log that cannot stall has skipped for a fault of this machine."""
 
 
 def skip_inputs(program: ir.Program) -> tuple[str, ...]:
@@ -142,13 +144,13 @@ def recover(
     has_met_fault = bool(stalls and stalls.watch.faults)
     remedies = _Remedies(evaluator, now, skips, suspend, stalls)
     skipping = remedies.find()
-    skipped, stalled = remedies.skipped, remedies.stalled
+    of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone
     if stalls:
         stalls.watch.let_run()  # a function that no command has called may take any time
-    if skipping or has_met_fault:
+    if skipping or has_met_fault or not arrivals:  # a function may have failed only once
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
-            return Recovery(evaluator.tick(now), [], [], skipped, stalled)
+            return Recovery(evaluator.tick(now), [], [], *of_logs)
         except TickFailed as other:
             failure = other
     rejected: list[RejectedRow] = []
@@ -171,7 +173,7 @@ def recover(
             arrivals = [row for place, row in enumerate(arrivals) if place not in blamed]
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
-            return Recovery(evaluator.tick(now), rejected, failures, skipped, stalled)
+            return Recovery(evaluator.tick(now), rejected, failures, *of_logs)
         except TickFailed as again:
             if not arrivals:
                 raise UnrecoverableTick(again) from again
@@ -236,6 +238,7 @@ class _Remedies:
         self._has_met_fault = False
         self.skipped: TickFailed | None = None
         self.stalled: TickFailed | None = None
+        self.skipped_alone = 0
 
     def find(self) -> list[Arrival]:
         """Return the rows that suspend views, skip commands and stall logs."""
@@ -271,7 +274,7 @@ class _Remedies:
 
     def _fault(self, failure: TickFailed | None) -> TickFailed | None:
         """Return the fault of this machine behind a failure, if there is one."""
-        if failure is None or not self._stalls:
+        if failure is None or self._stalls is None:
             return None
         if NEEDS in failure.rule:
             return self._faulty_view
@@ -292,6 +295,7 @@ class _Remedies:
         if (without_commands := self._probe(_rows_of(ranges))) is not None:
             raise UnrecoverableTick(without_commands)
         stalling: list[Arrival] = []
+        self.skipped_alone = 0
         for name in skips:
             blamed = _to_blame(partial(self._succeeds, ranges, name))
             if self._has_met_fault and name != LOCAL_SKIP:
@@ -328,6 +332,7 @@ class _Remedies:
         for fault in faults.values():
             if is_too_large(fault) or self._is_interruption(fault):
                 raise UnrecoverableTick(fault)
+        self.skipped_alone += len(faults)
         return []
 
     def _blames(self, ranges: Ranges) -> list[Arrival]:

@@ -74,9 +74,8 @@ class Stalls:
 
     def is_fault(self, failure: TickFailed) -> bool:
         """Return whether another replica may succeed where this one has failed."""
-        return failure.message.startswith(TOO_MANY_ROWS) or bool(
-            self.watch.cause_of(failure.message)
-        )
+        is_too_large = bool(self) and failure.message.startswith(TOO_MANY_ROWS)
+        return is_too_large or bool(self.watch.cause_of(failure.message))
 
     def is_interruption(self, failure: TickFailed) -> bool:
         """Return whether a tick has failed only because a function was not let run."""

@@ -10,6 +10,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.runtime.node import stalls
+from tests.operations import troubles
 from tests.operations.test_commands import Site, quiet_log
 from tests.operations.test_health import A, B, C
 from tests.runtime.nodes.support import async_test, until
@@ -42,6 +43,32 @@ async def test_a_log_goes_on_after_commands_that_fail_or_hang(tmp_path, capsys, 
         await give_up(site, "spin inf")
         assert await site.take(C, "after a hang") == 3
         await site.says("healthy")
+
+
+@async_test
+async def test_a_replica_that_cannot_stall_reports_what_it_has_skipped(
+    tmp_path, capsys, monkeypatch
+):
+    site = Site(tmp_path, capsys, "sequenced.py")
+    site.file.write_text(site.file.read_text().replace("coordinate = true", ""))
+    monkeypatch.setitem(troubles.SLIPS, "once", 1)
+
+    async def say(*words: str) -> None:
+        async def is_everywhere() -> bool:
+            return all([words[-1:] in await one.contents("words") for one in site.nodes.values()])
+
+        for word in words:
+            await site.nodes[A].insert("say", [(word,)])
+        await until(is_everywhere)
+
+    async with site.stack:
+        await site.start(A, B, C)
+        await say("once")
+        await say("wrong", "first")
+        assert (await site.run("status"))[0] == 0
+        await say(B, "second")
+        code, said = await site.run("status")
+        assert code == 1 and re.findall(r"(\S+): has skipped 1 command for a fault", said) == [B]
 
 
 @async_test

@@ -288,6 +288,11 @@ def test_a_tick_that_no_skipping_helps_is_stuck_and_no_row_is_blamed() -> None:
     assert rejected_rows.rows == []
 
 
+def test_a_tick_without_arrivals_that_fails_only_once_is_taken_again() -> None:
+    outcomes = iter([True, False, False])
+    assert recovered(Picky([], lambda numbers: next(outcomes))) == ([], 0)
+
+
 def test_a_tick_that_still_fails_when_all_rows_are_rejected_is_stuck() -> None:
     """A function of the user may succeed in one attempt and fail in the next."""
     outcomes = iter([True, False, True])
