@@ -17,7 +17,7 @@ import os
 import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Coroutine, Iterator
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import lru_cache
 from types import TracebackType
 from typing import Any, TypeVar
@@ -96,7 +96,8 @@ class Blocking:
         except StopAsyncIteration:
             return
         finally:  # also if the caller has left its loop
-            self._wait(closed())
+            with suppress(NodeUnavailable):  # a closed connection has ended its watches
+                self._wait(closed())
 
     # -- `with`
 
