@@ -254,9 +254,9 @@ class Careless(Run):
         machine.crash()
         rows = machine.disk.stored(self.software.program)[write.table]
         (row,) = (one for one in rows if one[write.column] == word)
-        flipped = chr(ord(word[0]) ^ 1 << bit) + word[1:]
-        changed = (*row[: write.column], flipped, *row[write.column + 1 :])
-        machine.disk.write([pack_changes({write.table: ([row], [changed])})])
+        changed = [*row]
+        changed[write.column] = chr(ord(word[0]) ^ 1 << bit) + word[1:]
+        machine.disk.write([pack_changes({write.table: ([row], [tuple(changed)])})])
         machine.disk.sync()
         machine.start()
 

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import Counter
 from dataclasses import replace
+from functools import partial
 from itertools import count
+from types import SimpleNamespace
 
 import pytest
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.node import checksums, comparing
 from bloomish.runtime.node.health import health
+from bloomish.runtime.node.repairs import Repairs
 from bloomish.runtime.node.table_digests import TableDigests
 from bloomish.runtime.store.changes import pack_changes
 from tests.operations import troubles
@@ -20,7 +24,9 @@ from tests.operations.runs import Run, software
 from tests.operations.test_commands import Site
 from tests.operations.test_health import A, B, C
 from tests.operations.workloads import WORKLOADS
+from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import async_test, until
+from tests.runtime.nodes.test_watching import get
 
 
 @pytest.mark.parametrize(
@@ -176,6 +182,37 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
         for file in files:
             file.unlink()
         await site.says("healthy")
+
+
+@pytest.mark.slow
+@async_test
+async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(checksums, "PERIOD", 0.1)
+    monkeypatch.setattr(comparing, "PERIOD", 0.1)
+    monkeypatch.setattr(comparing, "POLL", 0.05)
+    monkeypatch.setitem(troubles.SLIPS, "slip", 2)
+    site, ports = Site(tmp_path, capsys, "tallies.py"), {name: free_port() for name in (A, B, C)}
+
+    async def seen() -> list[tuple[int, int]]:
+        """Return the status of `/ready` and the number of differing replicas, for each replica."""
+        found = []
+        for server in (SimpleNamespace(port=port) for port in ports.values()):
+            _, metrics = await get(server, "/metrics")
+            differing = re.search(r"^bloomish_differing_replicas (\d)", metrics, re.MULTILINE)[1]
+            found.append(((await get(server, "/ready"))[0], int(differing)))
+        return sorted(found)
+
+    async def shows(*wanted: tuple[int, int]) -> bool:
+        return await seen() == [*wanted]
+
+    async with site.stack:
+        for name, port in ports.items():
+            await site.start(name, http=f"127.0.0.1:{port}")
+        with monkeypatch.context() as unrepaired:
+            unrepaired.setattr(Repairs, "begin", lambda *given: False)
+            await site.nodes[A].ask("add", "slip", timeout=60)
+            await until(partial(shows, (200, 1), (200, 1), (503, 2)))
+        await until(partial(shows, (200, 0), (200, 0), (200, 0)))
 
 
 @pytest.mark.slow

@@ -91,6 +91,38 @@ def test_a_replica_spends_no_rights_until_its_disk_is_confirmed() -> None:
 
 
 @pytest.mark.slow
+def test_a_repair_keeps_the_votes_the_pending_calls_and_the_escrow_notes() -> None:
+    run = CarelessSale(tickets(), software(), 0)
+    run.faulty = run.writing = False
+    run.world.compares = True
+    run.found()
+    machine, (issue, buy) = run.world.all[B], run.workload.writes
+    run.world.run(1)
+    run._write(machine, issue, "word 0")
+    run._write(machine, buy)
+    run.world.run(1)
+    run._flip(machine, "word 0", 0)
+
+    def kept() -> list[list]:
+        own = (machine.evaluator.contents(f"serving.{t}") for t in ("pending_call", "owed_amount"))
+        return [*own, machine.rows("promised")]
+
+    while not machine.core.checksums.is_outvoted:
+        assert run.world.now < 30
+        run.world.run(0.001)
+    run.world.cut.add((B, A))  # no call gets to the leader, and the follower gives the snapshot
+    run._write(machine, buy)
+    run.world.run(0.01)
+    before = kept()
+    assert all(before) and not machine.repairs
+    run._wait("repair", lambda: machine.repairs)
+    assert kept() == before
+    run.world.cut.clear()
+    machine.repairs.clear()
+    run._judge()
+
+
+@pytest.mark.slow
 def test_status_lists_the_calls_that_the_copy_of_a_replaced_disk_has_answered() -> None:
     run = CarelessSale(tickets(), software(), 0)
     run.faulty = run.writing = False

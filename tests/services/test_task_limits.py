@@ -22,6 +22,7 @@ from bloomish import (
     variables,
 )
 from bloomish.cli.status import _scheduled
+from bloomish.runtime.node.service_status import service_status
 from bloomish.runtime.service.tasks import AT_ONCE
 from bloomish.runtime.simulation.random.testing import SimulatedRun
 from bloomish.runtime.simulation.services.clients import Clients
@@ -172,6 +173,25 @@ def test_the_count_ends_when_the_row_is_due_no_more(attempts):
     run.ask("b", "cancel", 1, 7)
     run.go(0.5)
     assert not run.rows("c", "serving.failure_count") and not run.rows("c", "given_up")
+
+
+def test_a_row_counts_as_failing_only_if_it_is_still_due_after_an_attempt(request):
+    run = run_of(cluster_of(Jobs, frozenset()))
+
+    def watched(k):
+        """Return, whenever the row has a pause, how many rows `status` calls failing."""
+        run.call("b", "add", k, 7)
+        leader, counts = run.world.nodes["a"].evaluator, set()
+        for _look in range(400):
+            run.go(0.002)
+            if leader.contents("serving.row_pause"):
+                counts.add(service_status(leader)["scheduled"]["job"]["failing"])
+        return counts
+
+    run.go(1)
+    assert watched(1) == {0} and not run.rows("a", "todo")
+    request.getfixturevalue("attempts")
+    assert watched(2) == {0, 1}
 
 
 @pytest.mark.slow

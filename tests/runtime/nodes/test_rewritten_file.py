@@ -2,8 +2,10 @@
 
 from contextlib import ExitStack
 
+import pytest
+
 from benchmarks.embedded import free_ports
-from bloomish import connect, join
+from bloomish import NodeUnavailable, connect, join
 from bloomish.cli.main import run
 from tests.services.programs import board
 
@@ -21,9 +23,26 @@ def test_a_client_comes_back_while_its_cluster_file_is_empty(tmp_path):
         with join(file, name="board-0", data=tmp_path):
             client = clients.enter_context(connect(own))
             client.ask("move", 1, "ada")
+            watch = iter(client.watch("card", 1))
+            assert next(watch).rows == [("ada",)]
             own.write_text("")
         with join(file, name="board-0", data=tmp_path):
             assert client.ask("card", 1).rows == [("ada",)]
+            client.ask("move", 1, "bob")
+            assert any(answer.rows == [("bob",)] for answer in watch)
+
+
+@pytest.mark.slow
+def test_a_watch_ends_with_an_error_if_another_cluster_takes_the_place_of_its_own(tmp_path):
+    file = written(tmp_path, "board-0")
+    with ExitStack() as clients:
+        with join(file, name="board-0", data=tmp_path / "first"):
+            watch = iter(clients.enter_context(connect(file)).watch("card", 1))
+            assert next(watch).rows == []
+        with join(file, name="board-0", data=tmp_path / "second") as other:
+            other.ask("move", 1, "bob")
+            with pytest.raises(NodeUnavailable, match="another cluster"):
+                next(watch)
 
 
 def test_status_cuts_off_no_name(tmp_path, capsys, monkeypatch):
