@@ -12,7 +12,7 @@ from bloomish.programs.log.restoring import new_identity
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node.health import health
 from bloomish.runtime.service.tokens import Token
-from tests.operations.test_commands import Site
+from tests.operations.test_commands import HERE, Site
 from tests.operations.test_health import A, B, C, status
 from tests.programs.test_multipaxos_scripts import elected, proposed, replica
 from tests.releases.record import HERE as RELEASES
@@ -101,11 +101,14 @@ async def test_the_disk_and_the_token_of_another_cluster_are_refused(tmp_path, c
 async def test_only_a_new_cluster_or_a_new_salt_changes_the_key_of_a_task(tmp_path, capsys) -> None:
     site, backup = Site(tmp_path, capsys, "mailing.py"), tmp_path / "backup"
     site.write("cluster.toml", A)
+    versions = set()
 
     async def key(data: str) -> str:
         async def read() -> str:
+            (log,) = (await site.nodes[A].status())["logs"]
             rows = await site.nodes[A].contents("serving.work")
-            assert rows
+            assert rows and log["version"] == log["newest"]
+            versions.add(log["version"])
             return rows[0][0]
 
         await site.start(A, data=data)
@@ -123,6 +126,15 @@ async def test_only_a_new_cluster_or_a_new_salt_changes_the_key_of_a_task(tmp_pa
             ] == 0
         assert await key("restored") == first
         assert len({first, await key("copy"), await key("other")}) == 3
+
+        later = (
+            (HERE / "mailing.py")
+            .read_text()
+            .replace("    write =", "    more = table(n=int)\n    write =")
+        )
+        (tmp_path / "mailing.py").write_text(later)
+        site.file.write_text(site.file.read_text().replace(str(HERE), str(tmp_path)))
+        assert await key("first") == first and len(versions) == 2
 
 
 async def one_identity(nodes) -> str:

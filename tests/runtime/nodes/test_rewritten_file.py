@@ -16,7 +16,9 @@ def written(folder, name):
     return file
 
 
-def test_a_client_comes_back_while_its_cluster_file_is_empty(tmp_path):
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("content", [b"", b"\xff[nodes", None], ids=["empty", "no text", "gone"])
+def test_a_client_comes_back_while_its_cluster_file_cannot_be_read(tmp_path, content):
     file = written(tmp_path, "board-0")
     (own := tmp_path / "own.toml").write_text(file.read_text())
     with ExitStack() as clients:
@@ -25,7 +27,9 @@ def test_a_client_comes_back_while_its_cluster_file_is_empty(tmp_path):
             client.ask("move", 1, "ada")
             watch = iter(client.watch("card", 1))
             assert next(watch).rows == [("ada",)]
-            own.write_text("")
+            own.unlink()
+            if content is not None:
+                own.write_bytes(content)
         with join(file, name="board-0", data=tmp_path):
             assert client.ask("card", 1).rows == [("ada",)]
             client.ask("move", 1, "bob")
