@@ -21,10 +21,10 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.analysis.logic.values import is_ordered
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.checks.type_relations import BOOL, FLOAT, INT, STR
+from bloomish.checks.type_relations import BOOL, FLOAT, INT
 from bloomish.ir.binding import assignments, ranged
 from bloomish.ir.walk import parts
-from bloomish.lattices.plain_methods import OF_TEXT
+from bloomish.lattices.plain_methods import plain_methods
 
 TOTAL = (*OPERATORS, "value", "when_true", "contains", "size", "is_empty", "at", "contains_key")
 """Methods of built-in lattices that never raise."""
@@ -92,7 +92,8 @@ def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
             declared = scope.checker.schema.lattices
             if method in TOTAL and getattr(receiver, "name", "") not in declared:
                 return FALSE
-            if receiver == STR and method in OF_TEXT and OF_TEXT[method].total:
+            plain = plain_methods(receiver).get(method)
+            if plain and plain.total and receiver != FLOAT:  # a float may be too large for a date
                 return FALSE
             name = (".", method)
         case ir.Field(_, place, type_):

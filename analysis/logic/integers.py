@@ -1,27 +1,98 @@
-"""Rules over integers and lists, for services and plans.  No verdict depends on this file."""
+"""Rules over ints, lists and optionals, for services and plans.  No verdict depends on this."""
 
 from __future__ import annotations
 
 from bloomish import ir
 from bloomish.analysis.logic.clauses import Clause, Encoder
 from bloomish.analysis.logic.expressions import Scope
-from bloomish.analysis.logic.formulas import Term, and_, apply, compare, equal, if_, number
-from bloomish.analysis.logic.values import Value, is_ordered
-from bloomish.checks.type_relations import BOOL, INT, STR
+from bloomish.analysis.logic.formulas import (
+    Term,
+    and_,
+    apply,
+    compare,
+    equal,
+    forall,
+    if_,
+    not_,
+    number,
+)
+from bloomish.analysis.logic.values import Value, Values, carrier, is_ordered
+from bloomish.checks.type_relations import ANY, BOOL, INT, STR
 from bloomish.ir.service import after_prefix
 from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.structure import is_optional
 
 ZERO = number(0, "Int")
 
 
+class OptionalValues(Values):
+    """Values in which a `T | None` of an ordered T has the number that it has as an `Any`."""
+
+    @property
+    def none(self) -> Term:
+        return super().constant(None, ANY).term
+
+    def constant(self, value: object, type_: ir.Type) -> Value:
+        if (inner := _inside_optional(carrier(type_))) is None:
+            return super().constant(value, type_)
+        if value is None:
+            return Value(self.none, carrier(type_))
+        return self.cast(self.constant(value, inner), type_)
+
+    def cast(self, value: Value, type_: ir.Type) -> Value:
+        plain = carrier(type_)
+        if _inside_optional(value.type) and plain == ANY:
+            return value._replace(type=ANY)
+        if _inside_optional(value.type) == plain:
+            inner = self.theory.unknown((("any", plain), 0), [value.term], self.sort(plain))
+            return Value(inner, plain, equal(value.term, self.none))
+        if _inside_optional(plain) and value == super().constant(None, ANY):
+            return Value(self.none, plain)
+        if _inside_optional(plain) == value.type:
+            return Value(if_(value.bottom, self.none, self._as_any(value)), plain)
+        if plain == ANY and value.is_certain:
+            return Value(self._as_any(value), ANY)
+        return super().cast(value, type_)
+
+    def _as_any(self, value: Value) -> Term:
+        """Return the number of a value as an `Any`, which is not that of None."""
+        key = "any", value.type
+        if self.theory.first_time((key, "is not None")):
+            x = self.theory.variable(value.term.sort)
+            made = self._one_to_one(key, [x])
+            self.theory.assume(forall([x], not_(equal(made, self.none)), [made]))
+        return self._one_to_one(key, [value.term])
+
+
+def _inside_optional(type_: ir.Type) -> ir.Type | None:
+    """Return the T of a `T | None`, if T is ordered."""
+    inner = getattr(type_, "of", None) if is_optional(type_) else None
+    return inner if inner and is_ordered(inner) else None
+
+
 class IntegerScope(Scope):
     def value(self, expr: ir.Expr) -> Value:
-        """Return the value of an expression.  Both ways to put a prefix before a text are equal."""
+        """Return the value of an expression.
+
+        Both ways to put a prefix before a text are equal, and no size is negative.
+        """
+        if isinstance(expr, ir.Size) and not isinstance(expr.of, str):
+            if getattr(self._type(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):
+                size = super().value(expr)
+                return size._replace(term=if_(compare("<", size.term, ZERO), ZERO, size.term))
         if isinstance(expr, ir.Method) and (split := after_prefix(expr)):
             prefix, rest = split
             if self._type(rest) == STR:
                 expr = ir.Binary("+", ir.Const(prefix), rest) if prefix else rest
         return super().value(expr)
+
+    def _binary(self, op: str, left: Value, right: Value) -> Value:
+        """Return a comparison or arithmetic.  A `T | None` equals only the same T, or None."""
+        for one, other in ((left, right), (right, left)) if op == "==" else ():
+            if inner := _inside_optional(one.type):
+                if other.type in (inner, one.type) or other == self.values.constant(None, ANY):
+                    return Value(equal(one.term, self.values.cast(other, one.type).term), BOOL)
+        return super()._binary(op, left, right)
 
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
         """Return arithmetic on ints as Python computes it, or None if it is unknown."""
@@ -49,6 +120,10 @@ class IntegerEncoder(Encoder):
     """
 
     scope, whole, lean = IntegerScope, "Int", False
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.values = OptionalValues(self.theory, self.whole)
 
     def each(self, scope: Scope, literal: ir.Each) -> Clause:
         """Return the items of `each`.  Those of a list have their type, and one for each place."""

@@ -4,12 +4,14 @@
 
 - A table is a predicate on the key, and a function for each other column.  The state after a call
   is a formula over the state before.  A scratch is unfolded into its rules.  If the solver gives
-  up, it gets the question again in the form of `by_key.py`.
+  up, it gets the question again in the form of `by_key.py`, claim by claim, and with few
+  premises first.  There, an aggregate whose matches are proved to stay keeps its value.
 - For `min_`, `max_`, `argmin` and `argmax`, some match has the value, and no match beats it.
   `totals.py` has the laws of `count` and `sum_`.
 - The items of a list have their type, and each position has one item.
 - A recursion or an `index` is an unknown relation, which stays while the tables below it stay.
 - Ints are exact.  Other plain types are ordered, and their arithmetic is unknown.
+- A `T | None` is None or one T.  No size is negative.
 - `Max`, `Min`, `Bool`, sets and maps are exact.  Of other lattices, z3 knows the laws of merging.
 - Functions and other methods are unknown, and may raise.  That fails the call, as a divisor of zero
   does.

@@ -48,11 +48,13 @@ class KeyEncoder(IntegerEncoder):
 def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list[Term]]:
     """Return that a clause has a row that begins with a key, and one such row.
 
-    Unknown functions of the key choose the match.  They always exist, so no call is excluded.
+    Unknown functions of the key choose the match.  They always exist, so no call is excluded.  A
+    clause has the same choices in all states.
     """
     own, row = clause.terms(range(len(key))), [value.term for value in clause.row]
-    choices = [(x, theory.function((k.sort for k in key), x.sort)(*key)) for x in clause.variables]
+    name = "choice", clause.condition, *own
+    choices = [(x, theory.unknown((name, x), key, x.sort)) for x in clause.variables]
     has = theory.define(key, let(choices, and_(clause.condition, all_equal(own, key))))
-    if choices:
+    if choices and theory.first_time(name):
         theory.assume(forall(clause.variables, implies(clause.condition, has(*own))))
     return has(*key), [let(choices, term) for term in row]

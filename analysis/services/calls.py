@@ -151,9 +151,12 @@ class Writes:
         """What the call adds to a key."""
         theory, key, terms = self.machine.theory, self.machine.key(self.name), [ZERO]
         for clause in self.clauses("add"):
-            amount = theory.function((x.sort for x in key), "Int")
-            agrees = equal(amount(*self._key(clause)), clause.row[-1].term)
-            theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
+            # A rule that adds the same in two states has one function in both.
+            name = "amount", clause.condition, *(value.term for value in clause.row)
+            amount = theory.function((x.sort for x in key), "Int", name)
+            if theory.first_time(name):
+                agrees = equal(amount(*self._key(clause)), clause.row[-1].term)
+                theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
             terms.append(if_(self._at([clause])(*key), amount(*key), ZERO))
         return theory.define(key, apply("+", *terms, sort="Int") if terms[1:] else ZERO)
 
@@ -179,7 +182,14 @@ class Writes:
             yield from (machine.differ(self._clause(c), stays, self.size, plain) for c in inserts)
 
     def after(self) -> Table:
-        """Return the table after the call."""
+        """Return the table after the call.  Equal writes to one table give one result."""
+        read = (atom.collection for change in self.changes for atom in atoms_of(change.rule))
+        version = self.name, self.machine.version([self.name, *read], self.state, timed=True)
+        if version not in self.machine.results:
+            self.machine.results[version] = self._after()
+        return self.machine.results[version]
+
+    def _after(self) -> Table:
         machine, key = self.machine, self.machine.key(self.name)
         before, theory = machine.table(self.name, self.state), machine.theory
         if machine.is_read_by_key(self.name):

@@ -20,7 +20,8 @@ from typing import Any, NamedTuple
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import TRUE, Term, and_, compare, exists, not_
+from bloomish.analysis.logic.formulas import TRUE, Term, Theory, and_, compare, exists, not_
+from bloomish.analysis.logic.relevance import growing
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.services.bounds import asked_for, bounds_of
@@ -43,6 +44,8 @@ MANY = 4
 """From this number of writers on, a table's growth is first tried as a whole."""
 
 Condition = OneOf["stable", "harmless", "commuting", "independent"]
+Claim = tuple[Term, Term]
+"""What must hold of a call in one state, and the same in the state where it is known to hold."""
 
 
 class Question(NamedTuple):
@@ -146,9 +149,13 @@ class Prover:
             # A small counterexample is easier to find than one of any size.
             small, refuted = self._small(question)
             if solve(small.machine.theory, refuted, SMALL).result == "sat":
-                return "sat"
-            if self.is_proved_by_key(question):
-                return "unsat"
+                result = "sat"
+        # To a total, a row with a new value in any column is another match, except by key.
+        replaces = not all(map(only_adds, footprints.of(g).changes.values()))
+        is_open = result == "unknown" or (result == "sat" and replaces and machine.has_totals)
+        if is_open and self.is_proved_by_key(question):
+            return "unsat"
+        if result == "unknown":
             result = solve(machine.theory, goal, RLIMIT, "wide").result
             return solve(machine.theory, goal, RLIMIT).result if result == "unknown" else result
         return result
@@ -156,13 +163,10 @@ class Prover:
     def is_proved_by_key(self, question: Question) -> bool:
         """Return whether the other translation gives a proof: at once, or for each claim alone."""
         machine = Machine(self.footprints, self._checker, by_key=True)
-        given, claims = self._claims(machine, question)
-
-        def follows(claim: Term) -> bool:
-            goal = and_(given, not_(claim))
-            return solve(machine.theory, goal, RLIMIT, "narrow").result == "unsat"
-
-        return follows(and_(*claims)) or all(map(follows, claims))
+        given, claims = self._claims(machine, question, lemmas=True)
+        if solve(machine.theory, _broken(given, claims), RLIMIT, "narrow").result == "unsat":
+            return True
+        return all(_follows(machine.theory, given, *claim) for claim in claims)
 
     def _tolerates_all_like(self, f: str, g: str) -> bool:
         """Return whether g only makes tables grow, and f is stable however these grow.
@@ -223,17 +227,49 @@ class Prover:
     def negation(self, question: Question, rows: int = 0) -> tuple[Machine, Term]:
         """Return that two calls break the condition of a canonical question; raise Unsupported."""
         machine = Machine(self.footprints, self._checker, rows)
-        given, claims = self._claims(machine, question)
-        return machine, and_(given, not_(and_(*claims)))
+        return machine, _broken(*self._claims(machine, question))
 
-    def _claims(self, machine: Machine, question: Question) -> tuple[Term, list[Term]]:
-        """Return what a canonical question assumes of two calls, and what must follow."""
+    def _claims(
+        self, machine: Machine, question: Question, lemmas: bool = False
+    ) -> tuple[list[Term], list[Claim]]:
+        """Return what a canonical question assumes of two calls, and what must follow.
+
+        With `lemmas`, an aggregate whose matches are proved to stay is translated only once.
+        """
         start, calls = State(), [machine.call(name) for name in question[1:]]
         f, g = (Outcome(machine, call, start) for call in calls)
         invariants = self.footprints.constraining(*question[1:])
-        given = and_(machine.legal(invariants, start), g.succeeds())
+        given = [*(machine.legal([one], start) for one in invariants), *g.requirements()]
         if question.condition == "commuting":
-            return and_(given, f.succeeds()), [not_(f.races(g))]
+            return [*given, *f.requirements()], [(not_(f.races(g)), TRUE)]
         later = Outcome(machine, calls[0], g.after)
         known, asked = (f, later) if question.condition == "stable" else (later, f)
-        return and_(given, known.succeeds()), [*asked.requirements(), f.same(later)]
+        met = known.requirements()
+        given += met
+
+        def twin(rule: ir.Rule, state: State) -> State | None:
+            if state is not asked.state:
+                return None
+            lemma = machine.same_matches(rule, known.state, state)
+            return known.state if _follows(machine.theory, given, lemma) else None
+
+        if lemmas:
+            machine.twin = twin
+        return given, [*zip(asked.requirements(), met, strict=True), (f.same(later), TRUE)]
+
+
+def _broken(given: Iterable[Term], claims: Iterable[Claim]) -> Term:
+    return and_(*given, not_(and_(*(claim for claim, _ in claims))))
+
+
+def _follows(theory: Theory, given: list[Term], claim: Term, like: Term = TRUE) -> bool:
+    """Return whether a claim is proved.  The premises that it does not need only use up steps."""
+    if claim in (TRUE, like):
+        return True
+    for smaller in growing(theory, given, and_(claim, like)):
+        result = solve(smaller, not_(claim), SMALL, "narrow").result
+        if result == "unknown":
+            result = solve(smaller, not_(claim), SMALL).result
+        if result == "unsat":
+            return True
+    return solve(theory, and_(*given, not_(claim)), RLIMIT, "narrow").result == "unsat"

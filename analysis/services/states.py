@@ -21,6 +21,7 @@ from bloomish.analysis.logic.clauses import (
 )
 from bloomish.analysis.logic.failures import fails
 from bloomish.analysis.logic.formulas import (
+    FALSE,
     TRUE,
     Function,
     Sort,
@@ -105,9 +106,18 @@ class Machine:
         self.slots: dict[str, list[tuple[Term, list[Value]]]] = {}
         """The rows that a table may have in the first state, each with the formula that it has."""
         self.calls: list[Call] = []
+        self.results: dict[Hashable, Table] = {}
+        """The tables that calls have written, by all that decides their rows."""
+        self.twin: Callable[[ir.Rule, State], State | None] = lambda rule, state: None
+        """Names another state in which a rule with an aggregate is proved to match the same."""
         self._stale: dict[tuple[str, Call], Table] = {}
         self._views: dict[Hashable, Relation] = {}
         self._clauses: dict[Hashable, Clause] = {}
+
+    @property
+    def has_totals(self) -> bool:
+        """Whether a rule that was translated counts or sums its matches."""
+        return bool(self._totals.known)
 
     # ------------------------------------------------------------------ the first state
 
@@ -253,7 +263,7 @@ class Machine:
             return self._counter(self.table(name, state))
         if collection.kind == "table":
             return self.table(name, state).relation
-        key = name, self._version([name], state)
+        key = name, self.version([name], state)
         if key not in self._views:
             self._views[key] = self._derived(collection, state, key)
         return self._views[key]
@@ -266,7 +276,7 @@ class Machine:
 
         return Relation(has)
 
-    def _version(self, names: Iterable[str], state: State, timed: bool = False) -> Hashable:
+    def version(self, names: Iterable[str], state: State, timed: bool = False) -> Hashable:
         """Return what these collections depend on in a state.  Equal versions have equal rows."""
         below = frozenset[str]().union(*map(self.footprints.below, names))
         tables = frozenset(table for name, table in state.written.items() if name in below)
@@ -312,13 +322,15 @@ class Machine:
 
     def _rule_version(self, rule: ir.Rule, state: State) -> Hashable:
         read = (atom.collection for atom in atoms_of(rule))
-        return rule, self._version(read, state, mentions(rule, ir.Now))
+        return rule, self.version(read, state, mentions(rule, ir.Now))
 
     def clause(self, rule: ir.Rule, state: State, copy: int = 0) -> Clause:
         """Return the rows that a rule derives.  Each `copy` has variables of its own."""
         version = self._rule_version(rule, state)
         if (version, copy) not in self._clauses:
             try:
+                if mentions(rule, ir.Aggregate) and (twin := self.twin(rule, state)):
+                    return self._clauses.setdefault((version, copy), self.clause(rule, twin, copy))
                 clause = self._totals.clause(rule, self._moment(state), self._changed(rule, state))
             except Unsupported:
                 if rule.op != "<=":
@@ -327,6 +339,17 @@ class Machine:
                 clause = self.encoder.rows(head, self._any_relation(head, version))
             self._clauses[version, copy] = self._with_arguments(clause)
         return self._clauses[version, copy]
+
+    def same_matches(self, rule: ir.Rule, one: State, other: State) -> Term:
+        """Return that a rule's matches in two states pair off, with equal values in each pair."""
+        mine, theirs = (self.encoder.match(rule, self._moment(state)) for state in (one, other))
+        if [x.sort for x in mine.variables] != [x.sort for x in theirs.variables]:
+            return FALSE
+        here, there = (and_(*match.holds.values()) for match in (mine, theirs))
+        values = (self.values.same(x, theirs.scope.bound[n]) for n, x in mine.scope.bound.items())
+        alike = and_(equal(here, there), implies(here, and_(*values)))
+        pairs = [*zip(theirs.variables, mine.variables, strict=True)]
+        return forall(mine.variables, let(pairs, alike))
 
     def _changed(self, rule: ir.Rule, state: State) -> Rows | None:
         """Return the changed rows of the table that an aggregate reads, if it reads no more."""

@@ -54,7 +54,7 @@ class Totals:
 
     def __init__(self, encoder: Encoder, counts: Mapping[Term, Term]) -> None:
         self.encoder, self._counts = encoder, counts
-        self._known: dict[ir.Rule, list[_Total]] = {}
+        self.known: dict[ir.Rule, list[_Total]] = {}
         """The totals of each rule, state by state."""
         self._first: dict[ir.Rule, _Total] = {}
 
@@ -91,7 +91,7 @@ class Totals:
             has_sign = exists(ms, compare(sign, weight(*gs, *ms), zero))
             law(or_(not_(compare(sign, total(*gs), zero)), has_sign), total)
         # A rule that has no match in a state has no variables there.
-        known = self._known.setdefault(replace(rule, name=f"{rule.name} {len(ms)}"), [])
+        known = self.known.setdefault(replace(rule, name=f"{rule.name} {len(ms)}"), [])
         new, first = _Total(total, weight), self._first.get(rule)
         if changed and first and {*map(len, changed)} == {len(ms)}:
             law(_by_rows(new, first, gs, changed), total)

@@ -80,7 +80,7 @@ from bloomish.analysis.logic.solver import Answer
 from bloomish.ir.service import Written
 from tests.services.programs import classified as c
 
-def solve(theory, goal, rlimit):
+def solve(theory, goal, *limits):
     print(theory.script([*theory.axioms, goal]))
     return Answer("sat")
 

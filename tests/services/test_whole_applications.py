@@ -1,4 +1,4 @@
-"""The prover frees most safe operations of whole applications, and brute force refutes none."""
+"""The prover frees the safe operations of whole applications, and brute force refutes none."""
 
 import pytest
 
@@ -12,14 +12,7 @@ APPLICATIONS = {
     for name, cls in (vars(businesses) | vars(organizations)).items()
     if isinstance(cls, type) and (cls.__doc__ or "").startswith("ordered:")
 }
-UNPROVED = {
-    "School": {"create_quiz", "take_quiz"},
-    "Expenses": {"spend", "settle"},
-    "Photos": {"reply"},
-    "Purchasing": {"add_supplier", "order"},
-    "Delivery": {"add_dish", "order"},
-    "Builds": {"upload"},
-}
+UNPROVED = {"School": {"take_quiz"}}
 """The operations that are safe, and that the prover orders."""
 
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 import pytest
 
+from bloomish.analysis.logic import integers
 from bloomish.analysis.logic.clauses import Encoder, plain_places
 from bloomish.analysis.logic.formulas import (
     FALSE,
@@ -298,6 +299,12 @@ FEATURES = {
         f"{COUNTER}; v=int; left.add(k, 1) <+ f(_, _) & rows(k, _); whole = scratch(n=int);"
         "whole(sum_(n)) <= left(_, n); f.answer(n) <= f(_, _) & whole(n)",
         (totals, "_balance", lambda fourth, *others: compare("<=", fourth, number(1, "Int"))),
+    ),
+    "optional value": (
+        "table(k=Key(int), v=int | None); v=int; left <= [(0, None), (1, 1)];"
+        "f.answer(k) <= f(_, _) & left(k, n) & (n == None); f.answer(n) <= f(_, _) & rows(n, _) & "
+        "left(_, n)",
+        (integers.OptionalValues, "_as_any", lambda self, value: self.none),
     ),
     "merge": ("table(k=Key(int), v=Max(int)); v=int; left(0, v) <+ f(_, v)", None),
     "rank": (f"{KEYED}; v=int; f.answer(index(n)) <= f(_, _) & rows(_, n)", None),

@@ -1,0 +1,47 @@
+"""Chooses the premises that a claim may need.  Fewer never prove more, but often sooner."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from copy import copy
+from functools import cache
+
+from bloomish.analysis.logic.formulas import Term, Theory
+
+_SYMBOL = re.compile(r"\b[df]\d+\b")
+_DEFINITION = re.compile(r"^\(define-fun (d\d+) (.*)$", re.MULTILINE)
+_CONSTANT = re.compile(r"^\(declare-fun (f\d+) \(\)", re.MULTILINE)
+
+
+def growing(theory: Theory, given: Sequence[Term], claim: Term) -> Iterator[Theory]:
+    """Yield theories with more and more of the axioms and of what is given.
+
+    The functions of the claim are known.  Each theory has the axioms about the known functions, and
+    the functions in these become known.  An axiom is about the newest function in its
+    trigger, or in its formula.  What is given comes in when all its functions are known.
+    """
+    script = theory.script(())
+    bodies, known = dict(_DEFINITION.findall(script)), {"", *_CONSTANT.findall(script)}
+
+    @cache
+    def functions(text: str) -> frozenset[str]:
+        names = {*_SYMBOL.findall(text)}
+        inside = (functions(bodies[name]) for name in names & bodies.keys())
+        return frozenset(names - bodies.keys()).union(*inside)
+
+    def subject(axiom: Term) -> str:
+        trigger = axiom.text.rpartition(":pattern")[2]
+        return max(functions(trigger), key=lambda name: int(name[1:]), default="")
+
+    def with_only(premises: list[Term]) -> Theory:
+        smaller = copy(theory)
+        smaller.axioms = premises
+        return smaller
+
+    known |= functions(claim.text)
+    axioms = None
+    while axioms != (axioms := [one for one in theory.axioms if subject(one) in known]):
+        known.update(*(functions(one.text) for one in axioms))
+        yield with_only([*axioms, *(one for one in given if functions(one.text) <= known)])
+    yield with_only([*axioms, *given])
