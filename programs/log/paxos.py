@@ -491,6 +491,11 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         Snapshots.offer(_, _, reached, _) & lacks_state(_) & Versions.running(_, version)
         & (reached.configuration.version != version)
     )
+    # Such a member holds back the truncation, and learns of each later epoch from a new snapshot.
+    Snapshots.outdated(True) <= (
+        Epochs.detector.beat(_) & Snapshots.giving(_, reached, _) & Epochs.configuration(now)
+        & (reached.configuration.epoch < now.epoch) & notin(Snapshots.needed(_, _, _))
+    )
     Epochs.failures(here, times + 1) <+ (
         Epochs.detector.beat(_) & lacks_state(_) & Epochs.detector.leader(here)
         & Epochs.failures(here, times)

@@ -63,6 +63,25 @@ def test_a_single_replica_takes_in_a_machine_with_the_next_version() -> None:
     run._judge()
 
 
+@pytest.mark.slow
+def test_a_machine_with_the_next_version_follows_the_epochs_while_it_waits() -> None:
+    run = Run(WORKLOADS["coordinated"](), software("coordinated"), seed=1)
+    run.faulty = False
+    run.found()
+    first, *others = run._machines()
+    newcomer = Machine(run.world, run.software.names[3], "new disk", "", "2")
+    newcomer.start()
+    run._change(ADD, (newcomer.name, "new disk"), "new disk")
+    run._wait("members", newcomer.members)
+    for machine in others:
+        run._change(REMOVE, (machine.name,), None)
+        run.world.all.pop(machine.name).crash()
+    first.crash()
+    first.installed = run.version = "2"
+    first.start()
+    run._judge()
+
+
 @pytest.mark.campaign
 def test_nothing_is_lost_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> None:
     with capsys.disabled():
