@@ -6,7 +6,9 @@ from bloomish import ir
 from bloomish.analysis.logic.clauses import Clause, Encoder
 from bloomish.analysis.logic.expressions import Scope
 from bloomish.analysis.logic.formulas import (
+    Sort,
     Term,
+    Theory,
     and_,
     apply,
     compare,
@@ -44,8 +46,7 @@ class OptionalValues(Values):
         if _inside_optional(value.type) and plain == ANY:
             return value._replace(type=ANY)
         if _inside_optional(value.type) == plain:
-            inner = self.theory.unknown((("any", plain), 0), [value.term], self.sort(plain))
-            return Value(inner, plain, equal(value.term, self.none))
+            return Value(self._from_any(value.term, plain), plain, equal(value.term, self.none))
         if _inside_optional(plain) and value == super().constant(None, ANY):
             return Value(self.none, plain)
         if _inside_optional(plain) == value.type:
@@ -62,6 +63,31 @@ class OptionalValues(Values):
             made = self._one_to_one(key, [x])
             self.theory.assume(forall([x], not_(equal(made, self.none)), [made]))
         return self._one_to_one(key, [value.term])
+
+    def _from_any(self, term: Term, type_: ir.Type) -> Term:
+        """Return the inverse of `_as_any`."""
+        return self.theory.unknown((("any", type_), 0), [term], self.sort(type_))
+
+
+class ExampleValues(OptionalValues):
+    """Values for finding examples, and never for proofs: as an `Any`, all types share numbers.
+
+    The solver finds no model for the axioms of a one-to-one function.  Here None is 0, and the
+    numbers from 0 on make room for it.
+    """
+
+    def __init__(self, theory: Theory, whole: Sort) -> None:
+        super().__init__(theory, whole)
+        theory.assume(equal(self.none, number(0)))
+
+    def _as_any(self, value: Value) -> Term:
+        x = if_(value.term, number(1), number(0)) if value.type == BOOL else value.term
+        x = apply("to_real", x, sort="Real") if x.sort == "Int" else x
+        return if_(compare("<", x, number(0)), x, apply("+", x, number(1), sort="Real"))
+
+    def _from_any(self, term: Term, type_: ir.Type) -> Term:
+        x = if_(compare("<", term, number(0)), term, apply("-", term, number(1), sort="Real"))
+        return equal(x, number(1)) if type_ == BOOL else _int("to_int", x) if type_ == INT else x
 
 
 def _inside_optional(type_: ir.Type) -> ir.Type | None:
@@ -121,9 +147,9 @@ class IntegerEncoder(Encoder):
 
     scope, whole, lean = IntegerScope, "Int", False
 
-    def __init__(self) -> None:
+    def __init__(self, for_examples: bool = False) -> None:
         super().__init__()
-        self.values = OptionalValues(self.theory, self.whole)
+        self.values = (ExampleValues if for_examples else OptionalValues)(self.theory, self.whole)
 
     def each(self, scope: Scope, literal: ir.Each) -> Clause:
         """Return the items of `each`.  Those of a list have their type, and one for each place."""

@@ -59,7 +59,7 @@ def _lines(service: Explained) -> Iterator[str]:
 def _details(one: Explanation) -> Iterator[tuple[str, str]]:
     if one.witness is not None:
         yield "why", str(one.witness)
-    elif one.reason.startswith("not proved"):
+    elif one.other:
         lacks = f"; it knows too little of {', '.join(one.unknown)}" * bool(one.unknown)
         yield "why", f"the solver found no proof, and no replay showed a counterexample{lacks}"
     if one.invariants:
@@ -69,6 +69,8 @@ def _details(one: Explanation) -> Iterator[tuple[str, str]]:
         stated = re.sub(r"(?<=\() | (?=\)$)", "", stated)  # a rule of several lines
         yield "rule", f"line {rule.span.line}: {stated}" if rule.span.line else stated
     yield from (("fix", fix) for fix in one.fixes)
+    if one.advice:
+        yield "help", one.advice
     yield from (("note", note) for note in one.notes)
 
 
@@ -94,8 +96,9 @@ def as_data(service: Explained) -> dict[str, Any]:
             "other": one.other or None,
             "rules": [{"name": rule.name, "span": as_json(rule.span)} for rule in one.rules],
             "invariants": list(one.invariants),
-            "why": [detail for label, detail in _details(one) if label not in ("fix", "note")],
+            "why": [text for label, text in _details(one) if label not in ("fix", "help", "note")],
             "fixes": list(one.fixes),
+            "help": one.advice or None,
             "notes": list(one.notes),
         }
         for one in service.operations

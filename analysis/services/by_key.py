@@ -27,8 +27,8 @@ from bloomish.analysis.logic.values import Value, carrier
 class KeyEncoder(IntegerEncoder):
     """Reads the rows of some relations by their keys."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, for_examples: bool) -> None:
+        super().__init__(for_examples)
         self.tables: dict[Function, tuple[Function, Mapping[int, Function]]] = {}
         """For the `has` of such a relation: the test of a key, and the other columns by place."""
 

@@ -39,19 +39,19 @@ def cause_of(footprints: Footprints, question: Question, refusal: str | None) ->
         if condition != "commuting" and footprints.tables([name]) & changed
         if refusal in (None, name)
     ]
+    below = footprints.tables(invariants)
+    checked = [one.rule for table in mine.changes if table in below for one in mine.changes[table]]
     if condition == "commuting" or refusal in mine.changes:
         rules = [one.rule for one in writing if refusal in (None, "", one.table)]
     elif refusal in invariants:
-        below = footprints.tables(invariants)
-        rules = [
-            one.rule for table in mine.changes if table in below for one in mine.changes[table]
-        ]
+        rules = checked
     else:
         rules = [
             rule for rule in footprints.rules_of(reader) if _tables(footprints, rule) & changed
         ]
         rules += (one.rule for one in writing if footprints.compares(one))
         rules = [rule for rule in rules if _explains(rule, reader, refusal)] or rules
+        rules += checked
     read = [*invariants, *(one.collection for rule in rules for one in atoms_of(rule))]
     tables = footprints.tables(read) | {one.table for one in writing if one.rule in rules}
     writes = [

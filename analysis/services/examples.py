@@ -17,9 +17,10 @@ from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered,
 from bloomish.analysis.services.states import Machine
 from bloomish.checks.type_relations import BOOL, BYTES, FLOAT, INT
 from bloomish.ir.scalars import BY_NAME
+from bloomish.lattices.structure import is_optional
 
 ROWS = 2
-"""The most rows of a table, and elements of a set or map, in the solver's example."""
+"""The most rows of a table, and elements of a set or map, in the solver's first example."""
 
 Row = tuple[Any, ...]
 Reader = Callable[[], Any]
@@ -116,6 +117,8 @@ class Small:
     def _value(self, value: Value, type_: ir.Type) -> Reader:
         values, plain = self.machine.values, carrier(type_)
         if isinstance(type_, ir.Plain) and type_.of:
+            if is_optional(type_) and is_ordered(type_.of):
+                return self._optional(value, type_.of)
             return lambda: self._other(type_)
         if isinstance(type_, ir.Plain) and type_.choices:
             choices = (values.constant(one, type_).term for one in type_.choices)
@@ -141,6 +144,14 @@ class Small:
         if inside := parts(plain, "SetUnion") or parts(plain, "MapUnion"):
             return self._elements(value, inside)
         return lambda: self._other(type_)
+
+    def _optional(self, value: Value, type_: ir.Type) -> Reader:
+        """Return the reader of a value that is None or has a type."""
+        values = self.machine.values
+        inner = values.cast(value, type_)
+        self.machine.theory.assume(equal(value.term, values.cast(inner, value.type).term))
+        is_none, read = self._term(inner.bottom), self._value(inner, type_)
+        return lambda: None if is_none() else read()
 
     def _elements(self, whole: Value, inside: tuple[ir.Type, ...]) -> Reader:
         """Return the reader of a set, or of the pairs of a map."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import groupby, islice
 from typing import Literal as OneOf
 
 from bloomish import ir
 
 SHOWN_ROWS = 6
+"""How many rows of each table the text of a witness has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +24,9 @@ class Witness:
     """The reason for which one of the calls is refused in the story, if one is."""
 
     def __str__(self) -> str:
-        rows, more = self.state[:SHOWN_ROWS], len(self.state[SHOWN_ROWS:])
+        tables = groupby(self.state, lambda row: row.partition("(")[0])
+        rows = [row for _, some in tables for row in islice(some, SHOWN_ROWS)]
+        more = len(self.state) - len(rows)
         state = ", ".join(rows) + f" and {more} more" * bool(more)
         return f"with {state or 'no rows'}: {self.story}"
 
@@ -34,6 +38,7 @@ class Explanation:
     `rule` is the rule that needs the time, if that is the reason.  Otherwise, the operation
     conflicts with the `other` one, by some `rules` and `invariants`.  Without a witness, `unknown`
     says what the proof lacks.  Each fix is a change that would make the operation free.
+    Without a fix, `advice` says what to do.
     """
 
     operation: ir.Operation
@@ -48,6 +53,7 @@ class Explanation:
     rules: tuple[ir.Rule, ...] = ()
     invariants: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
+    advice: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.bounds import asked_for, bounds_of
+from bloomish.analysis.services.explanation import Explanation
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.analysis.services.stale import stale_reads, stale_writes
 from bloomish.checks.service import of_missing_row
@@ -99,11 +100,39 @@ class Fixes:
             *bounds_of(written, written.counters.keys() - dropped).values()
         )
         more = self.prover.lowers(name, bounded - asked_for(written))
-        if more and not operation.ordered and self.prover.with_escrow(more).is_free(name):
-            yield (
+        if more and self.prover.with_escrow(more).is_free(name):
+            yield "remove `ordered=True`, and " * operation.ordered + (
                 f"declare {', '.join(more)} with `escrow=True`; each replica then spends a share "
                 f"of its own, but {COST}"
             )
+
+    def advice(self, one: Explanation) -> str:
+        """Return what to do about an ordered operation that has no fix."""
+        if tables := ", ".join(stale_writes(self.written, one.operation.name)):
+            return f"keep it ordered; the log must see each change of {tables} to bound its age"
+        involved = (one.operation.name, one.other or one.operation.name)
+        for name in filter(self.prover.never_succeeds, involved):
+            return f"correct the rules of {name} so that a call can succeed, or remove it"
+        advice = "keep it ordered; `late=True`, a stale table and escrow do not free it"
+        if one.witness:
+            impossible = ". If these rows cannot occur, state that as an invariant"
+            return advice + impossible * bool(one.witness.state)
+        for part, prover in self._smaller(one) if not one.operation.ordered else ():
+            if prover.is_free(one.operation.name):
+                return f"{advice}. It would be free without {part}"
+        return advice
+
+    def _smaller(self, one: Explanation) -> Iterator[tuple[str, Prover]]:
+        """Yield each part of a conflict, with the prover of a service that lacks the part."""
+        written, without, name = self.written, self.prover.without, one.operation.name
+        for invariant in one.invariants:
+            yield f"the invariant {invariant}", Prover(written, without | {invariant})
+        own = written.rules_of(name)
+        for gone in (rule for rule in one.rules if rule.name in one.operation.rules):
+            kept = [rule for rule in own if rule.span != gone.span]
+            if any(map(written.write_of, kept)):  # without writes, it would be free to no purpose
+                program = _with_rules(written, name, kept)
+                yield f"the rule in line {gone.span.line}", Prover(Written(program), without)
 
     def notes(self, name: str) -> Iterator[str]:
         """Yield why `escrow=True` has no effect on a counter that an operation lowers."""
@@ -121,19 +150,26 @@ def _would_be_ordered(operations: Iterable[str]) -> str:
     return f", and {names} would be ordered" if names else ""
 
 
+def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program:
+    """Return a service in which an operation has other rules."""
+    old, new = service.operations[name], {rule.name: rule for rule in rules}
+    kept = {r.name: r for r in service.program.rules if r.name in new or r.name not in old.rules}
+    operations = service.operations | {name: replace(old, rules=tuple(new))}
+    return replace(
+        service.program,
+        rules=tuple((kept | new).values()),
+        service=replace(service.service, operations=tuple(operations.values())),
+    )
+
+
 def with_sets(service: Written, name: str) -> tuple[ir.Program, str] | None:
     """Return a service in which an operation sets columns where it has copied whole rows."""
     rules = {rule.name: one for rule in service.rules_of(name) if (one := _as_set(service, rule))}
     if not rules:
         return None
     refusals = [of_missing_row(rule, name) for rule in rules.values()]
-    own = (*service.operations[name].rules, *(rule.name for rule in refusals))
-    operations = service.operations | {name: replace(service.operations[name], rules=own)}
-    program = replace(
-        service.program,
-        rules=(*(rules.get(rule.name, rule) for rule in service.program.rules), *refusals),
-        service=replace(service.service, operations=tuple(operations.values())),
-    )
+    own = [rules.get(rule.name, rule) for rule in service.rules_of(name)]
+    program = _with_rules(service, name, [*own, *refusals])
     heads = (f"`{_head_text(rule)}` in line {rule.span.line}" for rule in rules.values())
     return program, f"write {' and '.join(heads)}, which refuses a missing row"
 

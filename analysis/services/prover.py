@@ -212,16 +212,17 @@ class Prover:
             return False
         return solve(machine.theory, goal, QUICK).result == "unsat"
 
-    def example(self, question: Question, other: Callable[[ir.Type], Any]) -> Example | None:
-        """Return a small state and two calls that may break a condition.  `other`: see `Small`."""
-        try:
-            small, goal = self._small(question.canonical())
-        except Unsupported:
-            return None
-        return small.example(goal, SMALL, other)
+    def examples(self, question: Question, other: Callable[[ir.Type], Any]) -> Iterator[Example]:
+        """Yield small states and two calls that may break a condition.  `other`: see `Small`."""
+        for rows in (ROWS, ROWS + 1):
+            try:
+                small, goal = self._small(question.canonical(), rows)
+            except Unsupported:
+                return
+            yield from filter(None, [small.example(goal, SMALL * (rows - 1), other)])
 
-    def _small(self, question: Question) -> tuple[Small, Term]:
-        machine, goal = self.negation(question, ROWS)
+    def _small(self, question: Question, rows: int = ROWS) -> tuple[Small, Term]:
+        machine, goal = self.negation(question, rows)
         return Small(machine), goal
 
     def negation(self, question: Question, rows: int = 0) -> tuple[Machine, Term]:

@@ -94,7 +94,7 @@ class Machine:
         self, footprints: Footprints, checker: RuleChecker, rows: int = 0, by_key: bool = False
     ) -> None:
         self.footprints, self.written, self.checker = footprints, footprints.written, checker
-        self.encoder, self._by_key = KeyEncoder(), by_key
+        self.encoder, self._by_key = KeyEncoder(for_examples=rows > 0), by_key
         self.theory, self.values = self.encoder.theory, self.encoder.values
         self.rows = rows
         self._arguments: dict[Term, Term] = {}

@@ -81,7 +81,7 @@ def test_an_ordered_operation_has_a_replayed_counterexample(service, operation, 
 
 
 def test_a_counterexample_is_found_without_one_from_the_solver(monkeypatch):
-    monkeypatch.setattr("bloomish.analysis.services.prover.Prover.example", lambda *args: None)
+    monkeypatch.setattr("bloomish.analysis.services.prover.Prover.examples", lambda *args: ())
     operations = explain(compile(classified.Courseware)).operations
     assert [bool(one.witness) for one in operations] == [False, True, True, True]
 

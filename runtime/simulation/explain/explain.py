@@ -17,7 +17,7 @@ from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.analysis.services.stale import stale_writes
 from bloomish.checks.lattice_elements import Elements
-from bloomish.ir.service import Written
+from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.explain.replay import Replay
@@ -72,12 +72,25 @@ class _Explainer:
         fixes = Fixes(prover, self.plan.free)
         proposed = (*fixes.of(operation), *fixes.escrow(operation))
         found = replace(plain, fixes=proposed, notes=tuple(fixes.notes(name)))
-        if operation.ordered or stale_writes(prover.written, name):
-            return found
+        if not (operation.ordered and proposed):
+            found = self._with_obstacle(found, prover)
+        return found if proposed else replace(found, advice=fixes.advice(found))
+
+    def _with_obstacle(self, found: Explanation, prover: Prover) -> Explanation:
+        """Add what keeps an operation from being free, whatever its declaration says."""
+        name = found.operation.name
+        for table in stale_writes(prover.written, name):
+            return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)
+        if prover.never_succeeds(name):
+            rules = prover.written.rules_of(name)
+            refusals = [rule for rule in rules if rule.head == part(name, REFUSE)]
+            invariants = prover.footprints.of(name).invariants
+            return replace(found, rules=tuple(refusals or rules), invariants=invariants)
         questions = [one.question for one in islice(prover.obstacles(name), QUESTIONS)]
         for question in questions:
             if witness := self._witness(prover, question.canonical()):
-                reason = BREAKS[question.condition].format(other=question.other)
+                breaks = BREAKS[question.condition].format(other=question.other)
+                reason = found.reason if found.operation.ordered else breaks
                 witness = replace(witness, condition=question.condition)
                 return _with_cause(replace(found, reason=reason, witness=witness), prover, question)
         for rule, _, _ in self.prover.stamps.faults(name):
@@ -86,8 +99,8 @@ class _Explainer:
 
     def _sought(self, prover: Prover, question: Question) -> Witness | None:
         replay = Replay(self.machine, question.condition, self.timed)
-        example = prover.example(question, lambda type_: self.elements.small(type_)[-1])
-        found = confirmed(self.machine, question.operation, question.other, example, replay.story)
+        examples = prover.examples(question, lambda type_: self.elements.small(type_)[-1])
+        found = confirmed(self.machine, question.operation, question.other, examples, replay.story)
         if found is None:
             return None
         return Witness(

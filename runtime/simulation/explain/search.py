@@ -1,13 +1,13 @@
 """Finds a counterexample that the replay confirms, and makes it small.
 
-The solver's example comes first.  It may rest on a total or a function that the logic does not
+The solver's examples come first.  They may rest on a total or a function that the logic does not
 know.  Then invented calls are tried, and repeated until they reach a capacity.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 from typing import Any
@@ -31,10 +31,10 @@ Test = Callable[[Example], object]
 
 
 def confirmed(
-    machine: Machine, f: str, g: str, example: Example | None, test: Test
+    machine: Machine, f: str, g: str, examples: Iterable[Example], test: Test
 ) -> Example | None:
     """Return a small example with calls of two operations that passes a test, if one is found."""
-    found = next(filter(test, chain([example] if example else (), _invented(machine, f, g))), None)
+    found = next(filter(test, chain(examples, _invented(machine, f, g))), None)
     return found and _shrunk(found, test, _numbers(machine))
 
 

@@ -1,0 +1,104 @@
+"""Every `ordered` names its rules and the other operation, and says what to do."""
+
+import pytest
+
+from bloomish import (
+    Key,
+    Service,
+    _,
+    compile,
+    function,
+    invariant,
+    operation,
+    reference,
+    table,
+    variables,
+)
+from bloomish.analysis.report.service import as_data, text, with_verdicts
+from bloomish.analysis.result import Report
+from bloomish.runtime.simulation.explain.explain import explain
+from tests.services.typed_services import generated
+
+a, b, i, m, n, p, t = variables("a b i m n p t")
+
+
+def reported(cls):
+    """Return the JSON of each ordered operation, once the text and the page agree with it."""
+    found = explain(compile(cls))
+    printed = " ".join(text(found).split())
+    page = {one.id: one for one in with_verdicts(Report("", (), (), (), {}), [found]).points}
+    ordered = {
+        one["name"]: one
+        for one in as_data(found)["operations"]
+        if (one["kind"], one["class"]) == ("operation", "ordered")
+    }
+    for name, one in ordered.items():
+        shown = " ".join([page[name].why, *(fix.text for fix in page[name].fixes)])
+        for sentence in filter(None, (*one["why"], *one["fixes"], one["help"])):
+            assert " ".join(sentence.split()) in printed and sentence in shown
+    return ordered
+
+
+@pytest.mark.slow
+@pytest.mark.sample("0-", "3-", "0-callers")
+@pytest.mark.parametrize("kind", ["", "columns", "callers"])
+@pytest.mark.parametrize("seed", range(20))
+def test_no_ordered_operation_is_left_without_a_reason_and_a_way_on(seed, kind):
+    source, cls = generated(seed, kind)
+    for one in reported(cls).values():
+        assert bool(one["fixes"]) != bool(one["help"]), source
+        if not (one["fixes"] and "ordered=True" in one["reason"]):
+            assert one["rule"] or one["rules"], source
+            assert one["rule"] or one["other"] or "can succeed" in one["help"], source
+        refusal = (one["counterexample"] or {}).get("refusal")
+        if any(c.kind == "invariant" and c.name == refusal for c in cls.ir.collections):
+            assert refusal in one["invariants"], source
+
+
+class League(Service):
+    teams = table(id=Key(int))
+    players = table(id=Key(str), team=int, shirt=int | None)
+    matches = table(id=Key(str), home=int, away=int)
+    goals = table(match=str, player=str)
+    in_team = reference(players, "team", to=teams)
+    at_home = reference(matches, "home", to=teams)
+    as_guest = reference(matches, "away", to=teams)
+    wrong = invariant(match=str)
+    sign = operation(team=int, shirt=int | None)
+    arrange = operation(home=int, away=int)
+
+    wrong(m) <= matches(m, t, t)
+    wrong(m) <= goals(m, p) & matches(m, a, b) & players(p, t, _) & (t != a) & (t != b)
+    players(i, t, n) < +sign(t, n) & sign.id(i)
+    matches(i, a, b) < +arrange(a, b) & arrange.id(i)
+
+
+@pytest.mark.slow
+def test_a_counterexample_may_need_three_rows_of_a_table():
+    for one in reported(League).values():
+        rows = one["counterexample"]["state"]
+        assert sum(row.startswith("teams") for row in rows) == 3
+        assert one["invariants"] == ["wrong"] and len(one["rules"]) == 2
+        assert one["help"].endswith("state that as an invariant")
+        assert all(row in one["why"][0] for row in rows)
+
+
+@function
+def never(n: int) -> bool:
+    return False
+
+
+class Opaque(Service):
+    seen = table(n=int)
+    note = operation(n=int)
+
+    note.refuse("never") <= note(_) & seen(n) & never(n)
+    seen(n) < +note(n)
+
+
+@pytest.mark.slow
+def test_without_a_proof_the_help_names_the_rule_that_stands_in_the_way():
+    one = reported(Opaque)["note"]
+    assert one["reason"].startswith("not proved") and "the function `never`" in one["why"][0]
+    line = one["rules"][0]["span"]["line"]
+    assert one["help"].endswith(f"It would be free without the rule in line {line}")
