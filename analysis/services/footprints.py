@@ -16,7 +16,7 @@ from bloomish.checks.drops import blind_body
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
 from bloomish.ir.binding import is_positive
-from bloomish.ir.service import DUE, REFUSE, Write, Written, part, prefix_of_id
+from bloomish.ir.service import DUE, REFUSE, Write, Written, part
 from bloomish.ir.walk import atoms_of, walk
 
 Signs = frozenset[tuple[str, int]]
@@ -188,7 +188,7 @@ class Footprints:
             place
             for place, arg in enumerate(rule.args)
             if (table, place) in self.minted
-            and prefix_of_id(operation, rule, arg) == self.minted[table, place].prefix
+            and self.written.prefix_of_id(operation, rule, arg) == self.minted[table, place].prefix
         )
         if blind is not None:
             key = rule.args[: self.written.key_size(table)]

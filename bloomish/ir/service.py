@@ -176,7 +176,7 @@ class Written:
                 if write == "drop":
                     continue
                 for place, arg in enumerate(rule.args[: self.key_size(table)]):
-                    if (prefix := prefix_of_id(name, rule, arg)) is not None:
+                    if (prefix := self.prefix_of_id(name, rule, arg)) is not None:
                         minted = found.setdefault((table, place), Minted(set(), prefix))
                         minted.operations.add(name)
                         if minted.prefix == prefix:
@@ -185,6 +185,29 @@ class Written:
                         continue
                     spoiled.add((table, place))
         return {column: one for column, one in found.items() if column not in spoiled}
+
+    def prefix_of_id(
+        self, operation: str, rule: ir.Rule, arg: ir.HeadArg, path: tuple[str, ...] = ()
+    ) -> str | None:
+        """Return the text before the id of the call, if an argument of a rule is only these two.
+
+        The id may pass through scratches that only calls fill.  `path` has those on the way.
+        """
+        prefix, id_ = after_prefix(arg) or ("", arg)
+        sources = _sources(rule, id_)
+        if (part(operation, ID), 0) in sources:
+            return prefix
+        closed = {*path, *self.views, *(one.collection for one in self.program.facts)}
+        for name, place in sorted(sources):
+            if self.collections[name].kind == "scratch" and name not in closed:
+                rules = (one for one in self.rules_of(operation) if one.head == name)
+                inner = {
+                    self.prefix_of_id(operation, one, one.args[place], (*path, name))
+                    for one in rules
+                }
+                if len(inner) == 1 and (text := inner.pop()) is not None:
+                    return prefix + text
+        return None
 
     def _is_there(self, name: str, rule: ir.Rule, arg: ir.HeadArg, column: tuple[str, int]) -> bool:
         """Return whether a column has a value: the rule reads it there, or a refusal needs it."""
@@ -219,12 +242,6 @@ def after_prefix(arg: ir.HeadArg) -> tuple[str, ir.Expr] | None:
             if found := re.fullmatch(r"([^{}]*)\{\}", template):
                 return found[1], rest
     return None
-
-
-def prefix_of_id(operation: str, rule: ir.Rule, arg: ir.HeadArg) -> str | None:
-    """Return the text before the id of the call, if an argument of a rule is only these two."""
-    prefix, id_ = after_prefix(arg) or ("", arg)
-    return prefix if (part(operation, ID), 0) in _sources(rule, id_) else None
 
 
 def services_of(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | None:

@@ -71,6 +71,18 @@ FORMS = {
     "None equals None": Form(
         THREAD, "posts(k, b, _) & (a != b)", "posts(b, a, k) & (b != c) & (k == None)"
     ),
+    "an id through a scratch": Form(
+        """
+    notes = table(id=Key(str), call=str)
+    new = scratch(id=str)
+    f = operation(name=str, n=int)
+    new("n-" + i) <= f(_, n) & f.id(i) & (n > 1)
+    new("n-" + i) <= f(x, n) & f.id(i) & (n <= 1)
+    notes(k, i) <+ f.id(i) & new(k)
+""",
+        "i) <= f(x, n)",
+        "x) <= f(x, n)",
+    ),
     "a size in a bounded counter": Form(
         """
     stored = counter()

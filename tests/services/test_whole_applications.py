@@ -12,8 +12,6 @@ APPLICATIONS = {
     for name, cls in (vars(businesses) | vars(organizations)).items()
     if isinstance(cls, type) and (cls.__doc__ or "").startswith("ordered:")
 }
-UNPROVED = {"School": {"take_quiz"}}
-"""The operations that are safe, and that the prover orders."""
 
 
 @pytest.mark.slow
@@ -24,6 +22,6 @@ def test_safe_operations_are_free(name):
     operations = {one.name for one in cls.ir.service.operations}
     safe = operations - set(cls.__doc__.split())
     assert len(safe) == 6
-    assert free_operations(compile(cls)) == safe - UNPROVED.get(name, set())
+    assert free_operations(compile(cls)) == safe
     _, found = explored(cls, " ".join(safe), states=15)
     assert not found.refuted and found.pairs

@@ -395,16 +395,32 @@ class Machine:
                 if len(prefixes) == 1 and (prefix := prefixes.pop()) is not None:
                     yield table, place, prefix
 
-    def _prefix(self, rule: ir.Rule, place: int) -> str | None:
+    def _prefix(self, rule: ir.Rule, place: int, passed: tuple[str, ...] = ()) -> str | None:
         """Return the text before the id with which a rule fills a column; None without an id."""
-        ids = [x.args[0] for n in self.operations for x in _atoms(rule, f"{n}.id", negated=False)]
+        ids = self._ids(rule, passed)
         match rule.args[place]:
             case ir.Binary("+", ir.Const(str(text)), id_) if id_ in ids:
-                return text
+                return text + ids[id_]
             case ir.Method("format", ir.Const(str(text)), (id_,)) if id_ in ids:
                 if text.endswith("{}") and not {"{", "}"} & set(text[:-2]):
-                    return text[:-2]
-        return "" if rule.args[place] in ids else None
+                    return text[:-2] + ids[id_]
+        return ids.get(rule.args[place])
+
+    def _ids(self, rule: ir.Rule, passed: tuple[str, ...]) -> dict[ir.HeadArg, str]:
+        """Return what holds the id in a rule's body, each with the text that comes before the id."""
+        ids: dict[ir.HeadArg, str] = {}
+        for operation in (one for one in self.operations.values() if rule.name in one.rules):
+            others = self.owned - {*operation.rules}
+            for name in (one for one in self.of_kind("scratch") if one not in passed):
+                rules = [r for r in self.program.rules if r.head == name and r.name not in others]
+                is_own = all(one.name in operation.rules for one in rules) and not self.facts[name]
+                for atom in _atoms(rule, name, negated=False) if is_own else ():
+                    for place, arg in enumerate(atom.args):
+                        texts = {self._prefix(one, place, (*passed, name)) for one in rules}
+                        if len(texts) == 1 and (text := texts.pop()) is not None:
+                            ids[arg] = text
+            ids |= {one.args[0]: "" for one in _atoms(rule, f"{operation.name}.id", negated=False)}
+        return ids
 
     def _keeps(self, rule: ir.Rule, place: int) -> bool:
         """Return whether a rule fills a column only with a value that the column has."""
