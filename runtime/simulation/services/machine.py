@@ -407,7 +407,7 @@ class Machine:
         return ids.get(rule.args[place])
 
     def _ids(self, rule: ir.Rule, passed: tuple[str, ...]) -> dict[ir.HeadArg, str]:
-        """Return what holds the id in a rule's body, each with the text that comes before the id."""
+        """Return what holds the id in the body of a rule, each with the text before the id."""
         ids: dict[ir.HeadArg, str] = {}
         for operation in (one for one in self.operations.values() if rule.name in one.rules):
             others = self.owned - {*operation.rules}
