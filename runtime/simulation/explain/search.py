@@ -15,6 +15,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.services.examples import Example, Invocation, Row, names
 from bloomish.ir.walk import walk
+from bloomish.lattices.structure import item_of
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.reference.relation import Conflict
 from bloomish.runtime.simulation.services.invent import Inventor
@@ -34,8 +35,19 @@ def confirmed(
     machine: Machine, f: str, g: str, examples: Iterable[Example], test: Test
 ) -> Example | None:
     """Return a small example with calls of two operations that passes a test, if one is found."""
-    found = next(filter(test, chain(examples, _invented(machine, f, g))), None)
+    solved = (one for example in examples for one in (example, _emptied(machine, example)))
+    found = next(filter(test, chain(solved, _invented(machine, f, g))), None)
     return found and _shrunk(found, test, _numbers(machine))
+
+
+def _emptied(machine: Machine, example: Example) -> Example:
+    """Return an example whose calls have empty lists.  The solver does not choose their items."""
+
+    def emptied(call: Invocation) -> Invocation:
+        args = zip(call.args, machine.schemas[call.operation].types, strict=True)
+        return replace(call, args=tuple(() if item_of(type_) else arg for arg, type_ in args))
+
+    return replace(example, f=emptied(example.f), g=emptied(example.g))
 
 
 def _numbers(machine: Machine) -> list[int]:
