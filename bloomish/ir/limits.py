@@ -18,6 +18,8 @@ JOINED = 100
 """Literals that one rule joins."""
 COLUMNS = 2_000
 """Columns of a collection.  SQLite stores no more."""
+ARGUMENT = 48
+"""Tuples and sets inside each other, in an argument of a call.  The log adds levels of its own."""
 ROUNDS = 1_000_000
 """Rounds of a recursion that computes new values, in one tick."""
 TICK_VALUES = 32_000_000

@@ -11,11 +11,12 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.ir import limits
 from bloomish.ir.meaning import takes_ints
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, SERVING, page_input, part
 from bloomish.ir.signatures import EARLIER, Change, Parameters
-from bloomish.lattices.values import Misfit, Values, shortened
+from bloomish.lattices.values import DEPTH, Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
@@ -90,9 +91,6 @@ class Signature:
         except Misfit as misfit:
             name = self._names[len(found)]
             raise RequestFailed(f"{self.name}: the argument `{name}`: {misfit}") from None
-        except RecursionError:
-            name = self._names[len(found)]
-            raise RequestFailed(f"{self.name}: `{name}` is nested too deeply") from None
         return (*found, caller) if self.has_caller else tuple(found)
 
     def present_name(self, name: str) -> str:
@@ -174,7 +172,7 @@ class Signature:
         with suppress(Malformed, ValueError, TypeError, RecursionError):
             _, name, row = unpack(urlsafe_b64decode(f"{cursor}=="))
             if name == self.name:
-                return _plain(Values().conform(self._pages.columns[-1].type)(row))
+                return _plain(Values().conform(self._pages.columns[-1].type)(row), DEPTH)
         raise RequestFailed(
             f"{self.name}: {shortened(cursor)} is no cursor of this query\n"
             "  help: pass the `cursor` of an earlier answer, or none for the first page"
@@ -198,15 +196,22 @@ def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
     ]
 
 
-def _plain(value: Any) -> Any:
-    """Return a value with tuples for its lists, sets and maps, and these in their order."""
+def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
+    """Return a value with tuples for its lists, sets and maps, and these in their order.
+
+    Raise Misfit if it has more levels.
+    """
     value = bare(value)
-    if isinstance(value, tuple):
-        return tuple(map(_plain, value))
-    if isinstance(value, (set, frozenset, dict)):
-        items = value.items() if isinstance(value, dict) else value
-        return tuple(sorted(map(_plain, items), key=order_key))
-    return value
+    if not isinstance(value, (tuple, set, frozenset, dict)):
+        return value
+    if levels == 0:
+        raise Misfit(
+            f"it is nested deeper than {limits.ARGUMENT} levels\n  help: pass it as JSON text"
+        )
+    items = [
+        _plain(one, levels - 1) for one in (value.items() if isinstance(value, dict) else value)
+    ]
+    return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))
 
 
 class _Key(NamedTuple):
