@@ -102,3 +102,64 @@ def test_without_a_proof_the_help_names_the_rule_that_stands_in_the_way():
     assert one["reason"].startswith("not proved") and "the function `never`" in one["why"][0]
     line = one["rules"][0]["span"]["line"]
     assert one["help"].endswith(f"It would be free without the rule in line {line}")
+
+
+WIKI = """
+from bloomish import *
+
+n, p, t, u = variables("n p t u")
+
+class Wiki(Service):
+    writers = table(user=str)
+    pages = table(page=Key(str), text=str, locked=bool)
+    tagged = table(page=str)
+    seats = counter()
+    full = invariant(n=int)
+    revoke = operation(user=str)
+    write = operation(page=str, text=str, late=True)
+    tag = operation(page=str)
+    lock = operation(page=str)
+    enter = operation(ordered=True)
+
+    full(n) <= seats(n) & (n < 0)
+    writers(u) <- revoke(u)
+    tag.refuse("forbidden") <= notin(writers(caller()))
+    tagged(p) <+ tag(p)
+    pages(p).set(text=t) <+ write(p, t)
+    pages(p, t, True) <+- lock(p) & pages(p, t, _)
+    seats.add(-1) <+ enter()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "says", "changes"),
+    [
+        (
+            "tag",
+            "declare writers with `.stale(seconds=10)`; a call may then succeed for that long",
+            {"table(user=str)": "table(user=str).stale(seconds=10)"},
+        ),
+        (
+            "lock",
+            "write `pages(p).set(locked=True)` in line 23, which refuses a missing row",
+            {"(p, t, True) <+- lock(p) & pages(p, t, _)": "(p).set(locked=True) <+ lock(p)"},
+        ),
+        (
+            "enter",
+            "remove `ordered=True`, and declare seats with `escrow=True`",
+            {"ordered=True": "", "counter()": "counter(escrow=True)"},
+        ),
+    ],
+)
+def test_a_fix_does_what_it_says(name, says, changes):
+    def loaded(source):
+        names = {"__name__": "wiki"}
+        exec(source, names)
+        return names["Wiki"]
+
+    source = WIKI
+    assert reported(loaded(source))[name]["fixes"][-1].startswith(says)
+    for old, new in changes.items():
+        source = source.replace(old, new)
+    assert name not in reported(loaded(source))
