@@ -483,13 +483,14 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     Epochs.wishes(one) <- installed(_, _) & Epochs.wishes(one)
 
     # A new member with a later version cannot take the state until the others have switched, and
-    # they may need its vote for that. So it takes the configuration alone, and votes.
+    # they may need its vote for that. So it takes the configuration alone, and votes. It is no
+    # member of the first epoch, and with that configuration it would seem to have the state.
     lacks_state(True) <= notin(Epochs.configuration(_))
     lacks_state(True) <= Epochs.configuration(now) & current(slot, _) & (slot < now.epoch)
     Versions.halted(True) <= lacks_state(_)
     Epochs.configuration(reached.configuration) <+ (
         Snapshots.offer(_, _, reached, _) & lacks_state(_) & Versions.running(_, version)
-        & (reached.configuration.version != version)
+        & (reached.configuration.version != version) & (reached.configuration.epoch > 1)
     )
     # Such a member holds back the truncation, and learns of each later epoch from a new snapshot.
     Snapshots.outdated(True) <= (

@@ -294,6 +294,11 @@ def test_commits_go_on_although_a_restarted_leader_wants_a_failed_migration_agai
 
 
 @pytest.mark.slow
+def test_a_machine_with_only_the_new_version_replaces_a_founder_in_the_first_epoch(tmp_path):
+    assert Operator(10011, tmp_path, groups=0).run(upgrades=1)["replace"]
+
+
+@pytest.mark.slow
 def test_all_groups_try_a_wider_type(tmp_path):
     assert Operator(2, tmp_path, groups=2).run(1, ["widen"])["trial of a wider type"]
 
