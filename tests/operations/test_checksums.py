@@ -152,12 +152,16 @@ def test_a_difference_without_a_majority_names_all():
     assert "repair --from NAME" in first.cure
 
 
+def compare_every(seconds, monkeypatch):
+    monkeypatch.setattr(checksums, "PERIOD", seconds)
+    monkeypatch.setattr(comparing, "PERIOD", seconds)
+    monkeypatch.setattr(comparing, "POLL", 0.05)
+
+
 @pytest.mark.slow
 @async_test
 async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(checksums, "PERIOD", 0.1)
-    monkeypatch.setattr(comparing, "PERIOD", 0.1)
-    monkeypatch.setattr(comparing, "POLL", 0.05)
+    compare_every(0.1, monkeypatch)
     site, backup = Site(tmp_path, capsys, "stamps.py"), tmp_path / "backup"
     async with site.stack:
         await site.start(A, B, C)
@@ -187,9 +191,7 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
 @pytest.mark.slow
 @async_test
 async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(checksums, "PERIOD", 0.1)
-    monkeypatch.setattr(comparing, "PERIOD", 0.1)
-    monkeypatch.setattr(comparing, "POLL", 0.05)
+    compare_every(0.1, monkeypatch)
     monkeypatch.setitem(troubles.SLIPS, "slip", 2)
     site, ports = Site(tmp_path, capsys, "tallies.py"), {name: free_port() for name in (A, B, C)}
 
@@ -218,9 +220,7 @@ async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, c
 @pytest.mark.slow
 @async_test
 async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(checksums, "PERIOD", 0.2)
-    monkeypatch.setattr(comparing, "PERIOD", 0.2)
-    monkeypatch.setattr(comparing, "POLL", 0.05)
+    compare_every(0.2, monkeypatch)
     site, answered = Site(tmp_path, capsys, "tallies.py", shards=2), Counter[str]()
 
     async def add(name, word):
