@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def collector_paused() -> Iterator[None]:
-    """For work that makes many objects and no garbage: the collector would search them in vain."""
+    """Pause the collector during work that makes many objects and no garbage."""
     collects = gc.isenabled()
     gc.disable()
     try:

@@ -288,7 +288,7 @@ def _any(value: object, depth: int = 0) -> Any:
         raise Misfit(f"a value is nested deeper than {DEPTH}")
     if isinstance(value, (tuple, list)):
         if len(value) >= MANY and depth == 0 and (columns := _columns(value)):
-            cells = (c if are_simple(c) else [_any(cell, 2) for cell in c] for c in columns)
+            cells = (c if are_simple(c) else [_any(x, depth + 2) for x in c] for c in columns)
             return tuple(zip(*cells, strict=True))
         return tuple(_any(part, depth + 1) for part in value)
     if isinstance(value, (frozenset, set)):

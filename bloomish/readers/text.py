@@ -112,7 +112,7 @@ def lines(
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
     for line in _split(chain([head], chunks), encoding, name, idle, verbatim):
-        number += line != ""
+        number += bool(line)
         if line.isascii() and '"' not in line and "\0" not in line:
             yield line
             continue

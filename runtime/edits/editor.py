@@ -27,9 +27,10 @@ from bloomish.programs.serving.records import (
 )
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.network.framing import pack, packer
+from bloomish.runtime.network.framing import packer
 from bloomish.runtime.query.source import Source
 from bloomish.runtime.service.answers import Refused
+from bloomish.runtime.service.wire import packed
 
 SHOWN = 3
 """How many rows a message names."""
@@ -45,13 +46,11 @@ def note_of(summary: str, text: str = "") -> Note:
     return Note(*(one.encode(errors="replace").decode()[:1000] for one in fields))
 
 
-def packed(change: TableChange) -> TableChange:
-    """Return a change as an edit carries it."""
-    return TableChange(change.table, pack(change.old), pack(change.new))
-
-
 def pieces(rows: Iterable[Row], size: int = LARGEST) -> Iterator[tuple[slice, int]]:
-    """Yield the places and the bytes of pieces that have at most so many bytes, or only one row."""
+    """Split rows into pieces of at most `size` bytes.  Yield the slice and the size of each.
+
+    A larger row is a piece of its own.
+    """
     before, start = [*accumulate(map(len, map(packer(), rows)), initial=0)], 0
     while start < len(before) - 1:
         end = max(bisect_right(before, before[start] + size) - 1, start + 1)

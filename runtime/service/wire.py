@@ -187,6 +187,11 @@ def _unused(name: str, taken: Sequence[str]) -> str:
     return _unused(f"{name}_", taken) if name in taken else name
 
 
+def packed(change: records.TableChange) -> records.TableChange:
+    """Return a change as an edit carries it."""
+    return change._replace(old=pack(change.old), new=pack(change.new))
+
+
 def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
     """Return the names of the operations and queries of a service."""
     return [

@@ -55,6 +55,7 @@ def test_no_ordered_operation_is_left_without_a_reason_and_a_way_on(seed, kind):
             assert refusal in one["invariants"], source
 
 
+# fmt: off
 class League(Service):
     teams = table(id=Key(int))
     players = table(id=Key(str), team=int, shirt=int | None)
@@ -69,8 +70,9 @@ class League(Service):
 
     wrong(m) <= matches(m, t, t)
     wrong(m) <= goals(m, p) & matches(m, a, b) & players(p, t, _) & (t != a) & (t != b)
-    players(i, t, n) < +sign(t, n) & sign.id(i)
-    matches(i, a, b) < +arrange(a, b) & arrange.id(i)
+    players(i, t, n) <+ sign(t, n) & sign.id(i)
+    matches(i, a, b) <+ arrange(a, b) & arrange.id(i)
+# fmt: on
 
 
 @pytest.mark.slow
@@ -88,12 +90,14 @@ def never(n: int) -> bool:
     return False
 
 
+# fmt: off
 class Opaque(Service):
     seen = table(n=int)
     note = operation(n=int)
 
     note.refuse("never") <= note(_) & seen(n) & never(n)
-    seen(n) < +note(n)
+    seen(n) <+ note(n)
+# fmt: on
 
 
 @pytest.mark.slow

@@ -154,5 +154,7 @@ def _with_pages(
         atom(found.name, *row),
         ir.Condition(is_wanted),
     )
-    page = [ir.Rule(f"{answer.name}.page", answer.name, row, "<=", body)]
-    return [*map(widened, rules), *page * any(rule.head == answer.name for rule in rules)]
+    paged = [*map(widened, rules)]
+    if any(rule.head == found.name for rule in paged):
+        paged.append(ir.Rule(f"{answer.name}.page", answer.name, row, "<=", body))
+    return paged
