@@ -5,7 +5,8 @@
 - A table is a predicate on the key, and a function for each other column.  The state after a call
   is a formula over the state before.  A scratch is unfolded into its rules.  If the solver gives
   up, it gets the question again in the form of `by_key.py`, claim by claim, and with few
-  premises first.  There, an aggregate whose matches are proved to stay keeps its value.
+  premises first: see `relevance.py`.  There, an aggregate keeps its value if its matches are proved
+  to stay.
 - For `min_`, `max_`, `argmin` and `argmax`, some match has the value, and no match beats it.
   `totals.py` has the laws of `count` and `sum_`.
 - The items of a list have their type, and each position has one item.

@@ -21,13 +21,13 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.analysis.logic.formulas import TRUE, Term, Theory, and_, compare, exists, not_
-from bloomish.analysis.logic.relevance import growing
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.calls import Outcome
 from bloomish.analysis.services.examples import ROWS, Example, Small
 from bloomish.analysis.services.footprints import Footprints, only_adds
+from bloomish.analysis.services.relevance import growing
 from bloomish.analysis.services.stale import stale_writes
 from bloomish.analysis.services.stamps import Stamps
 from bloomish.analysis.services.states import Machine, State
