@@ -177,10 +177,15 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         (module_of(path), module)
         for path in sources()
         for _, _, module in imports(path)
-        if module in modules() and path.name != "__init__.py" and "deprecated" not in path.parts
+        if module in modules() and (path.name != "__init__.py" or "deprecated" in path.parts)
     )
     circles = {frozenset(c) for c in nx.strongly_connected_components(graph) if len(c) > 1}
     assert not circles
+    # A hook must not reach a higher room through its shim.
+    for here, shim in graph.edges:
+        if room_of(shim) == "deprecated":
+            rooms = {room_of(there) for there in graph[shim]}
+            assert all(may_import(room_of(here), there) for there in rooms), (here, shim)
 
 
 def test_the_nodes_of_a_program_import_nothing_of_ours() -> None:

@@ -4,9 +4,11 @@ All shims are in this package.  The code that they stand for has a hook of one l
 
 - `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
 - `log/`: the same for `bloomish.programs`.
-- `running.py`: arguments and files of `launch`, `connect` and `bloomish run`.
+- `running.py`, `files.py`: arguments and files of `launch`, `connect` and `bloomish run`.
 - `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.
-- `programs.py`, `paxos.py`: programs that were written against the first log.
+- `notation.py`, `programs.py`, `paxos.py`: programs that were written against the first log.
+
+A shim imports nothing from a floor above the code that has its hook.
 
 This file has what renames an argument, an attribute or a name of a module.
 """

@@ -1,7 +1,4 @@
-"""Lets programs compile that were written against the first log.
-
-Such a program embeds `Log`, or it has a copy of that log, which `bloomish coordinate -o` printed.
-"""
+"""Lets programs compile with a copy of the first log, which `bloomish coordinate -o` printed."""
 
 from __future__ import annotations
 
@@ -20,34 +17,6 @@ INT = ir.Plain("int")
 OLD_BALLOT = ir.Lattice("Max", (ir.TupleOf((INT, ir.Plain("Address"))),))
 """The type of `promised` before ballots had an epoch."""
 _AGAIN = "print the program again, with `bloomish coordinate -o`"
-
-
-def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Return the arguments of an atom, completed if it is `Log.propose(command)`."""
-    if len(arguments) == 1 and [column.name for column in declared.columns] == ["command", "keys"]:
-        log = import_module("bloomish.programs.log.paxos").Log
-        if declared.span == log.propose._data.span:
-            warn("`propose(command)`", "write `propose(command, ())`, or name the command's keys")
-            return (*arguments, ())
-    return arguments
-
-
-def moved_collection(program: type, name: str) -> Any:
-    """Return a collection that a program of the library has passed on to another one, or None."""
-    if (program.__name__, name) == ("MultiPaxos", "replicas"):
-        library = import_module("bloomish.programs.log.paxos")
-        if program is library.MultiPaxos:
-            warn("`MultiPaxos.replicas`", "write `Log.replicas`, or `Log.members`")
-            return library.Log.replicas
-    return None
-
-
-def sealed_as_third(regained: Any, sealed: Any) -> tuple[Any, Any]:
-    """Return these two arguments of `protocol`.  `sealed` had the position of `regained`."""
-    if sealed is None and (regained is None or isinstance(regained, dict)):
-        warn("`sealed` as the third argument of `protocol`", "write `sealed=`")
-        return (), regained
-    return regained, sealed
 
 
 def repaired(made: Compiled, new: Sequence[ir.Rule]) -> tuple[Compiled, Sequence[ir.Rule]]:

@@ -1,45 +1,15 @@
-"""Old arguments and files of `launch`, `simulate`, `connect` and `bloomish run`."""
+"""Old arguments of `launch`, `simulate`, `connect` and `bloomish run`."""
 
 from __future__ import annotations
 
-import json
-import os
 import re
 from pathlib import Path
 from typing import Any
 
 from bloomish.deprecated import Function, former_keywords, translating, warn
-from bloomish.runtime.network.directory import Directory, host_port_text
+from bloomish.deprecated.files import DirectoryFile
 
 _OPTIONS = re.compile(r"(.*\S) --coordinate(?: --with (\w+))?(?: --shards (\d+))?")
-
-
-class DirectoryFile(str):
-    """The path of a cluster file that is written as the JSON of `directory=`."""
-
-    def write(self, directory: Directory) -> None:
-        """Replace the file atomically."""
-        nodes = {name: host_port_text(address) for name, address in directory.nodes.items()}
-        text = json.dumps({"cluster": directory.cluster, "nodes": nodes})
-        draft = Path(f"{self}.{os.getpid()}")
-        draft.write_text(f"{text}\n", "utf-8")
-        draft.replace(self)
-
-
-def directory_as_cluster_file(text: str) -> dict[str, Any] | None:
-    """Return the content of a cluster file for the JSON of `directory=`; None for other text."""
-    if not text.lstrip().startswith("{"):
-        return None
-    data = json.loads(text)
-    return {"name": data.get("cluster", ""), "nodes": data.get("nodes")}
-
-
-def certificate_name(folder: Path, name: str) -> str:
-    """Return the name of the files with a certificate.  Those of a client were called `host`."""
-    if name == "client" and not (folder / "client.pem").exists() and (folder / "host.pem").exists():
-        warn("`host.pem` with `host.key`", "rename them to `client.pem` and `client.key`")
-        return "host"
-    return name
 
 
 def _split_target(arguments: list[Any], keywords: dict[str, Any], place: int) -> None:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar
 
 from bloomish import ir
-from bloomish.deprecated.programs import with_keys
+from bloomish.deprecated.notation import with_keys
 from bloomish.ir.errors import counted
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text

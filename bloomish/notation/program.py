@@ -18,7 +18,8 @@ from bloomish import ir
 from bloomish.checks.lists import warn_of_merged_items
 from bloomish.checks.narrow import narrow
 from bloomish.checks.passes import check
-from bloomish.deprecated.programs import moved_collection, repaired
+from bloomish.deprecated.notation import moved_collection
+from bloomish.deprecated.programs import repaired
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.lattices.values import Values
 from bloomish.notation.collections import Collection

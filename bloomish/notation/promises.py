@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.deprecated.programs import sealed_as_third
+from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.recorded import Boundary

@@ -25,7 +25,8 @@ from types import TracebackType
 from typing import Any, Literal
 
 from bloomish.analysis.load import load_target, missing_coordination
-from bloomish.deprecated.running import DirectoryFile, former_launch
+from bloomish.deprecated.files import DirectoryFile
+from bloomish.deprecated.running import former_launch
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta

@@ -27,7 +27,7 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated.running import directory_as_cluster_file
+from bloomish.deprecated.files import directory_as_cluster_file
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import BadText, read_text
 from bloomish.runtime.network.context import Limits

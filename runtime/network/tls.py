@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated.running import certificate_name
+from bloomish.deprecated.files import certificate_name
 
 EXPIRES_SOON = 30
 """Operators are warned so many days before a certificate expires."""

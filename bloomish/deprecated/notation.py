@@ -1,0 +1,37 @@
+"""Old ways to write an atom, a collection or a promise, in programs that embed the first log."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Any
+
+from bloomish import ir
+from bloomish.deprecated import warn
+
+
+def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Return the arguments of an atom, completed if it is `Log.propose(command)`."""
+    if len(arguments) == 1 and [column.name for column in declared.columns] == ["command", "keys"]:
+        log = import_module("bloomish.programs.log.paxos").Log
+        if declared.span == log.propose._data.span:
+            warn("`propose(command)`", "write `propose(command, ())`, or name the command's keys")
+            return (*arguments, ())
+    return arguments
+
+
+def moved_collection(program: type, name: str) -> Any:
+    """Return a collection that a program of the library has passed on to another one, or None."""
+    if (program.__name__, name) == ("MultiPaxos", "replicas"):
+        library = import_module("bloomish.programs.log.paxos")
+        if program is library.MultiPaxos:
+            warn("`MultiPaxos.replicas`", "write `Log.replicas`, or `Log.members`")
+            return library.Log.replicas
+    return None
+
+
+def sealed_as_third(regained: Any, sealed: Any) -> tuple[Any, Any]:
+    """Return these two arguments of `protocol`.  `sealed` had the position of `regained`."""
+    if sealed is None and (regained is None or isinstance(regained, dict)):
+        warn("`sealed` as the third argument of `protocol`", "write `sealed=`")
+        return (), regained
+    return regained, sealed
