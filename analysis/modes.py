@@ -32,8 +32,13 @@ class Mode(Enum):
 
     @property
     def word(self) -> str:
-        """The name in reports, such as `Grow`."""
+        """The name in data, such as `Grow`.  `label_of` gives the one that people read."""
         return self.value.capitalize()
+
+
+def label_of(word: str) -> str:
+    """Return how a mode is printed.  JSON and `ask` keep the word that releases have had."""
+    return "Retract" if word == Mode.FLUX.word else word
 
 
 CONST, GROW, EVENT, PART = Mode.CONST, Mode.GROW, Mode.EVENT, Mode.PART

@@ -1,4 +1,4 @@
-// W1 to W5 by hand: semi-naive loops over an open-addressing set of pairs and adjacency lists.
+// The Datalog workloads in C++: semi-naive loops over an open-addressing set of pairs and adjacency lists.
 // Usage: datalog W FOLDER; prints rows and checksum.  Compiled by benchmarks/datalog.py.
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-"""W1 to W7: Datalog beside DuckDB, egglog, C++ by hand, and plain Python loops.
+"""Datalog beside DuckDB, egglog, C++ by hand, and plain Python loops.
 
 Every system runs in its own process and reads the same files in its own way. The figure is the CPU
 time of the whole process until the result is known, including start and imports. Row counts and
@@ -23,11 +23,11 @@ from benchmarks import datalog_inputs
 from benchmarks.row import Row, at_most, beside
 
 WHOLE = {
-    "w1": "W1 closure, random digraph",
-    "w2": "W2 closure, chain",
-    "w3": "W3 same generation",
-    "w4": "W4 shortest paths, Min lattice",
-    "w5": "W5 mutual recursion",
+    "w1": "closure, random digraph",
+    "w2": "closure, chain",
+    "w3": "same generation",
+    "w4": "shortest paths, Min lattice",
+    "w5": "mutual recursion",
 }
 Result = dict[str, Any]
 
@@ -114,13 +114,13 @@ def _whole(workload: str, title: str, folder: Path, program: Path | None) -> Ite
         limit = limits.get(name)
         yield beside(title, "s CPU", ours["cpu"], name, peer["cpu"], at_most=limit, note=note)
     if workload == "w1":
-        yield at_most("W1 peak memory", "MiB", ours["memory"], 150)
+        yield at_most("closure, random digraph: peak memory", "MiB", ours["memory"], 150)
 
 
 def _additions(folder: Path) -> Iterator[Row]:
     ours = _python("benchmarks.datalog_programs", "w6", str(folder))
     assert ours is not None
-    title, median = "W6 add an edge to W1", statistics.median(ours["times"]) * 1000
+    title, median = "add an edge to a closure", statistics.median(ours["times"]) * 1000
     yield at_most(title, "ms median", median, 0.2)
     peer = _python("benchmarks.datalog_peers", "egglog", "w6", str(folder))
     if peer is not None:
@@ -136,6 +136,6 @@ def _replacements(folder: Path) -> Iterator[Row]:
     deletion = statistics.mean(ours["deletions"]) * 1000
     insertion = statistics.mean(ours["insertions"]) * 1000
     yield beside(
-        "W7 delete an edge", "ms mean", deletion, "put it back", insertion, at_most=50,
+        "delete an edge from a closure", "ms mean", deletion, "put it back", insertion, at_most=50,
         note="per edge, two ticks and one",
     )  # fmt: skip

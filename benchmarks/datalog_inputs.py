@@ -1,4 +1,4 @@
-"""The inputs of W1 to W7: files of ints with tabs between them, the same for every system."""
+"""The inputs of the Datalog workloads: files of tab-separated ints, the same for every system."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""W1 to W7 on DuckDB, egglog and Python loops: `python -m benchmarks.datalog_peers PEER W FOLDER`.
+"""DuckDB, egglog and Python loops as peers: `python -m benchmarks.datalog_peers PEER W FOLDER`.
 
 Each peer reads the files in its own way, and reports its CPU time when the result is known.
 """

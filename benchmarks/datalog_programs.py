@@ -1,4 +1,4 @@
-"""W1 to W7 as bloomish programs: `python -m benchmarks.datalog_programs W FOLDER`."""
+"""The Datalog workloads as programs: `python -m benchmarks.datalog_programs W FOLDER`."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ def closure(folder: Path, name: str) -> tuple[Any, dict[str, Any]]:
 
 
 def whole(folder: Path, name: str) -> dict[str, Any]:
-    """Run W1 to W5: everything in one tick."""
+    """Compute everything in one tick."""
     if name in ("w1", "w2"):
         node, result = closure(folder, name)
         return {**result, "checksum": checksum(node.contents("path"))}
@@ -124,7 +124,7 @@ def whole(folder: Path, name: str) -> dict[str, Any]:
 
 
 def additions(folder: Path) -> dict[str, Any]:
-    """Run W6: after W1, insert edges, one per tick."""
+    """Compute a closure, then insert edges, one per tick."""
     node, _ = closure(folder, "w1")
     times = []
     for row in rows(folder / "w6.tsv"):
@@ -136,7 +136,7 @@ def additions(folder: Path) -> dict[str, Any]:
 
 
 def replacements(folder: Path) -> dict[str, Any]:
-    """Run W7: delete each edge in its own tick, and insert it again in the next."""
+    """Delete each edge in its own tick, and insert it again in the next."""
     node, result = closure(folder, "w7")
     deletions, insertions = [], []
     for row in rows(folder / "w7.tsv"):

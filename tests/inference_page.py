@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from bloomish.analysis.modes import MEANING
+from bloomish.analysis.modes import MEANING, label_of
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "inference.md"
@@ -45,7 +45,7 @@ class Shop(Program):
     orders = table(item=str, n=int)                  # Grow: all orders that have arrived
     cancels = table(item=str, n=int)                 # Grow
     most = table(item=Key(str), n=Max(int))          # Grow: the largest order of each item
-    pending = scratch(item=str, n=int)               # Flux: orders that are not cancelled
+    pending = scratch(item=str, n=int)               # Retract: orders that are not cancelled
     price = const(item=str, n=int)                   # Const
     shops = roster("shop")                           # Const
     timer = periodic(1.0)
@@ -79,7 +79,7 @@ program, under the names used here: `T8`, `R4`.
 
 A *mode* says what a collection has in common over all [schedules](verdicts.md#the-words) of the
 same messages. Reports print these short names, and each one proposes a verdict that `check` then
-tries to prove.
+tries to prove. JSON and `ask` say `Flux` for `Retract`.
 
 | mode | the collection | proposed verdict |
 |---|---|---|
@@ -91,7 +91,8 @@ be too low.
 Constants, rosters and facts are `Const`, and inputs and channels are `Event`. The *transfer rules*
 below give each rule of the program its mode, and the *refinements* say what is no point of order. A
 collection that several rules fill gets the best mode that all of them satisfy. `Event` or `Part`
-together with `Flux` is `Nondet`. Rules that depend on each other are judged until no mode changes.
+together with `Retract` is `Nondet`. Rules that depend on each other are judged until no mode
+changes.
 
 The rule of the program that first turned a good mode into `Nondet` is the *point of order*, which
 `check` prints. `--format json` also names the inference rule that found it.
@@ -112,7 +113,7 @@ The examples add rules to this program. The comment behind a rule is the mode th
 def page() -> str:
     """Return the whole page."""
     modes = "\n".join(
-        f"| `{mode.word}` | {meaning} | `{PROPOSED[mode.word]}` |"
+        f"| `{label_of(mode.word)}` | {meaning} | `{PROPOSED[mode.word]}` |"
         for mode, meaning in MEANING.items()
     )
     return (

@@ -13,6 +13,7 @@ from html import escape
 from importlib.resources import files
 from typing import Any
 
+from bloomish.analysis.modes import label_of
 from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
 from bloomish.analysis.report.picture import Picture
 from bloomish.analysis.report.text import gate, judged
@@ -83,7 +84,8 @@ def _data(picture: Picture) -> dict[str, Any]:
     report = picture.report
     rules = {(box.lane, box.title): box.id for box in picture.boxes if box.is_rule}
     steps = {
-        (d.role, d.rule): [[s.rule, s.mode, s.text] for s in d.steps] for d in report.derivations
+        (d.role, d.rule): [[s.rule, label_of(s.mode), s.text] for s in d.steps]
+        for d in report.derivations
     }
     by_verdict = {v.collection: [p.id for p in v.points] for v in report.verdicts}
     return {
@@ -95,6 +97,7 @@ def _data(picture: Picture) -> dict[str, Any]:
                 "shape": box.shape,
                 "isRule": box.is_rule,
                 "mode": box.mode,
+                "label": label_of(box.mode),
                 "lane": box.lane,
                 "group": box.group,
                 "flagged": box.flagged,

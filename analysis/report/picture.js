@@ -148,7 +148,7 @@ function choose(id) {
   const back = make("button", "All verdicts");
   back.addEventListener("click", overview);
   side.append(back, make("h2", box.title));
-  side.append(make("p", `${box.isRule ? "rule" : box.shape}, ${box.mode}: ${data.modes[box.mode]}`));
+  side.append(make("p", `${box.isRule ? "rule" : box.shape}, ${box.label}: ${data.modes[box.mode]}`));
   if (box.verdict) side.append(make("p", `verdict: ${box.verdict}`, box.bad ? "word flagged" : "word"));
   if (box.place) side.append(make("p", box.place, "word"));
   side.append(make("pre", box.text));

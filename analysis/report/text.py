@@ -9,6 +9,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator, Sequence
 
+from bloomish.analysis.modes import label_of
 from bloomish.analysis.result import (
     Counterexample,
     Derivation,
@@ -292,11 +293,11 @@ def _invariance(invariance: Invariance, explained: bool) -> Iterator[str]:
 
 def _derivation(derivation: Derivation) -> Iterator[str]:
     place = where(derivation.span) or derivation.role
-    yield f"{derivation.rule}  {derivation.mode}  ({place})"
+    yield f"{derivation.rule}  {label_of(derivation.mode)}  ({place})"
     for line in derivation.text.splitlines():
         yield f"    {line}"
     for step in derivation.steps:
-        yield f"    {step.rule:<4}{step.mode:<8}{step.text}"
+        yield f"    {step.rule:<4}{label_of(step.mode):<8}{step.text}"
 
 
 def _summary(report: Report) -> str:

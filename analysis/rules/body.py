@@ -16,6 +16,7 @@ from bloomish.analysis.modes import (
     PART,
     SEQ,
     Mode,
+    label_of,
 )
 from bloomish.analysis.monotonicity.cells import aggregate_rises, implicit_cells
 from bloomish.analysis.monotonicity.polarity import Kept
@@ -29,7 +30,7 @@ def t4_threshold(case: Case) -> None:
     """Let a threshold test on a growing lattice value pass, and treat other tests as temporary.
 
     Once `n >= 10` holds for a value that only rises, it holds for good, so the rows stay `Grow`.
-    Any other look at the value, such as `n == 10`, may stop holding: the result is `Flux`. The
+    Any other look at the value, such as `n == 10`, may stop holding: the result is `Retract`. The
     same applies to the aggregates of a view, such as a count, without a declared lattice.
 
     A value that the other columns determine never rises, so every test of it is final. For example,
@@ -40,7 +41,7 @@ def t4_threshold(case: Case) -> None:
     give the same answer when rows are merged one by one.
 
         view(item, 1) <= most(item, n) & (n >= 10)                      # Grow
-        view(item, 1) <= most(item, n) & (n == 10)                      # Flux
+        view(item, 1) <= most(item, n) & (n == 10)                      # Retract
 
     Source: Conway et al., "Logic and Lattices for Distributed Programming" (SoCC 2012), section 3.
     """
@@ -109,7 +110,7 @@ def _reveal(case: Case, use: Use, mode: Mode, why: str, tested: bool) -> None:
         keys = tuple(node.columns[i].name for i in node.keys)
         reason: Reason = "test" if tested else "reveal"
         case.takes_back(reason, use.atom.collection, keys, use.node, why)
-        case.note("T4", f"{why}: Flux")
+        case.note("T4", f"{why}: Retract")
     elif mode in (EVENT, PART):
         case.effective[use.index] = NONDET
         case.flag(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
@@ -202,8 +203,8 @@ def t1_join(case: Case) -> None:
     | `Grow` with `Const` or `Grow` | `Grow` |
     | one `Event` with `Const` | `Event` |
     | an `Event` or `Part` with `Grow`, `Event` or `Part` | `Part` |
-    | `Flux` with `Const`, `Grow` or `Flux` | `Flux` |
-    | `Flux` with `Event` or `Part` | `Nondet` |
+    | `Retract` with `Const`, `Grow` or `Retract` | `Retract` |
+    | `Retract` with `Event` or `Part` | `Nondet` |
     | `Seq` with `Const` or `Seq` | `Seq` |
     | anything else with `Seq`, and anything with `Nondet` | `Nondet` |
 
@@ -220,7 +221,8 @@ def t1_join(case: Case) -> None:
     if case.pulsed:
         mode = {CONST: EVENT, GROW: EVENT, EVENT: PART, FLUX: NONDET}.get(mode, mode)
     names = ", ".join(
-        f"{use.atom.collection} {case.effective[use.index].word}" for use in case.unit.positives
+        f"{use.atom.collection} {label_of(case.effective[use.index].word)}"
+        for use in case.unit.positives
     )
     if mode is NONDET and NONDET not in modes:
         changing = _first(case, FLUX) or _first(case, SEQ)
@@ -316,7 +318,7 @@ def t2_negation(case: Case) -> None:
     """Treat `notin(q)` as temporary while rows of `q` may still arrive.
 
     If `q` is `Const`, or no message reaches the rule, the negation changes nothing. If all
-    collections keep their rows, the result is `Flux`: a row of `q` that arrives later takes back
+    collections keep their rows, the result is `Retract`: a row of `q` that arrives later takes back
     what was derived. If a message triggers the question, the answer depends on whether the row of
     `q` has arrived by then: `Nondet`. The same holds if `q` itself consists of messages, and if
     `q` depends on what this very rule derives in later ticks.
@@ -324,7 +326,7 @@ def t2_negation(case: Case) -> None:
     A rule may send a row until it is acknowledged. If the sender keeps acknowledgements on disk,
     the receiver must keep there what it has acknowledged. No proof withdraws this point.
 
-        view(item, n) <= orders(item, n) & notin(cancels(item, n))      # Flux
+        view(item, n) <= orders(item, n) & notin(cancels(item, n))      # Retract
         view(item, n) <= order(_, item, n) & notin(cancels(item, n))    # Nondet
 
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020); for cycles, Alvaro et al.,
@@ -404,12 +406,12 @@ def t3_aggregate(case: Case) -> None:
 
     A count of rows that only grow may only rise. In a `Max` column it is `Grow`: a greater count
     replaces a smaller one and takes nothing back. In a plain column every new row takes back the
-    previous total: `Flux`.
+    previous total: `Retract`.
 
     An aggregate over messages covers only the rows of one tick, so the result is `Nondet`. The
     exceptions are `max_` and `min_` merged into a lattice column, where grouping does not matter.
 
-        view(item, count(n)) <= orders(item, n)                         # Flux
+        view(item, count(n)) <= orders(item, n)                         # Retract
         most(item, count(n)) <= orders(item, n)                         # Grow
         view(item, count(n)) <= order(_, item, n)                       # Nondet
 
@@ -453,10 +455,10 @@ def t12_choice(case: Case) -> None:
     """Flag `choose`, `argmax`, `argmin` and `index` over the rows that happen to share a tick.
 
     Over messages these pick a winner from whatever arrived together: `Nondet`. Over tables that
-    still grow a later row may win instead: `Flux`, as with any aggregate.
+    still grow a later row may win instead: `Retract`, as with any aggregate.
 
         view(item, choose(n)) <= order(_, item, n)                      # Nondet
-        view(item, choose(n)) <= orders(item, n)                        # Flux
+        view(item, choose(n)) <= orders(item, n)                        # Retract
 
     Source: follows from the definition of `Event`: schedules differ in which rows share a tick.
     """

@@ -24,7 +24,7 @@ INSERTS = ("<=", "<+", "<~")
 def t5_irreversible(case: Case) -> None:
     """Flag rules that store, send or output rows which may still be taken back.
 
-    A view may show `Flux` rows, because a view is computed anew in every tick. That includes an
+    A view may show `Retract` rows, because a view is computed anew in every tick. That includes an
     `output` made of state alone, a live view: its readers see each row come and go. A table keeps
     what it got, a message cannot be called back, and neither can an output that is made of events
     or declared `final=True`. From there on the result depends on when the rule ran: `Nondet`. This
@@ -134,10 +134,10 @@ def t7_deletion(case: Case) -> None:
     """Flag deletions that a message triggers, because the row may arrive after its deletion.
 
     If the reason for the deletion stays in a table, the order does not matter: the rule deletes the
-    row again whenever it arrives. The table then ends as inserts minus deletions: `Flux`. A
+    row again whenever it arrives. The table then ends as inserts minus deletions: `Retract`. A
     message is gone after one tick, so a row that arrives later survives: `Nondet`.
 
-        orders(item, n) <- orders(item, n) & cancels(item, n)           # Flux
+        orders(item, n) <- orders(item, n) & cancels(item, n)           # Retract
         orders(item, n) <- orders(item, n) & cancel(_, item, n)         # Nondet
 
     Source: Alvaro et al., "Consistency Analysis in Bloom" (CIDR 2011), on the shopping cart.

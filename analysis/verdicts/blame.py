@@ -9,7 +9,7 @@ from functools import cached_property
 from bloomish.analysis.findings import Finding, Origin, PointKind
 from bloomish.analysis.graph import Unit
 from bloomish.analysis.inference import Conclusion, Inference
-from bloomish.analysis.modes import FLUX, NONDET
+from bloomish.analysis.modes import FLUX, NONDET, label_of
 from bloomish.analysis.result import Hop
 from bloomish.analysis.verdicts.rejections import rejections
 
@@ -73,7 +73,7 @@ class Blame:
                 gives = self.inference.known.contracts.gives
                 rest = next(c for c in reversed(conclusions) if c.mode is NONDET)
                 rest = next((c for c in conclusions if gives(c.unit)), rest)
-                modes = sorted({conclusion.mode.word for conclusion in fine})
+                modes = sorted({label_of(conclusion.mode.word) for conclusion in fine})
                 why = (
                     f"its rules mix {' and '.join(modes)} rows with rows whose time of arrival "
                     "depends on the schedule"
@@ -84,7 +84,7 @@ class Blame:
 
     def _mixture(self, node: str, conclusions: list[Conclusion]) -> Finding:
         """Return a finding for a collection whose rules are harmless only one by one."""
-        modes = sorted({conclusion.mode.word for conclusion in conclusions})
+        modes = sorted({label_of(conclusion.mode.word) for conclusion in conclusions})
         unit = conclusions[-1].unit
         kind = PointKind.FINAL_OUTPUT if self._is_output(node) else PointKind.LATCH
         why = f"its rules mix {' and '.join(modes)} rows in one collection"

@@ -10,11 +10,12 @@ import pytest
 from bloomish.analysis.checking import analyse, loaded
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import infer
+from bloomish.analysis.modes import label_of
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from tests import inference_page
 from tests.inference_page import SHOP, InferenceRule, examples, label
 
-MODE = re.compile(r"# (Const|Grow|Event|Part|Flux|Det|Seq|Nondet)$")
+MODE = re.compile(r"# (Const|Grow|Event|Part|Retract|Det|Seq|Nondet)$")
 RULES = (*TRANSFER, *REFINEMENTS)
 
 
@@ -42,9 +43,9 @@ def test_every_rule_has_an_example_that_it_decides(rule: InferenceRule, tmp_path
     )
     report = analyse(f"{program}:Example", explain=True)[1]
     inference = infer(System(loaded(f"{program}:Example").data))
-    modes = {c.unit.rule.span.text.strip(): c.mode.word for c in inference.conclusions}
+    modes = {c.unit.rule.span.text.strip(): label_of(c.mode.word) for c in inference.conclusions}
     if label(rule) == "T15":  # only the report has proofs
-        modes = {one.text.strip(): one.mode for one in report.derivations}
+        modes = {one.text.strip(): label_of(one.mode) for one in report.derivations}
     got = [(line, modes.get(MODE.sub("", line).strip(), "not found")) for line in lines]
     assert [(line, mode) for line, mode in got if MODE.search(line)] == wanted
     steps = {
