@@ -28,6 +28,9 @@ CLASSES: dict[str, type[Any]] = {
     if isinstance(cls, type) and dataclasses.is_dataclass(cls)
 }
 _FIELDS = {name: {f.name: f for f in dataclasses.fields(cls)} for name, cls in CLASSES.items()}
+_DEFAULTS = {
+    cls: [(f.name, f.default) for f in dataclasses.fields(cls)] for cls in CLASSES.values()
+}
 
 
 def to_json(value: Any, *, spans: bool = True, indent: int | None = None) -> str:
@@ -65,25 +68,24 @@ def _no_constant(name: str) -> Any:
 
 
 def _encode(value: Any, spans: bool) -> Any:
-    if isinstance(value, tuple):
-        return [_encode(item, spans) for item in value]
-    name = type(value).__name__
-    if CLASSES.get(name) is not type(value):
-        return value  # a field's str, int, float, bool or None
-    encoded: dict[str, Any] = {"is": name}
-    for field in _FIELDS[name].values():
-        part = getattr(value, field.name)
-        if isinstance(part, ir.Span):
-            if spans and part != ir.Span():
-                encoded[field.name] = _encode(part, spans)
-        elif name == "Const":
-            encoded["value"] = encode_value(part)
-        elif name == "Facts" and field.name == "rows":
-            encoded["rows"] = [[encode_value(cell) for cell in row] for row in part]
-        elif name == "Column" and field.name == "default":
-            encoded |= {"default": [encode_value(cell) for cell in part]} if part else {}
-        elif part != field.default:
-            encoded[field.name] = _encode(part, spans)
+    kind = type(value)
+    if kind is ir.Const:
+        return {"is": "Const", "value": encode_value(value.value)}
+    if (defaults := _DEFAULTS.get(kind)) is None:  # a tuple, str, int, float, bool or None
+        return [_encode(item, spans) for item in value] if isinstance(value, tuple) else value
+    encoded: dict[str, Any] = {"is": kind.__name__}
+    for name, default in defaults:
+        part = getattr(value, name)
+        if part is default or (name == "span" and not spans) or part == default:
+            continue
+        if type(part) is str:
+            encoded[name] = part
+        elif name == "rows" and kind is ir.Facts:
+            encoded[name] = [[encode_value(cell) for cell in row] for row in part]
+        elif name == "default" and kind is ir.Column:
+            encoded[name] = [encode_value(cell) for cell in part]
+        else:
+            encoded[name] = _encode(part, spans)
     return encoded
 
 

@@ -11,13 +11,15 @@ A new kind of expression also needs code in `walk`, `transform` and `text` in th
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Literal as OneOf
+
+from bloomish.ir.frozen import frozen
 
 # --------------------------------------------------------------- source text
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Span:
     """A place in a source file; lines and columns count from 1, and 0 means unknown."""
 
@@ -35,7 +37,7 @@ PlainName = str
 """int, float, str, bytes, bool, Address, Any, Optional, List, or a name in `scalars.TABLE`."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Plain:
     """A plain column type.  An `int` has 64 bits; an `Address` is the name of a node.
 
@@ -52,7 +54,7 @@ class Plain:
     members: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TupleOf:
     """A tuple type, with a type for each item.
 
@@ -65,7 +67,7 @@ class TupleOf:
     fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Lattice:
     """A lattice type: built in, or a user's that the program declares.
 
@@ -81,26 +83,26 @@ Type = Plain | TupleOf | Lattice
 # ---------------------------------------------------------------- expressions
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Var:
     """A variable of a rule."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Wild:
     """`_`, which matches any value; each `_` is a variable of its own."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Const:
     """A constant: a built-in value, a scalar, or a tuple or frozenset of these."""
 
     value: object
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Unary:
     """`-x`, or `not x` on a condition."""
 
@@ -108,7 +110,7 @@ class Unary:
     operand: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Binary:
     """Arithmetic, a comparison, or `and` and `or`.
 
@@ -125,7 +127,7 @@ class Binary:
     right: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class When:
     """`when(test, then, otherwise)`: a conditional value.  Only the chosen one is computed."""
 
@@ -134,7 +136,7 @@ class When:
     otherwise: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Call:
     """A call of a user's `@function`; the name is the one in `Program.functions`."""
 
@@ -142,7 +144,7 @@ class Call:
     args: tuple[Expr, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Method:
     """A call of a method of a lattice or a text, as in `voters.contains(x)`."""
 
@@ -151,55 +153,55 @@ class Method:
     args: tuple[Expr, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Size:
     """The size of a lattice value, text or tuple (an expression), or of a roster (its name)."""
 
     of: Expr | str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Here:
     """The address of the node that evaluates the rule."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Now:
     """The time at which the tick began, in seconds since the epoch (float)."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TickNumber:
     """The number of the tick, from 1: the logical clock of Dedalus."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Random:
     """A float in [0, 1) that depends on seed, node, tick, rule and the rows of the body."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TupleExpr:
     """`(x, y)`: a tuple of values."""
 
     items: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetExpr:
     """`{x}`: a set value, for a SetUnion column."""
 
     items: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MapExpr:
     """`{k: v}`: a map value, for a MapUnion column."""
 
     items: tuple[tuple[Expr, Expr], ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Field:
     """`field(command, 1, int)`: an item of a tuple, counted from 0, with its type.
 
@@ -216,7 +218,7 @@ AggregateName = OneOf[
 ]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Aggregate:
     """An aggregate in a head; the other head columns are its group.
 
@@ -245,7 +247,7 @@ HeadArg = Expr | Aggregate
 # ------------------------------------------------------------------- literals
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class InOrder:
     """Advice to read an atom's rows in the order of a column, once the variables `after` are bound.
 
@@ -264,7 +266,7 @@ class InOrder:
     start: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Atom:
     """`link(x, y)` or `notin(link(x, y))`, with one argument per column.
 
@@ -277,19 +279,19 @@ class Atom:
     args: tuple[Expr, ...]
     negated: bool = False
     at: int | None = None
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
     order: InOrder | None = field(default=None, compare=False, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Condition:
     """A condition.  `Var == expr` binds the variable if nothing else has bound it."""
 
     test: Expr
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Each:
     """`each(x, values)`: ranges over the elements of a value.
 
@@ -299,7 +301,7 @@ class Each:
 
     items: tuple[Expr, ...]
     source: Expr
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
 Literal = Atom | Condition | Each
@@ -309,7 +311,7 @@ Literal = Atom | Condition | Each
 Operator = OneOf["<=", "<+", "<-", "<+-", "<~"]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Rule:
     """`head op body`.
 
@@ -327,11 +329,11 @@ class Rule:
     op: Operator
     body: tuple[Literal, ...]
     origin: str = ""
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
     sets: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Facts:
     """Rows that the program states.
 
@@ -342,7 +344,7 @@ class Facts:
     collection: str
     rows: tuple[tuple[object, ...], ...]
     at: int | None = None
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
 Kind = OneOf[
@@ -354,7 +356,7 @@ CLOCK, CRASH = "clock", "crash"
 """Collections that the simulator fills for a Dedalus program: deliveries, and crashed nodes."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Column:
     """One column.  Key columns come first; without a key column, the whole row is the key.
 
@@ -373,7 +375,7 @@ class Column:
     nullable: Plain | None = field(default=None, compare=False, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Collection:
     """A declared collection.
 
@@ -399,13 +401,13 @@ class Collection:
     role: str = ""
     was: str = field(default="", compare=False)
     doc: str = ""
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
 MethodClass = OneOf["morphism", "monotone", "plain"]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class LatticeDecl:
     """A user's lattice: its class, its carrier, and the marks and types of its methods."""
 
@@ -415,11 +417,11 @@ class LatticeDecl:
     methods: tuple[tuple[str, MethodClass], ...] = ()
     results: tuple[tuple[str, Type], ...] = ()
     parameters: tuple[tuple[str, tuple[Type, ...]], ...] = ()  # of marked methods
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
     digest: str = ""  # of its Python source, if the program is a version of a replica
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FunctionDecl:
     """A user's `@function`, which must be pure and deterministic; monotone only if marked."""
 
@@ -428,11 +430,11 @@ class FunctionDecl:
     params: tuple[Type, ...]
     result: Type
     monotone: bool = False
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
     digest: str = ""  # of its Python source, if the program is a version of a replica
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Guard:
     """A promise that a protocol deals with its own points of order.
 
@@ -448,10 +450,10 @@ class Guard:
     sealed: tuple[tuple[str, str], ...] = ()
     """Pairs (rows, complete): a row of `complete` says that no more rows of `rows` will come that
     have the same values in the columns with the same names."""
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Assume:
     """A promise of the user about a collection, which exploration can refute.
 
@@ -467,10 +469,10 @@ class Assume:
     collection: str
     key: tuple[str, ...]
     value: tuple[str, ...] = ()
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Class:
     """A class in which a part of a program is written: the program's own, or one that it inherits.
 
@@ -480,10 +482,10 @@ class Class:
     source: str
     bases: tuple[str, ...] = ()
     doc: str = ""
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Module:
     """A program that another one embeds under `path`, as `order = use(Replicated)` does.
 
@@ -496,10 +498,10 @@ class Module:
     source: str
     roles: tuple[tuple[str, str], ...] = ()
     columns: tuple[tuple[str, tuple[Column, ...]], ...] = ()
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Operation:
     """An operation, a query, a timer or a task of a service.
 
@@ -529,7 +531,7 @@ class Operation:
     has_caller: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Counter:
     """A table whose last column is an int.  All other columns are its key; there may be none.
 
@@ -540,7 +542,7 @@ class Counter:
     escrow: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Partition:
     """The tables whose first column is `by` are split among `groups` logs.
 
@@ -553,7 +555,7 @@ class Partition:
     group: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Migration:
     """Rules that derive tables of a service from those of the version before, once.
 
@@ -563,10 +565,10 @@ class Migration:
     name: str
     collections: tuple[Collection, ...]
     rules: tuple[Rule, ...]
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Service:
     """What a service declares beside its collections.
 
@@ -595,7 +597,7 @@ class Service:
     feed_hours: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Program:
     """The whole program of one role, with inheritance and `use` resolved.
 
@@ -616,10 +618,10 @@ class Program:
     service: Service | None = field(default=None, kw_only=True)
     classes: tuple[Class, ...] = field(default=(), compare=False)
     modules: tuple[Module, ...] = field(default=(), compare=False)
-    span: Span = field(default_factory=Span, compare=False)
+    span: Span = field(default=Span(), compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Role:
     """`size` nodes named `name-0`, `name-1`, ... run `program`."""
 
@@ -628,7 +630,7 @@ class Role:
     size: int = 1
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Deployment:
     """The roles of a `Cluster`."""
 

@@ -7,7 +7,7 @@ expressions builds on it.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import assert_never
+from typing import Any, assert_never
 
 from bloomish import ir
 
@@ -50,18 +50,20 @@ def walk(node: Node) -> Iterator[ir.HeadArg]:
 
     An expression comes before its parts.
     """
-    stack: list[Node] = [node]
+    stack: list[Any] = [node]
     while stack:
-        node = stack.pop()
-        if isinstance(node, LEAVES):  # most nodes are, so this saves half of the time
-            yield node
-            continue
-        if isinstance(node, ir.Rule):
-            stack += reversed((*node.args, *node.body))
-            continue
-        if not isinstance(node, (ir.Atom, ir.Condition, ir.Each)):
-            yield node
-        stack += reversed(parts(node))
+        part = stack.pop()
+        kind = type(part)
+        if kind in LEAVES:  # most nodes are leaves and atoms, so this saves half of the time
+            yield part
+        elif kind is ir.Atom:
+            stack += part.args[::-1]
+        elif kind is ir.Rule:
+            stack += (*part.args, *part.body)[::-1]
+        else:
+            if kind is not ir.Condition and kind is not ir.Each:
+                yield part
+            stack += parts(part)[::-1]
 
 
 def variables_of(node: Node) -> frozenset[str]:
@@ -75,7 +77,7 @@ def variables_of(node: Node) -> frozenset[str]:
 
 def mentions(node: Node, *kinds: type) -> bool:
     """Return whether an expression of one of these classes occurs in a node."""
-    return any(isinstance(part, kinds) for part in walk(node))
+    return not set(kinds).isdisjoint(map(type, walk(node)))
 
 
 def atoms_of(rule: ir.Rule) -> list[ir.Atom]:

@@ -1,0 +1,68 @@
+"""Frozen dataclasses with slots that are quick to define, to create and to unpickle.
+
+`dataclass` compiles six methods for each class, which every process pays for at its start.  It also
+looks up the fields of each object that it unpickles, and a compiled service has 12,000 objects.
+"""
+
+from __future__ import annotations
+
+from dataclasses import MISSING, Field, FrozenInstanceError, dataclass, field, fields
+from typing import Any, NoReturn, TypeVar, cast, dataclass_transform
+
+T = TypeVar("T")
+METHODS = """
+def __init__(self, {parameters}):
+    {assignments}
+def __eq__(self, other):
+    return ({compared}) == ({others}) if other.__class__ is self.__class__ else NotImplemented
+def __hash__(self):
+    return hash(({compared}))
+"""
+
+
+@dataclass_transform(frozen_default=True, field_specifiers=(field,))
+def frozen(cls: type[T]) -> type[T]:
+    """Do what `dataclass(frozen=True, slots=True)` does.  No field may have a `default_factory`."""
+    made: Any = dataclass(init=False, repr=False, eq=False, slots=True)(cls)
+    own = fields(made)
+    by_name = [_parameter(one) for one in own if one.kw_only]
+    by_place = [_parameter(one) for one in own if not one.kw_only]
+    source = METHODS.format(
+        parameters=", ".join([*by_place, "*", *by_name] if by_name else by_place),
+        assignments="; ".join(f"_set_{one.name}(self, {one.name})" for one in own) or "pass",
+        compared="".join(f"self.{one.name}, " for one in own if one.compare),
+        others="".join(f"other.{one.name}, " for one in own if one.compare),
+    )
+    scope = {f"_set_{one.name}": getattr(made, one.name).__set__ for one in own}
+    scope |= {f"_default_{one.name}": one.default for one in own}
+    methods = {"__repr__": _text, "__setattr__": _refuse, "__delattr__": _refuse}
+    exec(source, scope, methods)
+    for name, method in methods.items():
+        setattr(made, name, method)
+    made.__reduce__ = _by_name if by_name else _by_place
+    return cast(type[T], made)
+
+
+def _parameter(one: Field[Any]) -> str:
+    return one.name if one.default is MISSING else f"{one.name}=_default_{one.name}"
+
+
+def _text(self: Any) -> str:
+    shown = [f"{one.name}={getattr(self, one.name)!r}" for one in fields(self) if one.repr]
+    return f"{type(self).__qualname__}({', '.join(shown)})"
+
+
+def _refuse(self: Any, name: str, value: object = None) -> NoReturn:
+    raise FrozenInstanceError(f"cannot change field {name!r}")
+
+
+def _by_place(self: Any) -> tuple[Any, ...]:
+    return type(self), tuple([getattr(self, name) for name in self.__slots__])
+
+
+def _by_name(self: Any) -> tuple[Any, ...]:
+    return _made, (type(self), {name: getattr(self, name) for name in self.__slots__})
+
+
+def _made(cls: type[T], values: dict[str, Any]) -> T:
+    return cls(**values)
