@@ -42,13 +42,18 @@ def pytest_configure(config: pytest.Config) -> None:
         cache = tempfile.TemporaryDirectory(prefix="bloomish-tests-")
         os.environ["XDG_CACHE_HOME"] = cache.name
         config.add_cleanup(cache.cleanup)
+    gc.set_threshold(200_000, 20, 100)
+
+
+def pytest_collectstart() -> None:
+    """Look for no garbage while tests are collected: almost everything stays."""
+    gc.disable()
 
 
 def pytest_collection_finish() -> None:
     """Keep the garbage collector from looking at thousands of collected tests again and again."""
-    gc.collect()
     gc.freeze()
-    gc.set_threshold(50_000, 20, 100)
+    gc.enable()
 
 
 @pytest.fixture

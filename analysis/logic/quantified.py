@@ -7,15 +7,14 @@ the same in every process, and on a busy machine.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from functools import cache
+from contextlib import contextmanager
 from hashlib import blake2b
-from pathlib import Path
 from typing import Any
 
 from bloomish.analysis.cache_folder import cache_folder
+from bloomish.analysis.logic.answer_file import AnswerFile, answer_file
 from bloomish.analysis.logic.formulas import Term
-from bloomish.analysis.logic.solver import CACHE_BYTES, solver_version
+from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.logic.watch import watched
 from bloomish.ir.errors import BloomishError
 
@@ -24,39 +23,21 @@ RESULTS = ("unsat", "sat", "unknown")
 
 def refute(script: str, steps: int, seed: int) -> str:
     """Return "unsat" if the formulas of a script contradict each other, or "sat" or "unknown"."""
-    digest, known = _digest(script, steps, seed), _remembered(file := _cache_file())
-    if digest not in known:
-        solver, _ = _solver(script, seed)
-        known[digest] = _check(solver, steps)
-        with suppress(OSError):
-            file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with file.open("a") as lines:
-                lines.write(f"{digest} {known[digest]}\n")
-    return known[digest]
+    digest = _digest(script, steps, seed)
+    return _known().answer(digest, lambda: _check(_solver(script, seed)[0], steps))
 
 
 def recall(script: str, steps: int, seed: int) -> str:
     """Return the result of `refute` if it is in the cache, else "unknown"."""
-    return _remembered(_cache_file()).get(_digest(script, steps, seed), "unknown")
+    return _known().get(_digest(script, steps, seed)) or "unknown"
 
 
 def _digest(script: str, steps: int, seed: int) -> str:
     return blake2b(f"{steps} {seed}\n{script}".encode(), digest_size=16).hexdigest()
 
 
-def _cache_file() -> Path:
-    return cache_folder() / f"inductions-{solver_version()}.txt"
-
-
-@cache
-def _remembered(file: Path) -> dict[str, str]:
-    """Return the results in a cache file.  A damaged line is left out."""
-    with suppress(OSError):
-        if file.stat().st_size > CACHE_BYTES:
-            file.unlink()
-        pairs = (line.partition(" ") for line in file.read_text("ascii", "replace").splitlines())
-        return {digest: result for digest, _, result in pairs if result in RESULTS}
-    return {}
+def _known() -> AnswerFile:
+    return answer_file(cache_folder() / f"inductions-{solver_version()}.txt", "|".join(RESULTS))
 
 
 def _solver(script: str, seed: int) -> tuple[Any, Any]:

@@ -9,19 +9,19 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import cache
 from hashlib import blake2b
-from importlib import metadata
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, cast
 
 from bloomish.analysis.cache_folder import cache_folder
+from bloomish.analysis.logic.answer_file import answer_file
 from bloomish.analysis.logic.formulas import FALSE, Term, Theory
 from bloomish.analysis.logic.watch import watched
 
 Result = Literal["unsat", "sat", "unknown", "stuck", "no solver"]
 Search = Literal["plain", "narrow", "wide"]
 """How z3 searches.  The last two simplify first, and "narrow" instantiates fewer quantifiers."""
-CACHE_BYTES = 4_000_000
-"""A cache file of this size is started anew."""
+_ANSWER = r"(?:unsat|sat|unknown|stuck) \d+"
 
 
 class Answer(NamedTuple):
@@ -37,38 +37,25 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
         return Answer("unsat")
     script = theory.script((*theory.axioms, goal))
     digest = blake2b(f"{rlimit} {search}\n{script}".encode(), digest_size=16).hexdigest()
-    known = _answers(file := cache_folder() / f"answers-{solver_version()}.txt")
-    if digest not in known:
-        if not solver_version():
-            return Answer("no solver")
-        known[digest] = answer = run(script, rlimit, search)[0]
-        with suppress(OSError):
-            file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with file.open("a") as lines:
-                lines.write(f"{digest} {answer.result} {answer.steps}\n")
-    return known[digest]
+    known = answer_file(cache_folder() / f"answers-{solver_version()}.txt", _ANSWER)
+    if not solver_version():
+        return Answer("no solver")
+    line = known.answer(digest, lambda: "{} {}".format(*run(script, rlimit, search)[0]))
+    result, steps = line.split()
+    return Answer(cast(Result, result), int(steps))
 
 
 @cache
 def solver_version() -> str:
     """Return the version of z3, or "" without it."""
+    if (spec := find_spec("z3")) is not None and spec.origin is not None:
+        for beside in Path(spec.origin).parents[1].glob("z3_solver-*.dist-info"):
+            return beside.stem.removeprefix("z3_solver-")
+    from importlib import metadata  # late: each node of a service would wait for this import
+
     with suppress(metadata.PackageNotFoundError):
         return metadata.version("z3-solver")
     return ""
-
-
-@cache
-def _answers(file: Path) -> dict[str, Answer]:
-    """Return the answers in a cache file.  A damaged line is left out."""
-    known = {}
-    with suppress(OSError):
-        if file.stat().st_size > CACHE_BYTES:
-            file.unlink()
-        for line in file.read_text("ascii", "replace").splitlines():
-            match line.split():
-                case [digest, "unsat" | "sat" | "unknown" | "stuck" as result, n] if n.isdigit():
-                    known[digest] = Answer(cast(Result, result), int(n))
-    return known
 
 
 def run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, Any]:

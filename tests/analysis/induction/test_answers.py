@@ -138,7 +138,7 @@ def test_a_proof_shows_progress_and_is_cached(monkeypatch: pytest.MonkeyPatch) -
     target, shown = load(str(PROGRAMS / "election.py")), []
     assert prover_of(target, show=shown.append).prove().status == 0
     assert "keep unelected_leader?" in shown[-1]
-    quantified._remembered.cache_clear()
+    quantified.answer_file.cache_clear()
     monkeypatch.setattr(quantified, "_solver", None)
     assert prover_of(target).prove().status == 0
 

@@ -30,6 +30,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.logic import solver
+from bloomish.analysis.logic.answer_file import AnswerFile
 from bloomish.analysis.logic.clauses import Moment, plain_places
 from bloomish.analysis.logic.failures import fails
 from bloomish.analysis.logic.formulas import TRUE, Theory, and_, compare, equal, number
@@ -173,10 +174,21 @@ def test_answers_are_cached_and_a_damaged_line_is_ignored(tmp_path, monkeypatch)
     first = solve(theory, compare("<", x, x), LIMIT)
     (file,) = tmp_path.glob("bloomish/answers-*")
     file.write_bytes(b"\xff cut\n" + file.read_bytes())
-    solver._answers.cache_clear()
+    solver.answer_file.cache_clear()
     monkeypatch.setattr(solver, "run", None)
     assert first.result == "unsat"
     assert solve(theory, compare("<", x, x), LIMIT) == first
+
+
+def test_a_process_finds_the_answers_that_another_adds_later(tmp_path):
+    path = tmp_path / "answers.txt"
+    one, other = AnswerFile(path, r"\d+"), AnswerFile(path, r"\d+")
+    assert one.get("a") is None
+    assert other.answer("a", lambda: "12") == one.answer("a", lambda: "0") == "12"
+    for part, whole in (("b 3", None), ("4\n", "34")):
+        with path.open("a") as file:
+            file.write(part)
+        assert one.get("b") == whole
 
 
 def test_z3_is_imported_only_for_a_question():
