@@ -189,7 +189,9 @@ def test_no_files_import_each_other_in_a_circle() -> None:
 
 
 def test_the_nodes_of_a_program_import_nothing_of_ours() -> None:
-    assert not [m for _, _, m in imports(ROOT / "bloomish/ir/nodes.py") if "bloomish" in m]
+    files = [ROOT / "bloomish/ir" / name for name in ("nodes.py", "frozen.py")]
+    ours = [m for file in files for _, _, m in imports(file) if "bloomish" in m]
+    assert ours == ["bloomish.ir.frozen"]
 
 
 def test_a_program_needs_one_import() -> None:
