@@ -111,29 +111,30 @@ def lines(
     legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
-    for line in _split(chain([head], chunks), encoding, name, idle, verbatim):
-        number += bool(line)
-        if line.isascii() and '"' not in line and "\0" not in line:
-            yield line
+    for some in _split(chain([head], chunks), encoding, name, idle, verbatim):
+        if (whole := "".join(some)).isascii() and '"' not in whole and "\0" not in whole:
+            number += len(some) if whole else 0
+            yield from some
             continue
-        in_cell = quotes % 2
-        quotes += line.count('"') if verbatim else 0
-        try:
-            if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
-                raise BadText(f"{name}:{number}: this line has a NUL\n  help: {_NUL}")
-            text = line if line.isascii() else legacy.decoded(line, number)
-            yield text if in_cell else text.lstrip("\ufeff")  # `cat` leaves the mark of each file
-        except BadText as fault:
-            if report is None:
-                raise
-            report(fault)
-            yield "\n" * line.endswith("\n")
+        for line in some:
+            number, in_cell = number + 1, quotes % 2
+            quotes += line.count('"') if verbatim else 0
+            try:
+                if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
+                    raise BadText(f"{name}:{number}: this line has a NUL\n  help: {_NUL}")
+                text = line if line.isascii() else legacy.decoded(line, number)
+                yield text if in_cell else text.lstrip("\ufeff")  # `cat` leaves each file's mark
+            except BadText as fault:
+                if report is None:
+                    raise
+                report(fault)
+                yield "\n" * line.endswith("\n")
 
 
 def _split(
     chunks: Iterable[bytes], encoding: str, name: str, idle: Callable[[], bool], verbatim: bool
-) -> Iterator[str]:
-    """Yield lines in which bytes that the encoding does not allow are lone surrogates."""
+) -> Iterator[list[str]]:
+    """Yield the lines of each chunk.  Bytes that the encoding forbids are lone surrogates there."""
     errors = "surrogateescape" if encoding == "utf-8" else "bloomish.mark"
     characters = codecs.getincrementaldecoder(encoding)(errors)
     decoder = io.IncrementalNewlineDecoder(characters, translate=not verbatim)
@@ -148,15 +149,14 @@ def _split(
                 "\n  help: write one row or statement per line"
             )
         if others:
-            yield begun.getvalue() + "\n"
-            yield from [line + "\n" for line in others[:-1]]
+            yield [line + "\n" for line in (begun.getvalue(), *others[:-1])]
             number += len(others)
             begun = io.StringIO()
             begun.write(others[-1])
             if idle():
-                yield ""
+                yield [""]
     if last := begun.getvalue().removesuffix("\x1a"):  # DOS ends a file with Ctrl-Z
-        yield last
+        yield [last]
 
 
 class _Legacy:

@@ -76,10 +76,11 @@ def read_files(editor: Editor, paths: Sequence[tuple[str, str]], progress: Progr
     for file in files:
         columns = service.collections[file.table].columns
         reader = RowReader(file.path, file.table, columns, values, for_table=True)
-        for row in reader.rows(file_lines(file.path), SUFFIXES.get(suffix(file.path), "")):
-            file.rows.append(row)
-            file.lines.append(reader.line)
-            if len(file.rows) % PROGRESS == 0:
+        form = SUFFIXES.get(suffix(file.path), "")
+        for lines, rows in reader.batches(file_lines(file.path), form):
+            file.rows += rows
+            file.lines.extend(lines)
+            if len(file.rows) % PROGRESS < len(rows):
                 progress(f"{file.path}: {len(file.rows):,} rows read")
     for table in dict.fromkeys(one.table for one in files):
         _check_keys(service, [one for one in files if one.table == table])

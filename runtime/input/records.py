@@ -37,6 +37,17 @@ class Record(NamedTuple):
     fault: str = ""
 
 
+class Grid(NamedTuple):
+    """Rows of one width that are not empty: the first line of each, and their cells by column."""
+
+    lines: Sequence[int]
+    columns: Sequence[Sequence[str]]
+
+    def records(self) -> Iterator[Record]:
+        """Return the same rows one by one."""
+        return map(Record, self.lines, zip(*self.columns, strict=True))
+
+
 @dataclass(frozen=True)
 class Dialect:
     """What stands between the cells of a table, and whether they may be quoted."""
@@ -46,23 +57,22 @@ class Dialect:
     quotes_mark_text: bool = False
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
-    def batches(self, lines: Iterator[Line], size: int) -> Iterator[list[Record]]:
-        """Yield what `records` yields, for about so many lines at a time."""
+    def batches(self, lines: Iterator[Line], size: int) -> Iterator[Grid | list[Record]]:
+        """Yield what `records` yields, for about so many lines at a time, if possible as a grid."""
         while batch := [*islice(lines, size)]:
-            if records := self._unquoted(batch) or [*self.records(batch, lines)]:
-                yield records
+            yield self._unquoted(batch) or _as_grid([*self.records(batch, lines)])
 
-    def _unquoted(self, lines: Sequence[Line]) -> list[Record]:
-        """Split lines all at once.  Return nothing unless they are rows of one width."""
+    def _unquoted(self, lines: Sequence[Line]) -> Grid | None:
+        """Split lines all at once, if they are rows of one width."""
         numbers, texts = zip(*lines, strict=True)
         text = self.separator.join(texts)
         count, *others = {*map(str.count, texts, repeat(self.separator))}
         if others or '"' in text or len(text) > limits.ROW or count >= limits.CELLS:
-            return []
-        cells = map(str.strip, text.split(self.separator), repeat(_PADDING))
-        rows = [*zip(*[cells] * (count + 1), strict=True)]
-        records = map(_new, repeat(Record), zip(numbers, rows, repeat("")))
-        return [*records] if all(map(any, rows)) else []
+            return None
+        cells = [*map(str.strip, text.split(self.separator), repeat(_PADDING))]
+        columns = [cells[place :: count + 1] for place in range(count + 1)]
+        is_full = all(columns[0]) or all(map(any, zip(*columns, strict=True)))
+        return Grid(numbers, columns) if is_full else None
 
     def records(self, lines: Iterable[Line], later: Iterable[Line] = ()) -> Iterator[Record]:
         """Yield the cells of each row that is not empty.  A quoted cell may end in `later`."""
@@ -115,6 +125,15 @@ class Dialect:
 
 
 _QUOTES = '  help: put the whole cell in quotes, and write each quote inside it twice: `""`'
+
+
+def _as_grid(records: list[Record]) -> Grid | list[Record]:
+    if not records:
+        return records
+    lines, rows, faults = zip(*records, strict=True)
+    if any(faults) or len({*map(len, rows)}) > 1 or not all(map(any, rows)):
+        return records
+    return Grid(lines, [*zip(*rows, strict=True)])
 
 
 def _literal(cell: str) -> str:

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from itertools import chain, dropwhile
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
@@ -41,7 +41,7 @@ from bloomish.runtime.input.layout import (
     folded,
     listed,
 )
-from bloomish.runtime.input.records import Dialect, Line, Record, json_records
+from bloomish.runtime.input.records import Dialect, Grid, Line, Record, json_records
 
 Format = Literal["csv", "tsv", "json", "jsonl", ""]
 """What the suffix of a file says.  Without one, the first line decides."""
@@ -67,6 +67,13 @@ _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:
 
 class BadRow(BloomishError):
     """A line is not a row of its collection; the text names the file and the line."""
+
+
+class Batch(NamedTuple):
+    """Some rows, and the line where each begins."""
+
+    lines: Sequence[int]
+    rows: Sequence[Row]
 
 
 class RowReader:
@@ -106,10 +113,21 @@ class RowReader:
         With `report`, call it with the error of a line instead, and skip the line.  An empty text
         among the lines says that the next one may take long to arrive.
         """
+        for batch in self.batches(lines, form, report):
+            for self.line, row in zip(*batch, strict=True):
+                yield row
+
+    def batches(
+        self,
+        lines: Iterable[str],
+        form: Format = "",
+        report: Callable[[BadRow], object] | None = None,
+    ) -> Iterator[Batch]:
+        """Yield the same rows, several at a time if they are `for_table`."""
         head, rest = _head(iter(lines))
         numbered = chain(head, enumerate(filter(None, rest), head[-1][0] + 1 if head else 1))
         if not head:
-            found: Iterator[Row | BadRow] = iter(())
+            found: Iterator[Batch | Row | BadRow] = iter(())
         elif form in ("json", "jsonl") or (not form and head[0][1].lstrip()[0] in "[{"):
             found = self._json(json_records(numbered), form)
         else:
@@ -118,7 +136,7 @@ class RowReader:
         for row in found:
             empty = False
             if not isinstance(row, BadRow):
-                yield row
+                yield row if isinstance(row, Batch) else Batch([self.line], [row])
             elif report is None:
                 raise row
             else:
@@ -155,7 +173,7 @@ class RowReader:
 
     def _table(
         self, head: Sequence[Line], lines: Iterable[Line], form: Format
-    ) -> Iterator[Row | BadRow]:
+    ) -> Iterator[Batch | Row | BadRow]:
         tables = cache(partial(_Table, self))
 
         def fits(cells: Sequence[str], dialect: Dialect) -> bool:
@@ -241,7 +259,7 @@ class _Table:
 
     def rows(
         self, layout: Layout, head: Sequence[Line], lines: Iterable[Line]
-    ) -> Iterator[Row | BadRow]:
+    ) -> Iterator[Batch | Row | BadRow]:
         reader = self._reader
         # A program that puts the header in quotes also puts them around a missing value.
         quotes_all = layout.header and dict(head)[layout.start].startswith('"')
@@ -260,18 +278,17 @@ class _Table:
         if not reader.for_table:
             yield from self._one_by_one(records, layout)
         for batch in dialect.batches(rest, BATCH):
-            if rows := self._by_columns(batch):
-                for (reader.line, _, _), row in zip(batch, rows, strict=True):
-                    yield row
-            else:
+            if not isinstance(batch, Grid):
                 yield from self._one_by_one(batch, layout)
+            elif rows := self._by_columns(batch.columns):
+                yield Batch(batch.lines, rows)
+            else:
+                yield from self._one_by_one(batch.records(), layout)
 
-    def _by_columns(self, records: Sequence[Record]) -> list[Row]:
-        """Return the rows of some records.  Return none if one may need more than its parsers."""
-        _, lines, faults = zip(*records, strict=True)
-        if any(faults) or {*map(len, lines)} != {self._least} or not all(map(any, lines)):
+    def _by_columns(self, cells: Sequence[Sequence[str]]) -> list[Row]:
+        """Return the rows of a grid.  Return none if one may need more than its parsers."""
+        if len(cells) != self._least:
             return []
-        cells = [*zip(*lines, strict=True)]
         texts = ["\0".join(column) for column in cells]
         may_be_header = {*folded(texts[self._order[0]]).split("\0")} & {*self._reader.names.folded}
         has_quotes = not self._dialect.quoting and any('"' in text for text in texts)
@@ -289,7 +306,7 @@ class _Table:
             return []
         for at in self._sums:
             self._sums[at] += sum(map(float, filter(None, columns[at])))
-        self._count += len(records)
+        self._count += len(cells[0])
         return [*zip(*columns, strict=True)]
 
     def _column(self, at: int, by_column: Sequence[Sequence[str]]) -> Sequence[Any]:
