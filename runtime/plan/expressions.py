@@ -37,6 +37,8 @@ FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
     for name in ("as_log_receives", "with_set_marks", "without_set_marks", "end_of_vote_page")
 }
 """Functions that the engine has itself, because they take long for every batch of a log."""
+UNPACKING = "bloomish.programs.serving.functions.edited_rows"
+"""The engine has this function too, but calls Python for bytes that are not regular."""
 
 
 def type_data(values: Values, type_: ir.Type) -> Data:
@@ -128,10 +130,8 @@ class Compiler:
                 if isinstance(of, str):
                     return ("const", self._callbacks.expressions.moment.rosters[of])
                 return self._size(of)
-            case ir.Call(name, args) if (fast := self._fast(name)) is not None:
-                return (fast, *map(self, args))
             case ir.Call(name, args):
-                return self._python(name, ir.Call(name, self._names(len(args))), args)
+                return self._call(name, args)
             case ir.Method(name, receiver, ()) if (part := self._part(name, receiver)) is not None:
                 return part
             case ir.Method() if (lookup := self._lookup(expr)) is not None:
@@ -160,10 +160,13 @@ class Compiler:
         misfit = self._callbacks.misfit(self._rule, "when", common)
         return ("conform", type_data(self._callbacks.values, common), misfit, chosen)
 
-    def _fast(self, name: str) -> str | None:
-        """Return the engine's name of a function that it has itself."""
+    def _call(self, name: str, args: tuple[ir.Expr, ...]) -> Data:
         function = self._callbacks.expressions.externals.functions[name]
-        return FAST.get(f"{function.__module__}.{function.__qualname__}")
+        whole_name = f"{function.__module__}.{function.__qualname__}"
+        if whole_name in FAST:
+            return (FAST[whole_name], *map(self, args))
+        call = self._python(name, ir.Call(name, self._names(len(args))), args)
+        return ("unpacked", call[1], *call[2]) if whole_name == UNPACKING else call
 
     def _names(self, count: int) -> tuple[ir.Var, ...]:
         return tuple(ir.Var(f"_{place}") for place in range(count))

@@ -169,6 +169,8 @@ class _Text:
                 return self._expr(inner)
             case ("call", number, args):
                 return f"{self._functions[number]}({self._exprs(args)})"
+            case ("unpacked", number, packed):
+                return self._expr(("call", number, [packed]))
             case (kind, *parts):  # "here", "now", "tick", "not", "size"
                 return f"{kind}({self._exprs(parts)})"
         raise ValueError(f"not an expression of a plan: {expr!r}")

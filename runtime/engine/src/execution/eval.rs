@@ -170,6 +170,13 @@ impl Expr {
                 }
                 env.call(*number, &words)
             }
+            Expr::Unpacked(number, packed) => {
+                let packed = packed.eval(regs, env)?;
+                let value = packing::unpacked(env.interner, packed);
+                value
+                    .filter(|&it| env.is_shallow(it))
+                    .map_or_else(|| env.call(*number, &[packed]), Ok)
+            }
             Expr::Size(of) => {
                 let word = of.eval(regs, env)?;
                 match lattice::length(env.interner, word) {

@@ -1,7 +1,9 @@
-//! The functions of `programs/log/packing.py`, which says what they mean.
+//! The functions of `programs/log/packing.py`, which says what they mean, and `edited_rows`.
 
 use crate::execution::turns::{size_of, LARGEST};
 use crate::values::interner::Interner;
+use crate::values::lattice::Type;
+use crate::values::wire::Reader;
 use crate::values::word::{bool_word, Value, Word, TRUE};
 
 const MARK: &[u8] = b"\0set";
@@ -47,6 +49,16 @@ pub fn end_of_vote_page(interner: &mut Interner, votes: Word) -> Word {
     });
     let slot = late.and_then(|(_, &pair)| interner.tuple_items(pair).first().copied());
     slot.unwrap_or_else(|| interner.int(0))
+}
+
+/// Return the value that some bytes hold as MessagePack, if they are regular.
+pub fn unpacked(interner: &mut Interner, packed: Word) -> Option<Word> {
+    let Value::Bytes(bytes) = interner.value(packed) else {
+        return None;
+    };
+    let bytes = bytes.to_vec();
+    let mut reader = Reader::new(&bytes);
+    reader.value(interner, &Type::Any).ok().filter(|_| reader.at_end())
 }
 
 type Special = fn(&Interner, &[Word]) -> bool;

@@ -20,6 +20,8 @@ pub enum Expr {
     Merge(Option<Lattice>, Box<Expr>, Box<Expr>),
     /// A call into Python, by number: user functions, lattice methods and random numbers.
     Call(usize, Vec<Expr>),
+    /// The value that some bytes hold as MessagePack. The call with this number decides odd cases.
+    Unpacked(usize, Box<Expr>),
     Size(Box<Expr>),
     /// Whether a set has an element, or a map has a key.
     Contains(Box<Expr>, Box<Expr>),
@@ -69,7 +71,7 @@ impl Expr {
             Expr::Reg(reg) => return regs.push(*reg),
             Expr::Const(_) | Expr::Here | Expr::Now | Expr::TickNumber => return,
             Expr::Neg(a) | Expr::Not(a) | Expr::Size(a) => vec![a],
-            Expr::Conform(_, _, a) | Expr::Packed(_, a) => vec![a],
+            Expr::Conform(_, _, a) | Expr::Packed(_, a) | Expr::Unpacked(_, a) => vec![a],
             Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b) => {
                 vec![a, b]
             }
