@@ -3,12 +3,14 @@
 The way of a row from one node to another:
 
 1. `network/inbound.py` receives a frame of rows and checks who has sent it.
-2. `Node.rows_arrived` in `node/node.py` lets the evaluator check each row against its channel,
+2. `Loop.rows_arrived` in `node/loop.py` lets the evaluator check each row against its channel,
    and keeps the valid rows for the next tick.
 3. `Core.tick` in `node/core.py` runs the rules, and says what must be on disk.
-   `Node._take_tick` lets `node/commits.py` commit that to `store/store.py`.
+   `Loop._step` lets `node/commits.py` commit that to `store/store.py`.
 4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients.py` answers
    clients and sends them new outputs.
+
+`node/node.py` puts these parts together, and names the others.
 """
 
 from bloomish.deprecated import runtime as _moved

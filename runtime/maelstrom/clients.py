@@ -49,7 +49,7 @@ class MaelstromClients:
         self._numbers = count(1)
         self._watched: dict[int, str] = {}
         """Outputs by the number of the request to watch them."""
-        node.client_connected(self)
+        node.clients.connected(self)
         for output in bodies.outputs:
             self._watched[self._ask("watch", output)] = output
 
@@ -71,11 +71,11 @@ class MaelstromClients:
             return
         number = next(self._numbers)
         self._inserts[number] = request
-        self._node.client_request(self, (Kind.REQUEST, number, "insert", (collection, [row])))
+        self._node.clients.request(self, (Kind.REQUEST, number, "insert", (collection, [row])))
 
     def _ask(self, verb: str, *arguments: object) -> int:
         number = next(self._numbers)
-        self._node.client_request(self, (Kind.REQUEST, number, verb, arguments))
+        self._node.clients.request(self, (Kind.REQUEST, number, verb, arguments))
         return number
 
     def _forget_late(self) -> None:

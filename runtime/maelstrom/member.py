@@ -67,7 +67,7 @@ class Member:
                 self._transport.outbound_to(message["src"]).arrived(message["body"])
             else:
                 self._clients.request(message["src"], message["body"], time)
-        self._transport.context.node.batch_arrived()
+        self._transport.context.loop.batch_arrived()
 
     async def run(
         self,

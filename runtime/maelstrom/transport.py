@@ -80,10 +80,10 @@ class MaelstromPeer:
         self._heard = (message["clock"], now)
         if "echo" in message:
             self.round_trip = now - message["echo"]
-        node = self._context.node
-        node.rows_arrived(self._peer, 1, self.received, b64decode(message["frame"]))
+        loop = self._context.loop
+        loop.rows_arrived(self._peer, 1, self.received, b64decode(message["frame"]))
         if was_unreachable:
-            node.repeat_to(self._peer)
+            loop.repeat_to(self._peer)
 
 
 class MaelstromTransport:

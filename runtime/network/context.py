@@ -70,8 +70,8 @@ class ClientConnection(Protocol):
         """Close the connection because the client sent something invalid."""
 
 
-class NodeCallbacks(Protocol):
-    """What connections report to their node."""
+class LoopCallbacks(Protocol):
+    """What connections report to the loop of their node."""
 
     def rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
         """Handle a frame of rows, or an answer to durable rows.
@@ -88,20 +88,24 @@ class NodeCallbacks(Protocol):
     def frames_dropped(self, peer: str, first: int, count: int) -> None:
         """Handle the loss of `count` queued frames to a peer, starting with number `first`."""
 
-    def congestion_changed(self) -> None:
-        """Handle that a queue went over its limit, or came back below it."""
 
-    def client_connected(self, client: ClientConnection) -> dict[str, Any]:
+class ClientCallbacks(Protocol):
+    """What connections report to the code that answers the clients of their node."""
+
+    def connected(self, client: ClientConnection) -> dict[str, Any]:
         """Return what the WELCOME message tells a client about this node."""
 
-    def client_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+    def request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Answer a request of a client, now or after a tick."""
 
-    def client_frames(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
+    def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the questions with which some frames begin.  Return how many bytes they have."""
 
-    def client_disconnected(self, client: ClientConnection) -> None:
+    def disconnected(self, client: ClientConnection) -> None:
         """Forget a client."""
+
+    def congestion_changed(self) -> None:
+        """Handle that a queue went over its limit, or came back below it."""
 
 
 @dataclass
@@ -123,8 +127,9 @@ class Context:
     """The identity that the cluster has adopted, because it has begun with ""."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
-    node: NodeCallbacks = field(init=False)
-    """The node puts itself here when it is made."""
+    loop: LoopCallbacks = field(init=False)
+    clients: ClientCallbacks = field(init=False)
+    """The node puts these two here when it is made."""
 
     def __post_init__(self) -> None:
         self.log = logging.getLogger(f"bloomish.node.{self.address}")

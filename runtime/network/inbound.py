@@ -6,8 +6,8 @@ rows only in its own name.  A connection that breaks these rules is closed, coun
 logged; the node and its other connections go on.
 
 A frame of rows takes this way: `frame_received` -> `_rows_received` ->
-`Node.rows_arrived`, where the evaluator checks each row against its channel.  After the
-last frame of a read, `batch_done` -> `Node.batch_arrived` starts the tick.
+`Loop.rows_arrived`, where the evaluator checks each row against its channel.  After the
+last frame of a read, `batch_done` -> `Loop.batch_arrived` starts the tick.
 """
 
 from __future__ import annotations
@@ -177,20 +177,20 @@ class InboundConnection(FramedConnection):
     def _request(self, message: tuple[Any, ...]) -> None:
         """Pass on a request, or each question of a batch that `take_frames` has left."""
         if message[2:3] != ("ask_all",):
-            self.context.node.client_request(self, message)
+            self.context.clients.request(self, message)
             return
         kind, first, _, questions = message
         if type(first) is not int or not isinstance(questions, tuple):
             raise Malformed("a request is [7, id, verb, arguments]")
         for number, question in enumerate(questions, first):
             if self.open:
-                self.context.node.client_request(self, (kind, number, "ask", question))
+                self.context.clients.request(self, (kind, number, "ask", question))
 
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
         """Let the node take many questions of a client at once."""
         if self in self.inbound.sending:
             self._long_frame_ends()
-        return self.context.node.client_frames(self, buffer, span)
+        return self.context.clients.take_questions(self, buffer, span)
 
     def frame_announced(self, size: int) -> None:
         """Let only a few clients send long frames at the same time, because these take memory."""
@@ -215,7 +215,7 @@ class InboundConnection(FramedConnection):
         assert position is not None
         position.position += 1
         self._heard = True
-        self.context.node.rows_arrived(self.peer, position.incarnation, position.position, body)
+        self.context.loop.rows_arrived(self.peer, position.incarnation, position.position, body)
         self._unacknowledged_frames += 1
         self._unacknowledged_bytes += len(body)
         if self._unacknowledged_frames >= ACK_FRAMES or self._unacknowledged_bytes >= ACK_BYTES:
@@ -223,7 +223,7 @@ class InboundConnection(FramedConnection):
 
     def batch_done(self) -> None:
         """Tell the node that it can take the rows of this read."""
-        self.context.node.batch_arrived()
+        self.context.loop.batch_arrived()
 
     def _acknowledge(self) -> None:
         assert self._position is not None
@@ -347,7 +347,7 @@ class InboundConnection(FramedConnection):
         self.is_client = self.gathers = self.takes_frames = True
         self.transport.set_write_buffer_limits(high=UNREAD)
         self.name = f"client {self.name}"
-        about = self.context.node.client_connected(self)
+        about = self.context.clients.connected(self)
         self._welcome(batches=True, **about | ({"collections": {}} if brief else {}))
 
     # -- writing
@@ -363,7 +363,7 @@ class InboundConnection(FramedConnection):
         if self.is_client:
             self.initial_bytes = 0
             self.release("answers")
-            self.context.node.congestion_changed()
+            self.context.clients.congestion_changed()
 
     def _expect_progress(self) -> None:
         if self._timer is not None:
@@ -438,4 +438,4 @@ class InboundConnection(FramedConnection):
         if self._position is not None and self._position.connection is self:
             self._position.connection = None
         if self.is_client:
-            self.context.node.client_disconnected(self)
+            self.context.clients.disconnected(self)

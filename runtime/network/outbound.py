@@ -254,7 +254,7 @@ class Outbound:
         self._keep_alive(connection)
         self.write_queue()
         if reconnected:
-            context.node.repeat_to(self.peer)
+            context.loop.repeat_to(self.peer)
 
     async def _back_off(self) -> None:
         """Wait before the next attempt to connect, longer each time."""
@@ -286,7 +286,7 @@ class Outbound:
         if self.queue:
             self._dial()
         else:
-            self.context.node.repeat_to(self.peer)
+            self.context.loop.repeat_to(self.peer)
         self._update_congestion()
 
     def _detach(self) -> None:
@@ -307,7 +307,7 @@ class Outbound:
         congested = over and self.worth_waiting_for()
         if congested != self.congested:
             self.congested = congested
-            self.context.node.congestion_changed()
+            self.context.clients.congestion_changed()
 
     def worth_waiting_for(self) -> bool:
         """Return whether the peer seems to work.  Start a check, so that nobody waits in vain."""
@@ -334,7 +334,7 @@ class Outbound:
         connection = self._connection
         if self.unreachable or self._progress() != self._last_progress:
             self._update_congestion()
-            self.context.node.congestion_changed()  # those that still wait start the next check
+            self.context.clients.congestion_changed()  # those that still wait start the next check
             return
         self.unreachable = self._silent = True
         if connection is not None:
@@ -349,7 +349,7 @@ class Outbound:
         )
         self._trim()
         self._update_congestion()
-        self.context.node.congestion_changed()
+        self.context.clients.congestion_changed()
 
     def _trim(self) -> None:
         """Drop the oldest frames over the limit, because the peer cannot be reached."""
@@ -375,7 +375,7 @@ class Outbound:
             self.queued_bytes -= len(body)
             rows += count_rows(body)
         self.context.counters.rows_lost += rows
-        self.context.node.frames_dropped(self.peer, first, frames)
+        self.context.loop.frames_dropped(self.peer, first, frames)
         return rows
 
     def _keep_alive(self, connection: OutboundConnection) -> None:

@@ -13,24 +13,17 @@ node reads nothing more from a client whose request waits.
 from __future__ import annotations
 
 import asyncio
-import json
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 from secrets import token_hex
 from typing import Any, Protocol
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
-from bloomish.deprecated import VERBS, json_keys
-from bloomish.ir.json import encode_value
-from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, page_input
+from bloomish.deprecated import VERBS
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import (
-    FRAME_MAXIMUM,
-    MIB,
-    Evaluator,
     Row,
     RowRefused,
     Series,
@@ -39,14 +32,18 @@ from bloomish.runtime.evaluator import (
 from bloomish.runtime.network.context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, Kind, Malformed, pack
 from bloomish.runtime.node.client_session import ClientSession
+from bloomish.runtime.node.commit_schedule import CommitSchedule
 from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.description import Description
 from bloomish.runtime.node.founding import Founding
-from bloomish.runtime.node.latencies import Latencies
-from bloomish.runtime.node.peers import why_unreachable
+from bloomish.runtime.node.life import Life
+from bloomish.runtime.node.loop import Loop
+from bloomish.runtime.node.observer import Observer
 from bloomish.runtime.node.questions import REQUEST, Questions
 from bloomish.runtime.node.ranges import Clients, Ranges
 from bloomish.runtime.node.reading import NARROW, Reading, RequestError, read_selections
 from bloomish.runtime.node.rejected_rows import RejectedRow
+from bloomish.runtime.node.replies import Replies, packed_rows, refuse, reply, update
 from bloomish.runtime.node.traffic import Traffic
 from bloomish.runtime.node.watched_queries import WatchedQueries
 from bloomish.runtime.selection import TooBig
@@ -54,51 +51,21 @@ from bloomish.runtime.selection import TooBig
 WATCHABLE = ("output", "invariant")
 REJECTED_SHOWN = 100
 """Rejected rows that the answer to an insert names; it counts all of them."""
-CHUNK = 20_000
-"""Maximum number of rows in one UPDATE message."""
 UNREAD_CONTENTS = 256 << 20
 """While clients have more bytes of contents to read, others wait for theirs."""
 REMEMBERED = 60.0
 """Seconds that a node remembers a client whose connection is lost."""
-UPDATE_MAXIMUM = FRAME_MAXIMUM // 2
-"""Maximum size of one UPDATE message, in bytes."""
 
 
-class NodeState(Protocol):
+class Host(Life, Protocol):
     """What the answers to clients need from their node."""
 
     core: Core
-    evaluator: Evaluator
     founding: Founding | None
-    latencies: Latencies
     transport: NodeTransport
-    values: Values
-    tick_number: int
-
-    def status(self) -> dict[str, Any]:
-        """Return counters, queues and the tick's number."""
-
-    def client_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
-        """Answer a request."""
-
-    def copy_of_store(self) -> bytes:
-        """Return the node's store as one file, or raise RequestError."""
-
-    def commit_for_clients(self) -> bool:
-        """Commit all ticks so far.  Return whether clients may see their rows."""
-
-    def wake(self) -> None:
-        """Take a tick soon."""
-
-    def inserted(self, collection: str, rows: Sequence[Row]) -> None:
-        """Note that a client's rows are in the next tick."""
 
     def why_not_ready(self) -> str:
         """Return why the node should get no requests now, or ""."""
-
-    @property
-    def congested(self) -> bool:
-        """Whether inserts must wait because the queue to some peer is full."""
 
 
 @dataclass(slots=True, eq=False)
@@ -114,10 +81,22 @@ class _Insert:
 class ClientRequests:
     """The clients of one node, what they have asked for, and what they watch."""
 
-    def __init__(self, program: ir.Program, node: NodeState, outputs: Set[str]) -> None:
-        """Answer for a node.  `outputs` are those whose rows nobody needs but clients."""
-        self._program = program
-        self._node = node
+    def __init__(
+        self,
+        program: ir.Program,
+        values: Values,
+        node: Host,
+        loop: Loop,
+        commits: CommitSchedule,
+        traffic: Traffic,
+        observer: Observer,
+    ) -> None:
+        self._program, self._values = program, values
+        self._node, self._core, self._loop, self._commits = node, node.core, loop, commits
+        self._is_traced = observer.recorder is not None
+        self._description = Description(program)
+        self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
+        """Requests that came before the first tick."""
         self._collections = {collection.name: collection for collection in program.collections}
         self._clients: dict[ClientConnection, ClientSession] = {}
         self._connections: dict[ClientConnection, str] = {}
@@ -130,7 +109,7 @@ class ClientRequests:
         """Inserts to answer after the next tick."""
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
         """Requests that wait: at most one of each client."""
-        self._verbs: dict[str, Callable[..., None]] = {
+        self.verbs: dict[str, Callable[..., None]] = {
             "resume": self._resume,
             "confirm": self._confirm,
             "insert": self._insert,
@@ -143,24 +122,14 @@ class ClientRequests:
             "contents": self._contents,
             "select": self._select,
             "program": self._send_program,
-            "status": self._status,
-            "traffic": self._traffic,
-            "checksums": self._checksums,
-            "pause_logs": self._pause_logs,
-            "why_not_ready": self._why_not_ready,
-            "rejected_rows": self._rejected_rows,
-            "replay": self._replay,
-            "introduce": self._introduce,
-            "origin": self._origin,
             "decided": self._decided,
-            "copy_of_store": self._copy_of_store,
-            "reach": self._reach,
         }
+        """The function that answers each request.  `administration.py` has more of them."""
+        self.replies = Replies(node.core)
         self._reading = Reading(program)
-        offered = Clients(self._find, self._send_contents, self._reply_later, self._watch_changed)
-        self._ranges = Ranges(program, node, self._reading, offered)
-        self._verbs |= {"range": self._ranges.read, "range_changes": self._ranges.changes}
-        self._answering: set[asyncio.Task[None]] = set()
+        offered = Clients(self._find, self.replies, commits.for_clients, self._watch_changed)
+        self._ranges = Ranges(program, node.core.evaluator, values, self._reading, offered)
+        self.verbs |= {"range": self._ranges.read, "range_changes": self._ranges.changes}
         self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
         """Requests that wait until the commands below these numbers are in a log."""
         ephemeral = ephemeral_collections(program)
@@ -168,17 +137,21 @@ class ClientRequests:
             rule.head for rule in program.rules if not is_ephemeral(program, rule, ephemeral)
         }
         """Collections that have current rows, not only events."""
-        self.traffic = Traffic(program, node.latencies)
-        self._questions = Questions(program, self._views, node.latencies.answer, self.traffic)
-        self._watchable = frozenset(outputs).difference(self._questions.outputs)
-        self.watched_queries = WatchedQueries(program)
+        self.traffic = traffic
+        self._questions = Questions(program, self._views, traffic.latencies.answer, traffic)
+        outputs = (
+            c.name for c in program.collections if c.kind == "output" and not self._is_traced
+        )
+        self._watchable = frozenset(outputs).difference(self._questions.outputs, observer.outputs)
+        """The outputs whose rows nobody needs but clients that watch them."""
+        self._watched_queries = WatchedQueries(program)
         if program.service is not None:
             stated, timeout_of = program.service.seconds, self._questions.timeout_of
-            node.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
+            node.core.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
 
     def hide_unread_outputs(self) -> None:
         """Tell the evaluator which outputs nobody watches, because listing rows takes time."""
-        self._node.evaluator.hide(self._watchable.difference(self._watchers))
+        self._core.evaluator.hide(self._watchable.difference(self._watchers))
 
     def concerned_by(self, done: Series) -> bool:
         """Return whether clients will be told something about these ticks."""
@@ -203,23 +176,10 @@ class ClientRequests:
         return {
             **({"founding": True} if founding is not None and not founding.begun else {}),
             "program": self._program.name,
-            "evaluator": self._node.evaluator.name,
+            "evaluator": self._core.evaluator.name,
             "why_not_ready": self._node.why_not_ready(),
             "connection": self._connections[client],
-            "long_calls": _long_calls(self._program),
-            "parameters": _declared_parameters(self._program),
-            "collections": self._described,
-        }
-
-    @cached_property
-    def _described(self) -> dict[str, Any]:
-        carriers = {lattice.name: lattice.carrier for lattice in self._program.lattices}
-        return {
-            collection.name: [
-                collection.kind,
-                [[c.name, _plain_type(c.type, carriers), c.key] for c in collection.columns],
-            ]
-            for collection in self._program.collections
+            **self._description.as_dict,
         }
 
     def disconnected(self, client: ClientConnection) -> None:
@@ -234,7 +194,7 @@ class ClientRequests:
             else:
                 self._forget(session)
         self._undecided = [entry for entry in self._undecided if entry[0] is not client]
-        self.watched_queries.remove_client(client)
+        self._watched_queries.remove_client(client)
         self._postponed = deque(entry for entry in self._postponed if entry[0] is not client)
         for watchers in tuple(self._watchers.values()):
             for other, watch in tuple(watchers):
@@ -256,6 +216,21 @@ class ClientRequests:
 
     def request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Answer a request, now or after the tick that it needs."""
+        if not self._node.begun and message[2:3] not in (("introduce",), ("why_not_ready",)):
+            self._early.append((client, message))
+            return
+        if _may_show_changes(message):
+            self._commits.now_or_stop()
+        if not self._node.stopped:
+            self._answer(client, message)
+
+    def take_early_requests(self) -> None:
+        """Answer the requests that have waited for the first tick."""
+        requests, self._early = self._early, []
+        for client, message in requests:
+            self._take_up(client, message)
+
+    def _answer(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
             raise Malformed("a request is [7, id, verb, arguments]")
         _, request, verb, arguments = message
@@ -263,7 +238,7 @@ class ClientRequests:
             client.hold("postponed")
             self._postponed.append((client, message))
             return
-        answer = self._verbs.get(VERBS.get(verb, verb))
+        answer = self.verbs.get(VERBS.get(verb, verb))
         to: ClientConnection | ClientSession = client
         if verb in EFFECTS:
             to = self._clients[client]
@@ -272,29 +247,39 @@ class ClientRequests:
             to.taken = request
         try:
             if answer is None:
-                known = ", ".join(sorted(self._verbs))
+                known = ", ".join(sorted(self.verbs))
                 raise RequestError(f"unknown request {verb!r}; known requests: {known}")
             answer(to, request, *arguments)
         except TypeError as fault:
             raise Malformed(f"wrong arguments of {verb}: {fault}") from fault
         except (RequestError, RowRefused) as fault:
-            to.send(pack([Kind.REPLY, request, str(fault), None]))
+            refuse(to, request, str(fault))
 
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the questions with which some frames begin.  Return how many bytes they have."""
-        session = self._clients[client]
-        if session.client is not client or self._node.core.suspended.views:
+        node, session = self._node, self._clients[client]
+        if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        return self._questions.take(self._node.evaluator, session, buffer, span)
+        if session.client is not client or self._core.suspended.views:
+            return 0
+        if taken := self._questions.take(self._core.evaluator, session, buffer, span):
+            self._loop.asked()
+        return taken
 
     def _must_wait(self, verb: str) -> bool:
         """Return whether the rows of such a request would take too much memory now."""
         if verb in ("watch", "contents", "select", "program", "copy_of_store"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
-        return verb == "insert" and self._node.congested
+        return verb == "insert" and self.congested
 
-    def _reply(self, to: ClientConnection | ClientSession, request: int, result: object) -> None:
-        to.send(pack([Kind.REPLY, request, None, result]))
+    @property
+    def congested(self) -> bool:
+        """Whether inserts must wait because some peer takes rows too slowly."""
+        transport = self._node.transport
+        return transport.congested or any(
+            peer not in transport.outbound or transport.outbound[peer].worth_waiting_for()
+            for peer in self._core.delivery.behind()
+        )
 
     def _resume(self, client: ClientConnection, request: int, name: str, answers: int) -> None:
         """Go on with the session of a client whose connection was lost."""
@@ -302,19 +287,19 @@ class ClientRequests:
         if session is None:
             new.begin(name, answers)
             self._sessions[name] = new
-            self._reply(client, request, None)
+            reply(client, request, None)
             return
         if session.forgetting is not None:
             session.forgetting.cancel()
         session.client, self._clients[client] = client, session
         session.confirm(answers)
-        self._reply(client, request, session.taken)
+        reply(client, request, session.taken)
         session.send_again()
 
     def _confirm(self, client: ClientConnection, request: int, answers: int) -> None:
         """Forget answers that the client has."""
         self._clients[client].confirm(answers)
-        self._reply(client, request, None)
+        reply(client, request, None)
 
     def _insert(
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
@@ -329,9 +314,8 @@ class ClientRequests:
             raise RequestError(
                 f"clients can insert only into inputs; {collection} is {_a(declared)}"
             )
-        self._node.evaluator.insert(collection, rows)
-        self._node.inserted(collection, rows)
-        self._node.wake()
+        self._core.evaluator.insert(collection, rows)
+        self._loop.inserted(collection, rows)
 
     def _ask(
         self, session: ClientSession, request: int, collection: str, row: Row, again: bool
@@ -342,13 +326,13 @@ class ClientRequests:
         """
         if self._find(collection).columns[0].name != REQUEST:
             raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
-        if self._node.core.suspended.views:
+        if self._core.suspended.views:
             for output in self._questions.answering(collection):
                 self._find(output)
         name = f"{session.prefix}.{request}"
         if again:
             self._questions.ask(name, session, request, collection)
-            self._questions.find_old_answer(self._node.evaluator.contents)
+            self._questions.find_old_answer(self._core.evaluator.contents)
             if name not in self._questions:
                 return
         self._put(collection, [(name, *row[1:])])
@@ -357,14 +341,14 @@ class ClientRequests:
     def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
         self._questions.give_up(self._clients[client], question)
-        self._reply(client, request, None)
+        reply(client, request, None)
 
     def _timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
         """Note the time-out of the client's next questions.  It limits the calls of a service."""
         if not seconds > 0:
             raise RequestError("a time-out is a positive number of seconds")
         self._clients[client].waits(request, seconds)
-        self._reply(client, request, None)
+        reply(client, request, None)
 
     def _changed(
         self, client: ClientConnection, request: int, connection: str, query: str, arguments: Row
@@ -374,18 +358,19 @@ class ClientRequests:
         A client repeats its requests on a new connection, and may have missed a change meanwhile.
         """
         if connection != self._connections[client]:
-            return self._reply(client, request, True)
+            return reply(client, request, True)
         try:
-            is_waiting = self.watched_queries.add((client, request), query, arguments)
+            is_waiting = self._watched_queries.add((client, request), query, arguments)
         except LookupError:
             raise RequestError(f"{query} has other parameters") from None
         if not is_waiting:
-            self._reply(client, request, False)
+            reply(client, request, False)
 
     def tables_changed(self, packed: Mapping[str, bytes]) -> None:
         """Tell the clients whose queries may have other answers now."""
-        for client, request in self.watched_queries.take_concerned(packed):
-            self._reply(client, request, True)
+        if self._watched_queries:
+            for client, request in self._watched_queries.take_concerned(packed):
+                reply(client, request, True)
 
     def _watch(self, client: ClientConnection, request: int, collection: str) -> None:
         declared = self._find(collection)
@@ -395,23 +380,13 @@ class ClientRequests:
         self.hide_unread_outputs()
         is_view = collection in self._views
         if is_view:
-            self._send_contents(client, request, self._node.evaluator.contents(collection))
-        self._reply(client, request, is_view)
-
-    def _send_contents(self, client: ClientConnection, request: int, rows: Sequence[Row]) -> int:
-        """Send rows that the client has asked for, and return their size.  They are no backlog."""
-        size = 0
-        for rest in _packed_rows(rows, (), True):
-            body = _update(request, self._node.tick_number, rest)
-            client.initial_bytes += len(body)
-            size += len(body)
-            client.send(body)
-        return size
+            self.replies.send_rows(client, request, self._core.evaluator.contents(collection))
+        reply(client, request, is_view)
 
     def _unwatch(self, client: ClientConnection, request: int, watch: int) -> None:
         self._end_watch(client, watch)
-        self.watched_queries.remove((client, watch))
-        self._reply(client, request, None)
+        self._watched_queries.remove((client, watch))
+        reply(client, request, None)
 
     def _end_watch(self, client: ClientConnection, watch: int) -> None:
         for name, watchers in tuple(self._watchers.items()):
@@ -427,18 +402,18 @@ class ClientRequests:
 
     def _contents(self, client: ClientConnection, request: int, collection: str) -> None:
         self._find(collection)
-        self._send_contents(client, request, self._node.evaluator.contents(collection))
-        self._reply(client, request, None)
+        self.replies.send_rows(client, request, self._core.evaluator.contents(collection))
+        reply(client, request, None)
 
     def _select(self, client: ClientConnection, request: int, *asked: object) -> None:
         """Send the rows of each selection, and after them an empty row."""
 
         def steps() -> Iterator[int]:
-            selections = read_selections(asked, self._find, self._node.values)
-            if not self._node.commit_for_clients():
+            selections = read_selections(asked, self._find, self._values)
+            if not self._commits.for_clients():
                 raise RequestError("the node has stopped")
             try:
-                found = self._node.evaluator.select(selections)
+                found = self._core.evaluator.select(selections)
             except TooBig as big:
                 raise RequestError(
                     f"the query is too big: reading so much of {big} would hold up the node\n"
@@ -446,109 +421,32 @@ class ClientRequests:
                 ) from None
             for selected in found:
                 for rows in selected:
-                    yield self._send_contents(client, request, rows)
-                yield self._send_contents(client, request, [()])
+                    yield self.replies.send_rows(client, request, rows)
+                yield self.replies.send_rows(client, request, [()])
 
-        self._reply_later(client, request, self._reading.send(client, steps()))
+        self.replies.reply_later(client, request, self._reading.send(client, steps()))
 
     def _send_program(self, client: ClientConnection, request: int) -> None:
         async def send() -> None:
-            self._send_contents(client, request, await self._reading.program())
+            self.replies.send_rows(client, request, await self._reading.program())
 
-        self._reply_later(client, request, send())
-
-    def _reply_later(
-        self, client: ClientConnection, request: int, work: Coroutine[Any, Any, object]
-    ) -> None:
-        async def reply() -> None:
-            try:
-                self._reply(client, request, await work)
-            except RequestError as fault:
-                client.send(pack([Kind.REPLY, request, str(fault), None]))
-
-        task = asyncio.get_running_loop().create_task(reply())
-        self._answering.add(task)
-        task.add_done_callback(self._answering.discard)
-
-    def _copy_of_store(self, client: ClientConnection, request: int) -> None:
-        """Send the store, in rows with one piece each."""
-        content = memoryview(self._node.copy_of_store())
-        for start in range(0, len(content), MIB):
-            self._send_contents(client, request, [(content[start : start + MIB],)])
-        self._reply(client, request, None)
-
-    def _reach(self, client: ClientConnection, request: int, other: str) -> None:
-        """Reply why this node cannot connect to another one, or ""."""
-        self._reply_later(client, request, why_unreachable(self._node.transport.context, other))
-
-    def _status(self, client: ClientConnection, request: int) -> None:
-        self._reply(client, request, json_keys.of_status(self._node.status()))
-
-    def _traffic(self, client: ClientConnection, request: int) -> None:
-        self._reply(client, request, self.traffic.report())
-
-    def _checksums(self, client: ClientConnection, request: int) -> None:
-        self._reply(client, request, self._node.core.checksums.sums)
-
-    def _pause_logs(
-        self, client: ClientConnection, request: int, goal: Sequence[int] | None
-    ) -> None:
-        try:
-            stops = self._node.core.checksums.pause(goal)
-        except ValueError as fault:
-            raise RequestError(str(fault)) from fault
-        self._node.wake()
-        self._reply(client, request, stops)
-
-    def _why_not_ready(self, client: ClientConnection, request: int) -> None:
-        self._reply(client, request, self._node.why_not_ready())
-
-    def _rejected_rows(self, client: ClientConnection, request: int, after: int) -> None:
-        """Reply with the next page: rejected rows with numbers above `after`."""
-        page: list[list[object]] = []
-        size = 0
-        for entry in self._node.core.rejected_rows.rows:
-            if entry.number > after and size < UPDATE_MAXIMUM // 4:
-                page.append([entry.number, entry.collection, entry.row, entry.tick, entry.reason])
-                size += len(pack(page[-1]))
-        self._reply(client, request, page)
-
-    def _replay(self, session: ClientSession, request: int, numbers: Sequence[int] | None) -> None:
-        """Put rejected rows into the next tick again."""
-        rows = self._node.core.rejected_rows.take(numbers)
-        arrivals = self._node.evaluator.arrivals()
-        arrivals += [(entry.collection, entry.row) for entry in rows]
-        self._node.evaluator.set_arrivals(arrivals)
-        for entry in rows:
-            self._node.inserted(entry.collection, [entry.row])
-        self._reply(session, request, len(rows))
-        self._node.wake()
-
-    def _introduce(self, client: ClientConnection, request: int, replica: str, disk: str) -> None:
-        """Exchange the names of disks with another replica."""
-        if self._node.founding is None:
-            raise RequestError("this node keeps no log")
-        self._reply(client, request, self._node.founding.introduced(replica, disk))
-
-    def _origin(self, client: ClientConnection, request: int) -> None:
-        """Reply with what a WELCOME says about the cluster, now that the node has begun."""
-        self._reply(client, request, self._node.transport.context.origin._asdict())
+        self.replies.reply_later(client, request, send())
 
     def _decided(self, client: ClientConnection, request: int) -> None:
         """Reply when all that this node has sent to logs so far has been decided."""
-        if not self._node.core.logs.sends_commands:
+        if not self._core.logs.sends_commands:
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
-        self._undecided.append((client, request, self._node.core.logs.next_numbers()))
+        self._undecided.append((client, request, self._core.logs.next_numbers()))
         for waiting, number in self._take_decided():
-            self._reply(waiting, number, None)
+            reply(waiting, number, None)
 
     def _take_decided(self) -> list[tuple[ClientConnection, int]]:
         """Return the requests whose commands are decided now, and forget them."""
         waiting, decided = [], []
         for client, request, ends in self._undecided:
-            if self._node.core.logs.is_undecided(ends):
+            if self._core.logs.is_undecided(ends):
                 waiting.append((client, request, ends))
             else:
                 decided.append((client, request))
@@ -562,16 +460,16 @@ class ClientRequests:
             raise RequestError(
                 f"{self._program.name} has no collection {collection!r}; it has: {known}"
             )
-        if self._node.core.suspended.views and (why := self._node.core.suspended.why(collection)):
+        if self._core.suspended.views and (why := self._core.suspended.why(collection)):
             raise RequestError(why)
         return declared
 
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
         for name, watchers in tuple(self._watchers.items()):
-            if why := self._node.core.suspended.why(name):
+            if why := self._core.suspended.why(name):
                 for client, watch in tuple(watchers):
-                    client.send(pack([Kind.REPLY, watch, why, None]))
+                    refuse(client, watch, why)
                     self._end_watch(client, watch)
 
     def congestion_changed(self) -> None:
@@ -590,13 +488,13 @@ class ClientRequests:
                 self._postponed.append((client, message))
             else:
                 client.release("postponed")
-                self.take_up(client, message)
+                self._take_up(client, message)
 
-    def take_up(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+    def _take_up(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Handle a request that has waited, unless its connection is closed by now."""
         if client.open:
             try:
-                self._node.client_request(client, message)
+                self.request(client, message)
             except Malformed as fault:
                 client.protocol_error(str(fault))
 
@@ -615,7 +513,7 @@ class ClientRequests:
             for tick in ticks if self._watchers else ():
                 self._send_updates(tick)
             for insert in inserts:
-                self._reply(insert.session, insert.request, self._outcome(insert, rejected))
+                reply(insert.session, insert.request, self._outcome(insert, rejected))
             for entry in rejected:
                 name = str(entry.row[0]) if entry.collection in self._questions.inputs else ""
                 if name in self._questions:
@@ -624,7 +522,7 @@ class ClientRequests:
             if ticks and self._questions:
                 self._questions.find_answers(ticks)
             for client, request in decided:
-                self._reply(client, request, None)
+                reply(client, request, None)
 
         return tell
 
@@ -636,9 +534,9 @@ class ClientRequests:
                 continue
             if name in self._ranges.followed:
                 self._ranges.changed(name, added, removed)
-            for rest in _packed_rows(added, removed, False) if watchers else ():
+            for rest in packed_rows(added, removed, False) if watchers else ():
                 for client, watch in tuple(watchers):
-                    client.send(_update(watch, tick.number, rest))
+                    client.send(update(watch, tick.number, rest))
 
     def _outcome(self, insert: _Insert, rejected: Sequence[RejectedRow]) -> list[object]:
         """Return how many rows of an insert were rejected, and the first of them with reasons."""
@@ -649,7 +547,7 @@ class ClientRequests:
             return [0, []]
         # The rows as the evaluator has them, for example with sets instead of arrays.
         conform = [
-            self._node.values.conform(column.type)
+            self._values.conform(column.type)
             for column in self._collections[insert.collection].columns
         ]
         rows = [
@@ -660,71 +558,20 @@ class ClientRequests:
         return [len(pairs), pairs[:REJECTED_SHOWN]]
 
 
-def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]:
-    """Return the defaults and former names in the calls of a service, and in their answers."""
-    source = program.service.source if program.service else None
-    found: dict[str, dict[str, list[Any]]] = {}
-    for one in source.collections if source else ():
-        if one.kind == "input" or one.name.endswith(f".{ANSWER}"):
-            for column in (column for column in one.columns if column.default or column.was):
-                default = [*map(encode_value, column.default)]
-                found.setdefault(one.name, {})[column.name] = [json.dumps(default), column.was]
-    return found
+def _may_show_changes(request: tuple[Any, ...]) -> bool:
+    """Return whether the answer to a request may show changes that are not committed yet.
 
-
-def _long_calls(program: ir.Program) -> dict[str, float]:
-    """Return the calls that may keep the node busy, each with its time limit; 0 if it has none."""
-    seconds = program.service.seconds if program.service else 0.0
-    facts = (one for one in program.facts if one.collection == MAY_TAKE_LONG)
-    names = [str(name) for one in facts for (name,) in one.rows]
-    return dict.fromkeys((*names, *map(page_input, names)), seconds)
+    That of a repeated question may, because a view may have it already.  Ranges commit by
+    themselves when they must.
+    """
+    match request:
+        case (_, _, "insert" | "confirm" | "range" | "range_changes", _):
+            return False
+        case (_, _, "ask", (_, _, False)):
+            return False
+    return True
 
 
 def _a(collection: ir.Collection) -> str:
     article = "an" if collection.kind[0] in "aeiou" else "a"
     return f"{article} {collection.kind}"
-
-
-# An UPDATE message is [9, watch, tick, added, removed, first].  The last three elements are the
-# same for all clients, so they are packed once, and the first three are put in front of them.
-
-
-def _update(watch: int, tick: int, rest: bytes) -> bytes:
-    """Return an UPDATE message: an array of six elements, which ends with the three of `rest`."""
-    return b"\x96" + pack([Kind.UPDATE, watch, tick])[1:] + rest
-
-
-def _packed_rows(added: Sequence[Row], removed: Sequence[Row], first: bool) -> Iterator[bytes]:
-    """Yield the last three elements of as many UPDATE messages as the rows need."""
-    for start in range(0, max(len(added), len(removed)), CHUNK):
-        chunk = slice(start, start + CHUNK)
-        yield from _halved_until_small(added[chunk], removed[chunk], first)
-
-
-def _halved_until_small(
-    added: Sequence[Row], removed: Sequence[Row], first: bool
-) -> Iterator[bytes]:
-    body = pack([added, removed, first])[1:]
-    rows = max(len(added), len(removed))
-    if len(body) <= UPDATE_MAXIMUM or rows == 1:
-        yield body
-        return
-    half = rows // 2
-    yield from _halved_until_small(added[:half], removed[:half], first)
-    yield from _halved_until_small(added[half:], removed[half:], first)
-
-
-def _plain_type(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> object:
-    """Return a column's type as plain data, and a user's lattice as the type that carries it."""
-    if isinstance(type_, ir.Plain):
-        if type_.choices:
-            return ["choices", type_.name, type_.choices, type_.python, type_.members]
-        if type_.of is not None:
-            return ["of", type_.name, _plain_type(type_.of, carriers), type_.python]
-        return type_.name
-    if isinstance(type_, ir.TupleOf):
-        kind = ["record", type_.record, " ".join(type_.fields)] if type_.record else ["tuple"]
-        return [*kind, *(_plain_type(item, carriers) for item in type_.items)]
-    if type_.name in carriers:
-        return _plain_type(carriers[type_.name], carriers)
-    return [type_.name, *(_plain_type(arg, carriers) for arg in type_.args)]

@@ -55,30 +55,30 @@ class ClockWatch:
         while True:
             await self._compare()
             self._has_compared.set()
-            if abs(ahead := time.time() - node.now()) > NOTICED:
+            if abs(ahead := time.time() - node.loop.now()) > NOTICED:
                 self._warn(ahead)
             for _ in range(round(SELDOM / SOON)):
                 await asyncio.sleep(SOON)
-                if not node.clock.confirms(time.time(), uptime()):
+                if not node.loop.clock.confirms(time.time(), uptime()):
                     break
 
     async def _compare(self) -> None:
         node, began = self._node, uptime()
         keepers = node.core.members or self._keepers
         offsets = [time.time() - began] if node.address in keepers else []
-        node.clock.hear(offsets, len(keepers))
+        node.loop.clock.hear(offsets, len(keepers))
 
         async def hear(other: RemoteNode) -> None:
             if other.clock is not None and uptime() - began < REACH:
                 offsets.append(other.clock - uptime())
-            if node.clock.hear(offsets, len(keepers)):
+            if node.loop.clock.hear(offsets, len(keepers)):
                 self._has_compared.set()
 
         await ask_all(node.transport.context, sorted({*keepers} - {node.address}), hear)
 
     def _warn(self, ahead: float) -> None:
         side = "ahead of" if ahead > 0 else "behind"
-        self._node.warn(
+        self._node.transport.context.warn(
             "clock",
             f"the clock of this machine is {duration(abs(ahead))} {side} those of most replicas, "
             "so `now()` follows theirs\n  help: correct the clock",

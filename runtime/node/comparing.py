@@ -37,7 +37,7 @@ async def _sum_and_compare(node: Node) -> None:
     while True:
         await asyncio.sleep(POLL)
         if _timed(node, partial(core.checksums.look, time.monotonic())):
-            node.wake()
+            node.loop.wake()
         if core.checksums.unmet and node.address in core.members:
             await _meet(node)
         began = time.monotonic()
@@ -52,7 +52,7 @@ async def _sum_and_compare(node: Node) -> None:
 def _timed(node: Node, work: Callable[[], bool]) -> bool:
     began = time.thread_time()
     result = work()
-    node.checksum_seconds += time.thread_time() - began
+    node.administration.checksum_seconds += time.thread_time() - began
     return result
 
 
@@ -75,7 +75,7 @@ async def _meet(node: Node) -> None:
 
     async def pause_all(goal: list[int] | None) -> list[int]:
         own = node.core.checksums.pause(goal)
-        node.wake()
+        node.loop.wake()
         theirs = await asyncio.gather(*(pause(other, goal) for other in others))
         stops = [own, *(one for one in theirs if len(one) == len(own))]
         return [*map(max, zip(*stops, strict=True))]
@@ -93,6 +93,6 @@ async def _compare(node: Node, wanted: list[str]) -> None:
     answers = await ask_all(node.transport.context, others, lambda other: other.checksums())
     before = dict(core.checksums.differences)
     if core.compare({other: answers.get(other, {}) for other in others}):
-        node.wake()
+        node.loop.wake()
     if core.checksums.differences and core.checksums.differences != before:
         node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))

@@ -1,6 +1,6 @@
 """What a node decides, without sockets, files, clocks or an event loop.
 
-A *driver* does the I/O: `node.py` on a real machine, and the simulator in virtual time.  It hands
+A *driver* does the I/O: `loop.py` on a real machine, and the simulator in virtual time.  It hands
 rows to the core, calls `tick`, and then does what the returned `Ready` says, in this order:
 
 1. Send the *early* frames.  They depend on nothing that is not on disk, so the core hands them over
@@ -126,7 +126,7 @@ class Core:
         self._repairs = Repairs(program, evaluator)
         self._snapshots = Snapshots(evaluator, stream)
         self._trial = trial
-        self._has_disk = has_disk
+        self.has_disk = has_disk
         self._send_early = send_early
         self._timer = timer
         self._limit = 1 if stepwise else SERIES_TICKS
@@ -201,7 +201,7 @@ class Core:
         ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
         if repaired := self._repairs.serve(self.checksums):
             ready.repaired = repaired
-            self.checksums = Checksums(self._program, self.evaluator, self._has_disk)
+            self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
             self.checksums.look(now)  # before the log reaches a pause that is planned already
         if abs(now - self._looked) >= LOOK_EVERY:
             ready.departed = self._look(now)
@@ -217,7 +217,7 @@ class Core:
         writes, self._writes = self._writes, []
         if syncing and self.delivery.unfinished:
             changes = self.delivery.changes()
-            if changes and self._has_disk:
+            if changes and self.has_disk:
                 writes.append(pack_changes(changes))
         return writes
 
@@ -246,7 +246,7 @@ class Core:
         If the first rows that they send need no sync, these leave before that of later ticks.
         """
         seconds = SERIES_SECONDS if self._timer else _FOR_EVER
-        if not self._has_disk:
+        if not self.has_disk:
             return self.evaluator.series(now, self._limit, seconds)
         first = self.evaluator.series(now, self._limit, seconds, True)
         self._write(first)
@@ -344,7 +344,7 @@ class Core:
         if has_called:
             self.stalls.watch.end_ticks()
         # The first write marks a disk as used, even if it is empty.
-        if self._has_disk and (done.packed or not self.tick_number):
+        if self.has_disk and (done.packed or not self.tick_number):
             self._writes.append(done.packed)
             self.checksums.follow(done.packed)
             if not done.packed.keys().isdisjoint(self.logs.configurations):

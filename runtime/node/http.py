@@ -57,7 +57,7 @@ class HttpServer:
 
     def status(self) -> dict[str, Any]:
         """Return the node's status.  Raise TimeoutError if its event loop does not answer."""
-        return self._in_loop(self._node.status)
+        return self._in_loop(self._node.administration.status)
 
     def _in_loop(self, look: Callable[[], Result]) -> Result:
         async def looked() -> Result:
@@ -111,7 +111,7 @@ class HttpServer:
                 family.add_metric([log["path"]], log[name])
             yield family
         sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
-        for name, count in self._in_loop(self._node.table_sizes).items():
+        for name, count in self._in_loop(self._node.administration.table_sizes).items():
             sizes.add_metric([name], count)
         yield sizes
         latencies = self._in_loop(lambda: deepcopy(self._node.latencies))

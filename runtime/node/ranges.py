@@ -17,11 +17,11 @@ import sys
 import time
 from bisect import bisect_left
 from collections import Counter, deque
-from collections.abc import Callable, Coroutine, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 from secrets import token_hex
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.order import Key, order_key
@@ -30,6 +30,7 @@ from bloomish.runtime.evaluator import MIB, Evaluator, Row
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node.reading import AT_ONCE, Reading, RequestError
+from bloomish.runtime.node.replies import Replies
 from bloomish.runtime.node.sorted_rows import SortedRows
 from bloomish.runtime.selection import LIMIT, Comparison, Selection
 
@@ -56,22 +57,13 @@ Change = tuple[Key, Row]
 """A key, and its row without the first column.  A key that is gone has no more columns."""
 
 
-class Node(Protocol):
-    """What the answers need from their node."""
-
-    evaluator: Evaluator
-    values: Values
-
-    def commit_for_clients(self) -> bool:
-        """Commit all ticks so far.  Return whether clients may see their rows."""
-
-
 class Clients(NamedTuple):
     """What the answers need from the code that handles all requests."""
 
     find: Callable[[str], ir.Collection]
-    send_rows: Callable[[ClientConnection, int, Sequence[Row]], int]
-    reply_later: Callable[[ClientConnection, int, Coroutine[Any, Any, object]], None]
+    replies: Replies
+    commit: Callable[[], bool]
+    """Commits all ticks so far, and returns whether clients may see their rows."""
     follow: Callable[[str], None]
     """Is told that `Ranges.followed` has gained or lost a view."""
 
@@ -162,9 +154,16 @@ def _apply(changes: list[Change], rows: SortedRows) -> None:
 class Ranges:
     """The ranges that the clients of one node read and follow."""
 
-    def __init__(self, program: ir.Program, node: Node, reading: Reading, clients: Clients) -> None:
+    def __init__(
+        self,
+        program: ir.Program,
+        evaluator: Evaluator,
+        values: Values,
+        reading: Reading,
+        clients: Clients,
+    ) -> None:
         self._program = program
-        self._node = node
+        self._evaluator, self._values = evaluator, values
         self._reading = reading
         self._clients = clients
         self.followed: dict[str, dict[object, _Followed]] = {}
@@ -184,7 +183,7 @@ class Ranges:
             raise RequestError(f"{view} has no ranges: it is no output with a name and a key")
         name, key = (column.type for column in declared.columns[:2])
         try:
-            lift = self._node.values.lift
+            lift = self._values.lift
             sides = (None if one is None else lift(one, key) for one in values[1:])
             return Range(view, lift(values[0], name), *sides)
         except Misfit as misfit:
@@ -217,10 +216,10 @@ class Ranges:
             raise RequestError(f"a limit is a whole number from 0 on, and this one is {limit!r}")
 
         def send(rows: Sequence[Row]) -> int:
-            return self._clients.send_rows(client, request, rows)
+            return self._clients.replies.send_rows(client, request, rows)
 
         def steps() -> Iterator[int]:
-            if not self._node.commit_for_clients():
+            if not self._clients.commit():
                 raise RequestError("the node has stopped")
             if not follow:
                 yield from map(send, self._rows(asked, limit, least=True))
@@ -237,7 +236,9 @@ class Ranges:
             yield send([*held, (cursor, True)])
 
         is_whole = (start, end, limit) == (None, None, None)
-        self._clients.reply_later(client, request, self._in_line(client, asked, is_whole, steps()))
+        self._clients.replies.reply_later(
+            client, request, self._in_line(client, asked, is_whole, steps())
+        )
 
     async def _in_line(
         self, client: ClientConnection, asked: Range, is_whole: bool, steps: Iterator[int]
@@ -280,7 +281,7 @@ class Ranges:
         limit = limit if limit is None or limit <= LIMIT else None
         selection = Selection(_source(self._program, asked.view), tuple(tests), limit)
         took, count, began = 0.0, 0, time.thread_time()
-        (steps,) = self._node.evaluator.select([selection], sys.maxsize)
+        (steps,) = self._evaluator.select([selection], sys.maxsize)
         for rows in steps:
             took, count = took + time.thread_time() - began, count + len(rows)
             yield [row[1:] for row in rows]
@@ -293,7 +294,7 @@ class Ranges:
         followed.sorting = True
 
         def steps() -> Iterator[int]:
-            if not self._node.commit_for_clients():
+            if not self._clients.commit():
                 return
             rows, size, applied = SortedRows(), 0, followed.last
             for found in self._searched(whole):
@@ -360,7 +361,7 @@ class Ranges:
         asked = self._asked(view, name, start, end)
         followed = self.followed.get(view, {}).get(asked.name)
         match cursor:
-            case None if self._node.commit_for_clients():
+            case None if self._clients.commit():
                 followed = self._follow(asked)
                 client.send(pack([Kind.REPLY, request, None, (followed.name, followed.last)]))
             case (str(of), int(after)) if followed is not None and of == followed.name:
@@ -421,7 +422,7 @@ class Ranges:
                     continue
                 rows = [known[place][1] for place in sorted(own)]
                 rows.append(((followed.name, followed.last),))
-                self._clients.send_rows(question.client, question.request, rows)
+                self._clients.replies.send_rows(question.client, question.request, rows)
             question.client.send(pack([Kind.REPLY, question.request, None, None]))
 
 

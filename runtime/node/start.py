@@ -286,7 +286,7 @@ async def _adopt_identity(node: Node) -> None:
     if founding is None or not (founding.may_adopt and inputs) or context.origin.name != "":
         return
     node.evaluator.insert(inputs[0], [(await founding.identity_to_adopt(),)])
-    node.wake()
+    node.loop.wake()
     while not context.origin.name:
         await asyncio.sleep(RETRY)
         _read_identity(node)
@@ -304,7 +304,7 @@ async def serve(
     running_tasks: list[Counter[str]] = []
 
     def starts(node: Node) -> None:
-        running_tasks.append(node.running_tasks)
+        running_tasks.append(node.administration.running_tasks)
         _spare_collector(node)
 
     with open_listener() as listener:
@@ -422,5 +422,5 @@ def _start_tasks(node: Node, newest: Version) -> list[asyncio.Task[None]]:
     from bloomish.runtime.service.tasks import run_tasks  # takes long to import, and few need it
 
     assert isinstance(node.transport, Transport)
-    functions, running = newest.externals.functions, node.running_tasks
+    functions, running = newest.externals.functions, node.administration.running_tasks
     return [asyncio.create_task(run_tasks(node.transport, service, functions, running, node.log))]

@@ -32,7 +32,7 @@ class Traffic:
     """The counts of one node.  They only grow."""
 
     def __init__(self, program: ir.Program, latencies: Latencies) -> None:
-        self._service, self._latencies = program.service, latencies
+        self._service, self.latencies = program.service, latencies
         self.counts_calls = self.counts_rows = False
         self._operations = {
             input_: one.name
@@ -63,7 +63,7 @@ class Traffic:
                 for name, outcomes in self._outcomes.items()
             },
             "channels": {self._names.get(wire, wire): rows for wire, rows in self._rows.items()},
-            "latencies": asdict(self._latencies),
+            "latencies": asdict(self.latencies),
             "free": service.free if service else (),
             "escrow": service.escrow if service else (),
         }

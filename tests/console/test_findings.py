@@ -46,7 +46,7 @@ async def test_it_names_a_wrong_clock(tmp_path, capsys, monkeypatch):
     def clock_status(program, evaluator, now):
         return clocks.clock_status(program, evaluator, now + 7200.4 * (evaluator.node == B))
 
-    monkeypatch.setattr("bloomish.runtime.node.node.clock_status", clock_status)
+    monkeypatch.setattr("bloomish.runtime.node.administration.clock_status", clock_status)
     site = Site(tmp_path, capsys)
     site.file = site.write("one.toml", B)
     async with site.stack:

@@ -20,7 +20,7 @@ import pytest
 from benchmarks import postgres
 from bloomish import CursorExpired, Key, Program, RequestFailed, connect, remember, table
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.node import node as node_module
+from bloomish.runtime.node import upkeep
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.store.changes import pack_changes
 from tests.edits.sites import site_of
@@ -262,8 +262,8 @@ def secrets_in(folder):
 
 
 def test_a_deleted_row_leaves_the_folder_of_each_replica(tmp_path, monkeypatch, careless_sqlite):
-    monkeypatch.setattr(node_module, "ERASE_DELAY", 0.5)
-    monkeypatch.setattr(node_module, "TIDY_DELAY", 0.1)
+    monkeypatch.setattr(upkeep, "ERASE_DELAY", 0.5)
+    monkeypatch.setattr(upkeep, "TIDY_DELAY", 0.1)
     answering = hotel(
         tmp_path,
         "brief",

@@ -31,9 +31,9 @@ from bloomish.runtime.node import logs, membership, start
 from bloomish.runtime.node.checksums import PERIOD
 from bloomish.runtime.node.clock_watch import SOON
 from bloomish.runtime.node.clocks import TrustedClock, clock_status
+from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
-from bloomish.runtime.node.node import COMMIT_DELAY
 from bloomish.runtime.node.repairs import Repaired
 from bloomish.runtime.node.sessions import insert_start
 from bloomish.runtime.node.trials import MigrationTrial

@@ -64,7 +64,7 @@ async def test_a_client_leaves_a_replica_that_is_not_ready(tmp_path, capsys) -> 
         first = client.address
         node = site.nodes[first]._node
         node.why_not_ready = lambda: "a majority of the replicas is missing"
-        node.clients._verbs["contents"] = lambda *_: None
+        node.clients.verbs["contents"] = lambda *_: None
         assert await client.contents("numbers") == [] and client.address != first
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from bloomish import Address, Max, Program, _, channel, here, input, notin, table, use, variables
 from bloomish.programs.log.status import LogStatus
-from bloomish.runtime.node import node as nodes
+from bloomish.runtime.node import loop
 from tests.runtime.nodes.support import in_virtual_time, now
 from tests.runtime.nodes.test_requests import Caller, started
 from tests.runtime.nodes.test_ticks import insert
@@ -45,11 +45,11 @@ class OwnLog(Program):
 
 @in_virtual_time
 async def test_status_readiness_and_decided_follow_the_declarations(monkeypatch) -> None:
-    monkeypatch.setattr(nodes, "time", SimpleNamespace(monotonic=now, time=now))
+    monkeypatch.setattr(loop, "time", SimpleNamespace(monotonic=now, time=now))
     node = started(OwnLog)
     assert "no vote" in node.why_not_ready() and node.core.logs.heartbeats == {"OwnLog.ping"}
     await insert(node, "propose", (4,))
-    (log,) = node.status()["logs"]
+    (log,) = node.administration.status()["logs"]
     assert (log["path"], log["behind"], log["leads"], log["quorum"]) == ("status", 4, True, True)
     caller = Caller(node)
     caller.ask(1, "decided")

@@ -75,9 +75,9 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
         return rows
 
     watched = SimpleNamespace(name="engine", contents=contents)
-    core = Mock(logs=Logs(PROGRAM.program, watched))
-    host = Mock(evaluator=watched, core=core, congested=False)
-    clients = ClientRequests(PROGRAM.program, host, frozenset())
+    host = Mock(core=Mock(evaluator=watched, logs=Logs(PROGRAM.program, watched)), stopped=None)
+    others = {name: Mock() for name in ("values", "loop", "commits", "traffic")}
+    clients = ClientRequests(PROGRAM.program, node=host, observer=Mock(outputs=[]), **others)
     client = Mock()
     clients.connected(client)
     clients.request(client, (7, 1, "decided", ()))

@@ -12,7 +12,7 @@ from bloomish import Key, Program, ProgramError, compile, ir, join, table, varia
 from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, mark_of
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node import node as node_module
+from bloomish.runtime.node import upkeep
 from bloomish.runtime.node.backup import Replicas, restore_backup
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.versions import Version
@@ -384,7 +384,7 @@ KINDS = """
 def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
     tmp_path, monkeypatch, is_written
 ):
-    monkeypatch.setattr(node_module, "TIDY_DELAY", 0.0 if is_written else 1000.0)
+    monkeypatch.setattr(upkeep, "TIDY_DELAY", 0.0 if is_written else 1000.0)
     one, long = "\ncluster = Cluster(till=Till * 1)\n", "a name that needs more than a word"
     with started(tmp_path, "old.py", HEAD + OLD + KINDS + one) as node:
         node.ask("add", 1, long, "a@x")
@@ -399,7 +399,7 @@ def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
         assert node.contents("kinds") == [(*kind, ("x" * 20, True))]
         node.ask("add", 1, long, "b@x")
         node.ask("add", 2, "bob", "c@x")
-        until(lambda: (node._node._store._new_tables is None) == is_written)
+        until(lambda: (node._node.upkeep.store._new_tables is None) == is_written)
         wanted = {name: node.contents(name) for name in ("guests", "contacts", "kinds")}
         (crashed := tmp_path / "crashed").mkdir()
         for file in tmp_path.glob("till-0.*"):

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from bloomish import Lattice, Program, SetUnion, input, invariant, output, table, variables
-from bloomish.runtime.node import clients
+from bloomish.runtime.node import replies
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.support import in_virtual_time
 from tests.runtime.nodes.test_requests import Caller, Versions, made, started
@@ -99,7 +99,7 @@ async def test_a_question_that_does_not_fit_gets_one_answer() -> None:
 async def test_a_row_that_is_longer_than_a_message_should_be_comes_alone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(clients, "UPDATE_MAXIMUM", 1)
+    monkeypatch.setattr(replies, "UPDATE_MAXIMUM", 1)
     node = started(Desk)
     caller = Caller(node)
     caller.ask(1, "contents", "next")
@@ -141,7 +141,7 @@ class Typed(Program):
 
 def test_a_new_client_learns_the_types_and_gets_a_lattice_of_the_user_as_its_carrier() -> None:
     node = made(Typed)
-    kind, columns = node.client_connected(Caller(node))["collections"]["put"]
+    kind, columns = node.clients.connected(Caller(node))["collections"]["put"]
     assert kind == "input"
     assert [column[:2] for column in columns] == [
         ["pair", ["tuple", "int", "str"]],

@@ -81,7 +81,7 @@ async def test_a_node_without_file_descriptors_accepts_again_when_it_has_some(
             waiting = asyncio.create_task(connect(host_port_text(place), tls=tls)._open())
 
             async def failed() -> bool:
-                return receiver.warn._times["accept"] > 0
+                return receiver.transport.context.warn._times["accept"] > 0
 
             await until(failed)
         await (await waiting).close()
@@ -162,7 +162,7 @@ async def test_answers_that_a_client_does_not_read_are_bounded(
     async with running(Limits(client_backlog=1 << 20)) as (receiver, place):
         rows = [("receiver-0", "sender-0", number, "x" * 1000) for number in range(4_000)]
         receiver.evaluator.insert("note", rows)
-        receiver.wake()
+        receiver.loop.wake()
         lazy, other = await client_of(place), await client_of(place)
         for number in range(15):
             lazy.send(Kind.REQUEST, number, "contents", ["kept"])
@@ -203,7 +203,7 @@ async def test_what_a_client_asks_after_an_insert_waits_with_it() -> None:
             async with asyncio.timeout(0.05):
                 await client.receive()
         del receiver.transport.outbound["sender-0"]  # type: ignore[attr-defined]
-        receiver.congestion_changed()
+        receiver.clients.congestion_changed()
         assert {(await client.receive())[1] for _request in requests} == {0, 1}
         client.close()
 
@@ -219,7 +219,7 @@ async def test_a_client_that_reads_nothing_is_disconnected() -> None:
 
         async def disconnected() -> bool:
             receiver.evaluator.insert("note", [("receiver-0", "sender-0", 1, "x")])
-            receiver.wake()
+            receiver.loop.wake()
             return receiver.counters.clients_disconnected == 1
 
         await until(disconnected)
@@ -236,7 +236,7 @@ async def test_a_client_that_does_not_keep_up_is_disconnected_and_told() -> None
         while not receiver.counters.clients_disconnected:
             row = ("receiver-0", "sender-0", 1, "x" * 100_000)
             receiver.evaluator.insert("note", [row])
-            receiver.wake()
+            receiver.loop.wake()
             await asyncio.sleep(0)
         slow._session._connection.transport.resume_reading()
         with pytest.raises(NodeUnavailable, match="reads too slowly"):

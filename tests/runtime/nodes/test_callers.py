@@ -57,8 +57,8 @@ async def test_clients_send_no_rows_and_peers_no_requests(
     wire.say(*message)
     kind, reason = wire.got[-1][1]
     assert kind == Kind.REFUSED and why in reason and wire.is_closing()
-    node, counters = inbound.context.node, inbound.context.counters
-    assert node.times_of("rows_arrived") == node.times_of("client_request") == []
+    node, counters = inbound.context.loop, inbound.context.counters
+    assert node.times_of("rows_arrived") == node.times_of("request") == []
     assert (counters.frames_refused, counters.connections_refused) == (1, 0)
 
 
@@ -95,9 +95,9 @@ async def test_the_rows_of_a_peer_are_taken_although_it_reads_nothing() -> None:
     wire.connection.pause_writing()
     wire.say(Kind.PING)
     wire.say(Kind.ROWS, "b-0", {})
-    assert inbound.context.node.times_of("rows_arrived") == [0] and not wire.is_closing()
+    assert inbound.context.loop.times_of("rows_arrived") == [0] and not wire.is_closing()
     wire.connection.resume_writing()
-    assert inbound.context.node.times_of("congestion_changed") == []
+    assert inbound.context.loop.times_of("congestion_changed") == []
 
 
 @in_virtual_time

@@ -28,7 +28,8 @@ from bloomish import (
 )
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.node.node import COMMIT_DELAY, Node
+from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
+from bloomish.runtime.node.node import Node
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.support import in_virtual_time, until
 from tests.runtime.nodes.test_requests import Caller, made, started, stored, ticks
@@ -69,8 +70,8 @@ def let_hear(hear: Callable[[bytes], None], node: Node) -> None:
 def arrive(node: Node, *frames: bytes) -> None:
     """Let frames of y-0 arrive together."""
     for frame in frames:
-        node.rows_arrived("y-0", 1, 1, frame)
-    node.batch_arrived()
+        node.loop.rows_arrived("y-0", 1, 1, frame)
+    node.loop.batch_arrived()
 
 
 class Voter(Program):
@@ -386,10 +387,10 @@ async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     node.begin()
     await ticks()
     assert heard == [Kind.KEPT] * 2
-    node.repeat_to("y-0")
+    node.loop.repeat_to("y-0")
     assert heard == [Kind.KEPT] * 4
     node.transport.context.limits = Limits(resend_first=0.001)
-    node.repeat_to("y-0")
+    node.loop.repeat_to("y-0")
 
     async def repeated() -> bool:
         return len(heard) > 6

@@ -11,8 +11,7 @@ from bloomish.runtime.client.client import NodeUnavailable, RequestFailed, RowsR
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.network.framing import Kind, Malformed
-from bloomish.runtime.node import clients
-from bloomish.runtime.node import node as nodes
+from bloomish.runtime.node import replies, sender
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.failing import Hopeless
@@ -141,7 +140,7 @@ async def test_a_node_that_cannot_commit_acknowledges_nothing_and_stops(
     caller = Caller(node)
     await ticks()
     with monkeypatch.context() as patched:
-        patched.setattr(node._store, "commit", full)
+        patched.setattr(node.upkeep.store, "commit", full)
         caller.ask(1, "ask", "draw", ("",), False)
         await ticks()
     assert caller.got == [(Kind.REFUSED, "cannot commit a tick: the disk is full", True)]
@@ -153,7 +152,7 @@ async def test_a_node_that_cannot_commit_acknowledges_nothing_and_stops(
 async def test_rows_that_cannot_be_delivered_are_lost_and_told(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(nodes, "FRAME_MAXIMUM", 1000)
+    monkeypatch.setattr(sender, "FRAME_MAXIMUM", 1000)
     node = started(Sender)
     caller = Caller(node)
     rows = (("nobody-0", 1, "hello?"), ("nobody-0", 2, "hello?"), ("y-0", 3, "x" * 1000))
@@ -187,7 +186,7 @@ async def test_requests_that_make_no_sense_get_an_answer_or_a_closed_door() -> N
         caller.ask(8, "watch", 1, 2, 3)
     for message in ((7, 9, "status"), (7, "9", "status", ()), (7, 9, "status", "")):
         with pytest.raises(Malformed, match="a request is"):
-            node.client_request(caller, message)
+            node.clients.request(caller, message)
     await node.close()
 
 
@@ -245,8 +244,8 @@ async def test_decided_is_answered_when_all_earlier_commands_are_in_the_log(
 
 @async_test
 async def test_long_contents_come_in_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(clients, "CHUNK", 5)
-    monkeypatch.setattr(clients, "UPDATE_MAXIMUM", 60)
+    monkeypatch.setattr(replies, "CHUNK", 5)
+    monkeypatch.setattr(replies, "UPDATE_MAXIMUM", 60)
     node = started(Desk)
     caller = Caller(node)
     books = [f"book {number:02}" for number in range(12)]

@@ -118,11 +118,11 @@ async def test_a_node_that_changes_its_version_keeps_its_clients(tmp_path: Path)
 async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bloomish.runtime.node.node.COMMIT_DELAY", 60)
+    monkeypatch.setattr("bloomish.runtime.node.commit_schedule.COMMIT_DELAY", 60)
     async with AsyncExitStack() as stack:
         _, (first, *_) = await three_replicas(stack, tmp_path)
         written = await first.watch("write_ok")
-        assert first._node is not None and first._node._store is not None
+        assert first._node is not None and first._node.upkeep.store is not None
         unwritten = []  # the store gets them at the next commit, which a beat may cause
         for number in range(5):
             await first.insert("write", [("me", number, "key", number)])

@@ -123,7 +123,7 @@ async def test_whatever_breaks_each_row_arrives_once() -> None:
     sent = 0
     while breaker.broken < 10:
         sender.evaluator.insert("say", [("receiver-0", sent, "x" * (sent % 997))])
-        sender.wake()
+        sender.loop.wake()
         sent += 1
         await asyncio.sleep(0.0005)
     breaker.whole = True
@@ -168,7 +168,7 @@ async def test_in_a_slow_network_nodes_wait_longer_before_they_repeat_themselves
     directory.nodes |= {"receiver-0": server.sockets[0].getsockname()}
     receiver.begin()
     sender.begin()
-    assert sender._first_resend() == 0.01
+    assert sender._repeats.first_wait() == 0.01
     outbound = sender.transport.outbound_to("receiver-0")
     outbound.send(note(1))
 
@@ -176,9 +176,9 @@ async def test_in_a_slow_network_nodes_wait_longer_before_they_repeat_themselves
         return outbound.round_trip >= 0.1
 
     await until(measured)
-    assert sender._first_resend() >= 0.4
+    assert sender._repeats.first_wait() >= 0.4
     outbound.round_trip = 100.0  # as if the receiver had been busy
-    assert sender._first_resend() == 1.0
+    assert sender._repeats.first_wait() == 1.0
     server.close()
     await sender.close()
     await receiver.close()
@@ -356,7 +356,7 @@ async def test_rows_to_oneself_arrive_at_the_next_tick() -> None:
     directory.nodes["sender-0"] = await listen(one)
     one.begin()
     one.evaluator.insert("say", [("sender-0", 5, "to myself")])
-    one.wake()
+    one.loop.wake()
 
     async def there() -> bool:
         return one.counters.rows_in == 2
@@ -381,7 +381,7 @@ async def test_what_arrives_in_one_turn_shares_a_tick() -> None:
         for sender in senders:
             rows = [("receiver-0", round_ * 100 + n, "x") for n in range(50)]
             sender.evaluator.insert("say", rows)
-            sender.wake()
+            sender.loop.wake()
 
         async def there(wanted: int = (round_ + 1) * 200) -> bool:
             return receiver.counters.rows_in >= wanted

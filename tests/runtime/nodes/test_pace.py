@@ -23,9 +23,8 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.node import core
-from bloomish.runtime.node import node as nodes
-from bloomish.runtime.node.node import COMMIT_DELAY
+from bloomish.runtime.node import core, loop
+from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
 from tests.runtime.nodes.support import in_virtual_time, now
 from tests.runtime.nodes.test_disk_first import arrive, let_hear
@@ -58,14 +57,14 @@ async def test_two_reads_share_a_tick_unless_the_node_has_few_peers_and_no_disk(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """They also share a tick that is wanted already."""
-    monkeypatch.setattr(nodes, "FEW_NODES", few)
+    monkeypatch.setattr(loop, "FEW_NODES", few)
     node = started(Busy, tmp_path if disk else None)
     if woken:
-        node.wake()
+        node.loop.wake()
     for _read in range(2):
         arrive(node, frame("Busy.do", (1,)))
     await ticks()
-    assert node.tick_number == 1 + ticks_taken
+    assert node.core.tick_number == 1 + ticks_taken
     await node.close()
 
 
@@ -76,10 +75,10 @@ async def test_rows_that_come_before_the_tables_are_loaded_wait_for_the_first_ti
     node = made(Busy, tmp_path)
     arrive(node, frame("Busy.do", (1,)))
     await ticks()
-    assert node.tick_number == 0
+    assert node.core.tick_number == 0
     node.begin()
     await ticks()
-    assert (node.tick_number, node.counters.rows_in) == (1, 1)
+    assert (node.core.tick_number, node.counters.rows_in) == (1, 1)
     await node.close()
     node = made(Busy, tmp_path)
     arrive(node, frame("Busy.do", (1,)))
@@ -98,12 +97,12 @@ async def test_a_node_without_work_sleeps(
     node = started(Kept, tmp_path if disk else None)
     Queue(node, "y-0")
     await insert(node, "know", ("x-0", 1), ("y-0", 1))
-    committed = pack([Kind.COMMITTED, node._delivery._stream, 1, ()])
+    committed = pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()])
     arrive(node, committed)
     await ticks()
-    before = node.tick_number
+    before = node.core.tick_number
     await asyncio.sleep(1)
-    assert (node.tick_number, node.status()["unacknowledged"]) == (before, [])
+    assert (node.core.tick_number, node.administration.status()["unacknowledged"]) == (before, [])
     loop, timers = asyncio.get_running_loop(), list[float]()
     call_at = loop.call_at
 
@@ -114,7 +113,7 @@ async def test_a_node_without_work_sleeps(
     monkeypatch.setattr(loop, "call_at", noted)
     arrive(node, committed, frame("Kept.tell", ("no number",)))
     await ticks()
-    assert node.tick_number == before
+    assert node.core.tick_number == before
     await insert(node, "know")  # a tick that changes nothing
     await asyncio.sleep(9)
     assert timers == [pytest.approx(10)]
@@ -177,13 +176,13 @@ async def test_a_long_series_gives_others_their_turn_and_goes_on_until_nothing_c
     monkeypatch.setattr(core, "WHOLE_SERIES_SECONDS", seconds)
     node = started(program, tmp_path if disk else None)
     await asyncio.sleep(1)
-    before = node.tick_number
+    before = node.core.tick_number
     Caller(node).ask(1, "insert", "goal", ((12,),))
-    node.wake()  # a second reason to tick adds no second series to this turn
+    node.loop.wake()  # a second reason to tick adds no second series to this turn
     await asyncio.sleep(0)
-    assert node.tick_number - before == first_series
+    assert node.core.tick_number - before == first_series
     await asyncio.sleep(1)
-    assert (node.evaluator.contents("counted"), node.tick_number - before) == ([(0, 12)], 13)
+    assert (node.evaluator.contents("counted"), node.core.tick_number - before) == ([(0, 12)], 13)
     await node.close()
 
 
@@ -195,12 +194,12 @@ async def test_a_trace_has_every_tick_and_each_is_committed(tmp_path: Path) -> N
     await ticks()
     before = node.counters.commits
     node.evaluator.insert("goal", [(3,)])
-    node.wake()
+    node.loop.wake()
     await ticks()
     assert node.counters.commits == before + 3
     await node.close()
     records = [one for one in read(file.read_text().splitlines()) if isinstance(one, TickRecord)]
-    assert [one.tick for one in records] == list(range(1, node.tick_number + 1))
+    assert [one.tick for one in records] == list(range(1, node.core.tick_number + 1))
 
 
 @in_virtual_time
@@ -212,24 +211,6 @@ async def test_a_trace_shows_outputs_that_nobody_watches(tmp_path: Path) -> None
     await node.close()
     records = [one for one in read(file.read_text().splitlines()) if isinstance(one, TickRecord)]
     assert records[-1].events == {"echo": [[1]]}
-
-
-class Relay(Program):
-    say = input(to=Address, number=int)
-    said = channel(to=Address, number=int)
-
-    said(name, number) < ~say(name, number)
-
-
-@in_virtual_time
-async def test_a_node_without_a_trace_collects_nothing_for_one() -> None:
-    """Nobody would ever empty these lists."""
-    node = started(Relay)
-    Queue(node, "y-0")
-    await insert(node, "say", ("x-0", 1), ("y-0", 1))
-    arrive(node, frame("Relay.said", (2,)))
-    assert not (node._trace_inserts or node._trace_sends or node._trace_receives)
-    await node.close()
 
 
 # ------------------------------------------------------------------- commits

@@ -93,7 +93,7 @@ class Listening:
 
 def context(**limits: Any) -> Any:
     made = Context("a-0", Directory("c", {"b-0": ("there", 1)}), limits=Limits(**limits))
-    made.node = Listening()
+    made.loop = made.clients = Listening()
     return made
 
 
@@ -159,7 +159,7 @@ async def test_a_peer_that_cannot_be_reached_is_called_less_and_less_often(
     far.state = "up"
     await sleep_until(49)
     assert far.numbers() == [1, 1] and not far.sender.unreachable
-    assert far.context.node.times_of("repeat_to") == far.called[-1:]
+    assert far.context.loop.times_of("repeat_to") == far.called[-1:]
     why = "it does not answer" if state == "hung" else "nobody is there"
     assert caplog.messages == [f"cannot reach b-0, retrying: {why}", "reconnected to b-0"]
     await far.sender.close(0)
@@ -198,7 +198,7 @@ async def test_a_sender_that_has_nothing_to_send_leaves_a_lost_peer_alone() -> N
     wire.say(Kind.ACK, 1)
     wire.abort()
     await sleep_until(50)
-    assert (far.called, far.context.node.times_of("repeat_to")) == ([0], [0])
+    assert (far.called, far.context.loop.times_of("repeat_to")) == ([0], [0])
     assert far.context.counters.peers_disconnected == 0
 
 
@@ -272,11 +272,11 @@ async def test_inserts_wait_for_a_full_queue_only_while_the_peer_shows_signs_of_
     await sleep_until(5)
     end = 2 if sign == "none" else 4
     assert wire.closed_at == end
-    assert not far.sender.congested and far.context.node.times_of("congestion_changed")[-1] == end
+    assert not far.sender.congested and far.context.loop.times_of("congestion_changed")[-1] == end
     assert (len(far.sender.queue), far.context.counters.rows_lost) == (4, 0)
     await sleep_until(20)  # it has also missed the handshake
     assert (len(far.sender.queue), far.context.counters.rows_lost) == (2, 2)
-    assert ("b-0", 1, 2) in [arguments for *_, arguments in far.context.node.calls]
+    assert ("b-0", 1, 2) in [arguments for *_, arguments in far.context.loop.calls]
 
 
 @pytest.mark.parametrize("takes", [1, 5])
@@ -330,7 +330,7 @@ async def test_a_peer_that_calls_again_is_told_how_far_its_process_has_come() ->
         await asyncio.sleep(0)
     assert told == [0, 4, 6, 0]
     assert [wire.is_closing() for wire in wires[:2]] == [True, True]
-    arrived = [row[1:3] for name, _, row in inbound.context.node.calls if name == "rows_arrived"]
+    arrived = [row[1:3] for name, _, row in inbound.context.loop.calls if name == "rows_arrived"]
     assert arrived == [(1, 3), (1, 4), (1, 5), (1, 6), (1, 9), (1, 10), (2, 1), (2, 2)]
     assert inbound.context.counters.frames_missed == 2
 
@@ -350,10 +350,10 @@ async def test_a_client_may_read_slowly_but_not_stop() -> None:
     slow.connection.send(body := pack([Kind.UPDATE]))  # this is no sign of life
     slow.unread += len(framed(body))
     await sleep_until(50)
-    assert inbound.context.node.times_of("client_request") == [2]
+    assert inbound.context.loop.times_of("request") == [2]
     assert (recovered.reading, recovered.closed_at, slow.reading) == (True, None, False)
     assert (slow.closed_at, inbound.context.counters.clients_disconnected) == (6, 1)
-    assert inbound.context.node.times_of("client_disconnected") == [6] and inbound.clients == 1
+    assert inbound.context.loop.times_of("disconnected") == [6] and inbound.clients == 1
 
 
 @in_virtual_time

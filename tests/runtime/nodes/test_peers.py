@@ -67,12 +67,12 @@ async def test_nobody_waits_for_a_peer_that_takes_nothing_and_if_it_was_busy_not
     async def until_given_up() -> None:
         (connection,) = receiver.transport.inbound.connections
         connection.transport.pause_reading()
-        while not sender.congested:
+        while not sender.clients.congested:
             send()
         while not outbound.unreachable:
             send()
             await asyncio.sleep(0.01)
-        assert not sender.congested
+        assert not sender.clients.congested
 
     send()
     await until(rows_of(receiver, 1))
@@ -105,7 +105,7 @@ async def test_inserts_wait_for_a_peer_that_is_only_slow() -> None:
             rows = [("receiver-0", total + number, "x" * 10_000) for number in range(100)]
             waiting = asyncio.ensure_future(one.insert("say", rows))
             total += len(rows)
-        assert sender.congested
+        assert sender.clients.congested
         connection.transport.resume_reading()
         await waiting
     await until(rows_of(receiver, total))
@@ -132,7 +132,7 @@ async def test_a_row_that_nobody_can_get_is_lost_once_however_often_it_is_repeat
     one = node(Standing, "a-0", Directory("c"), Limits(resend_first=0.01))
     one.begin()
     one.evaluator.insert("know", [("nobody-0", 7)])
-    one.wake()
+    one.loop.wake()
 
     async def repeated() -> bool:
         return one.counters.rows_resent > 2
@@ -149,7 +149,7 @@ async def test_a_row_that_waits_for_its_peer_is_not_repeated() -> None:
     )
     one.begin()
     one.evaluator.insert("know", [("b-0", 7)])
-    one.wake()
+    one.loop.wake()
 
     async def held_back() -> bool:
         return one.counters.resends_held_back > 2
@@ -166,14 +166,14 @@ async def test_a_node_that_stops_repeats_nothing() -> None:
     one = node(Standing, "a-0", directory, Limits(resend_first=1e6))
     one.begin()
     one.evaluator.insert("know", [("b-0", 7)])
-    one.wake()
+    one.loop.wake()
 
     async def sent() -> bool:
         return len(one.transport.outbound_to("b-0").queue) == 1
 
     await until(sent)
     one.stop()
-    one.repeat_to("b-0")
+    one.loop.repeat_to("b-0")
     for _turn in range(3):
         await asyncio.sleep(0)
     assert one.counters.resends_held_back == 0
@@ -194,7 +194,7 @@ async def test_a_peer_that_starts_again_hears_at_once_what_stands() -> None:
 
     for incarnation in (1, 2, 3):
         sender.evaluator.insert("know", [("b-0", incarnation)])
-        sender.wake()
+        sender.loop.wake()
         receiver = node(Standing, "b-0", directory, limits)
         receiver.transport.context.incarnation = incarnation
         directory.nodes["b-0"] = await listen(receiver)
@@ -214,7 +214,7 @@ async def test_a_peer_that_starts_again_is_told_although_there_is_nothing_new() 
     directory.nodes |= {"a-0": await listen(sender), "b-0": ("127.0.0.1", 1)}
     sender.begin()
     sender.evaluator.insert("know", [("b-0", 7)])
-    sender.wake()
+    sender.loop.wake()
 
     async def confirmed() -> bool:
         return not sender.transport.outbound_to("b-0").outstanding
@@ -240,7 +240,7 @@ async def test_a_peer_that_starts_late_hears_at_once_what_stands() -> None:
     sender.begin()
     receiver.begin()
     sender.evaluator.insert("know", [("b-0", 7)])
-    sender.wake()
+    sender.loop.wake()
 
     async def dropped() -> bool:
         return sender.counters.rows_lost == 1
@@ -274,7 +274,7 @@ async def test_of_the_rows_for_an_unreachable_peer_the_newest_are_kept(tmp_path:
     for number in range(20, 30):
         outbound.send(note(number))
     assert sender.counters.rows_lost == 25
-    assert not sender.congested  # nobody waits for a peer that is not there
+    assert not sender.clients.congested  # nobody waits for a peer that is not there
     directory.nodes["receiver-0"] = await listen(receiver)
     await until(rows_of(receiver, 5))
     assert receiver.evaluator.contents("kept") == [(number, "x") for number in range(25, 30)]
@@ -300,7 +300,7 @@ async def test_the_trace_tells_what_each_tick_took_sent_and_changed(tmp_path: Pa
         rows = [("receiver-0", -1, "x"), ("receiver-0", 2, "boom"), ("sender-0", 3, "z")]
         await client.insert("say", rows)
     await until(rows_of(receiver, 1))
-    receiver.rows_arrived("sender-0", 1, 9, b"nonsense")
+    receiver.loop.rows_arrived("sender-0", 1, 9, b"nonsense")
     await sender.close()
     await receiver.close()
     records = list(read(file.open()))
@@ -341,7 +341,7 @@ async def test_the_trace_shows_durable_rows_at_both_ends(
         directory.nodes[each.address] = await listen(each)
         each.begin()
     shop.evaluator.insert("buy", [("stock-0", 7)])
-    shop.wake()
+    shop.loop.wake()
 
     async def taken() -> bool:
         return bool(stock.evaluator.contents("orders"))

@@ -73,8 +73,8 @@ async def test_a_message_that_comes_before_the_node_knows_what_it_has_taken(
         one = node("a-0", Directory("c"), tmp_path, start)
         if start == 1:
             one.begin()
-        one.rows_arrived("b-0", 1, 1, message)
-        one.batch_arrived()
+        one.loop.rows_arrived("b-0", 1, 1, message)
+        one.loop.batch_arrived()
         if start == 2:
             one.begin()
         await asyncio.sleep(0)
@@ -91,7 +91,7 @@ async def test_a_node_that_starts_again_gets_at_once_what_it_has_not_taken() -> 
     sender.begin()
     for start in (1, 2):
         sender.evaluator.insert("say", [("b-0", start)])
-        sender.wake()
+        sender.loop.wake()
         receiver = node("b-0", directory, start=start)
         directory.nodes["b-0"] = await listen(receiver)
         if start == 2:
@@ -112,7 +112,7 @@ async def test_a_node_that_is_stopped_keeps_what_nobody_has_seen(tmp_path: Path)
     one = node("a-0", Directory("c"), tmp_path)
     one.begin()
     one.evaluator.insert("note", [(7,)])
-    one.wake()
+    one.loop.wake()
     await asyncio.sleep(0)
     assert one.evaluator.contents("noted") == [(7,)]
     await one.close()
@@ -127,7 +127,7 @@ async def test_what_a_client_has_read_is_committed(tmp_path: Path) -> None:
     one.begin()
     async with connect(host_port_text(directory.nodes["a-0"])) as client:
         one.evaluator.insert("note", [(7,)])
-        one.wake()
+        one.loop.wake()
         assert await client.contents("noted") == [(7,)]
         one.stop("the machine fails")
     await one.close()

@@ -26,7 +26,7 @@ from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node import client_session, clients, questions
+from bloomish.runtime.node import administration, client_session, clients, questions, replies
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.store import Store
@@ -73,7 +73,7 @@ class Caller:
         self.reads_batches = False
         self.holds: set[str] = set()
         self.got: list[tuple[Any, ...]] = []
-        node.client_connected(self)
+        node.clients.connected(self)
 
     def send(self, body: bytes) -> None:
         self.got.append(unpack(body))
@@ -91,11 +91,11 @@ class Caller:
         raise AssertionError(reason)
 
     def ask(self, number: int, verb: str, *arguments: object) -> None:
-        self.node.client_request(self, (Kind.REQUEST, number, verb, arguments))
+        self.node.clients.request(self, (Kind.REQUEST, number, verb, arguments))
 
     def cut(self) -> None:
         self.open = False
-        self.node.client_disconnected(self)
+        self.node.clients.disconnected(self)
 
     async def answers(self) -> list[tuple[Any, ...]]:
         """Return the answers since the last call: number of the request, error, result."""
@@ -250,7 +250,7 @@ async def test_a_rejected_row_is_named_and_can_be_tried_again() -> None:
     assert await caller.answers() == [(2, None, 1), (3, None, ())]
     caller.ask(4, "rejected_rows", 1)
     ((_number, _error, ((number, *rejected, _reason),)),) = await caller.answers()
-    assert (number, rejected) == (2, ["give", (1, 0), node.tick_number])
+    assert (number, rejected) == (2, ["give", (1, 0), node.core.tick_number])
     assert node.evaluator.contents("shares") == [(2, 2)]
     for number, divisor in ((5, 0), (6, 2)):
         caller.ask(number, "ask", "ask", ("", divisor), False)
@@ -267,7 +267,7 @@ async def test_a_rejected_row_is_named_and_can_be_tried_again() -> None:
 async def test_rejected_rows_come_in_pages_and_are_replayed_by_number(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(clients, "UPDATE_MAXIMUM", 4)
+    monkeypatch.setattr(administration, "UPDATE_MAXIMUM", 4)
     node = started(Failing)
     caller = Caller(node)
     caller.ask(1, "insert", "give", ((1, 0), (2, 0), (3, 0)))
@@ -340,7 +340,7 @@ async def test_a_client_must_confirm_its_answers(monkeypatch: pytest.MonkeyPatch
 async def test_contents_wait_while_clients_have_much_to_read(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(clients, "CHUNK", 1)
+    monkeypatch.setattr(replies, "CHUNK", 1)
     node = started(Failing)
     reader, other = Caller(node), Caller(node)
     reader.ask(1, "insert", "note", ((1, "x" * 100), (2, "x" * 100)))
@@ -348,9 +348,11 @@ async def test_contents_wait_while_clients_have_much_to_read(
     monkeypatch.setattr(clients, "UNREAD_CONTENTS", 200)
     reader.ask(2, "contents", "notes")
     other.ask(1, "watch", "shown")
-    assert await other.answers() == [] and node.status()["pending"]
+    assert await other.answers() == [] and node.administration.status()["pending"]
     reader.cut()
-    assert await other.answers() == [(1, None, True)] and not node.status()["pending"]
+    assert (
+        await other.answers() == [(1, None, True)] and not node.administration.status()["pending"]
+    )
     await node.close()
 
 
@@ -364,10 +366,10 @@ async def test_inserts_that_had_to_wait_are_taken_once() -> None:
         caller.ask(1, "insert", "give", ((number, 1),))
         assert await caller.answers() == [] and caller.holds
     callers[0].cut()
-    node.congestion_changed()
+    node.clients.congestion_changed()
     assert await callers[1].answers() == []
     busy.congested = False
-    node.congestion_changed()
+    node.clients.congestion_changed()
     for caller in callers[1:]:
         assert await caller.answers() == [(1, None, (0, ()))] and not caller.holds
     assert node.evaluator.contents("shares") == [(1, 10), (2, 10)]

@@ -40,7 +40,7 @@ async def test_nothing_is_dropped_for_a_peer_that_is_slow_to_welcome_a_sender(
     """Inserts wait for it at first.  Then they go on, and its queue has more room."""
     far = Far("hung", queue_limit=250, stall=2)
     await far.gets(1, 2, 3, 4)
-    assert far.sender.congested and far.context.node.times_of("congestion_changed") == [0]
+    assert far.sender.congested and far.context.loop.times_of("congestion_changed") == [0]
     await sleep_until(3)
     assert not far.sender.congested and "b-0 does nothing for 2 s" in caplog.text
     far.wire.say(Kind.WELCOME, {"node": "b-0", "position": 0})

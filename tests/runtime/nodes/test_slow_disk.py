@@ -62,7 +62,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
     monkeypatch.setattr(syncer, "os", disk)
     monkeypatch.setattr(disk, "strerror", os.strerror, raising=False)
     monkeypatch.setattr(Store, "is_slow", True)
-    monkeypatch.setattr("bloomish.runtime.node.node.COMMIT_DELAY", 60)
+    monkeypatch.setattr("bloomish.runtime.node.commit_schedule.COMMIT_DELAY", 60)
     monkeypatch.setattr(commits, "AHEAD", 1e6)
     yield disk
     disk.may.release(100)
@@ -113,7 +113,7 @@ async def test_messages_of_durable_channels_wait(tmp_path: Path, disk: Disk) -> 
     for _ in range(2):
         arrive(node, order)
         await ticks()
-        node.repeat_to("y-0")
+        node.loop.repeat_to("y-0")
     assert heard == []
     await disk.finish(node)
     assert heard[:3] == [Kind.COMMITTED, Kind.ROWS, Kind.KEPT]
@@ -163,7 +163,7 @@ async def test_a_node_finds_out_that_its_disk_is_slow(
     for ballot in range(10):
         await ask_for_vote(node, ballot)
         await heard.get()
-        assert node._store is not None and node._store.number == ballot + 1
-        assert (node._store._syncer is not None) == (ballot >= 5)
+        assert node.upkeep.store is not None and node.upkeep.store.number == ballot + 1
+        assert (node.upkeep.store._syncer is not None) == (ballot >= 5)
     assert len(after_a_crash(Voter, tmp_path / "data")["voted"]) == 10
     await node.close()

@@ -26,7 +26,7 @@ def fill_disk(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     def commit() -> None:
         raise StoreError("the disk is full")
 
-    monkeypatch.setattr(node._store, "commit", commit)
+    monkeypatch.setattr(node.upkeep.store, "commit", commit)
 
 
 @in_virtual_time
@@ -40,8 +40,8 @@ async def test_a_durable_row_whose_commit_has_failed_never_leaves(
     fill_disk(node, monkeypatch)
     await insert(node, "know", ("y-0", 2))
     assert node.stopped
-    arrive(node, pack([Kind.COMMITTED, node._delivery._stream, 1, ()]))
-    node.repeat_to("y-0")
+    arrive(node, pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()]))
+    node.loop.repeat_to("y-0")
     await asyncio.sleep(10)
     await node.close()
     assert peer.sent == [(0, 1)]
@@ -80,7 +80,7 @@ async def test_a_node_that_has_stopped_says_why_and_takes_no_tick(reason: str, t
     node.stop(reason)
     arrive(node, frame("Busy.do", (2,)))
     await ticks()
-    assert (caller.got, node.tick_number) == ([(Kind.REFUSED, told, True)], 1)
+    assert (caller.got, node.core.tick_number) == ([(Kind.REFUSED, told, True)], 1)
     await node.close()
 
 

@@ -76,7 +76,7 @@ async def test_only_the_view_and_its_readers_fail_until_the_rows_fit_again(which
     for number, row in enumerate([("a", HUGE), ("b", HUGE), ("c", 1)]):
         caller.ask(number, "insert", "put", (row,))
         assert await caller.answers() == [(number, None, (0, ()))]
-    assert node.stopped is None and node.status()["suspended"] == ["total"]
+    assert node.stopped is None and node.administration.status()["suspended"] == ["total"]
     assert node.evaluator.contents("names") == [("a",), ("b",), ("c",)]
     assert node.evaluator.contents("empty") == []
     caller.ask(3, "ask", "read", ("",), False)
@@ -87,7 +87,7 @@ async def test_only_the_view_and_its_readers_fail_until_the_rows_fit_again(which
 
     caller.ask(5, "insert", "put", (("b", 2),))
     await asyncio.sleep(3)
-    assert node.status()["suspended"] == []
+    assert node.administration.status()["suspended"] == []
     assert node.evaluator.contents("shown") == [(HUGE + 3,)]
     await node.close()
 

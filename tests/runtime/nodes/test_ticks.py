@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from operator import attrgetter
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -24,8 +25,7 @@ from bloomish import (
 )
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
-from bloomish.runtime.node import core
-from bloomish.runtime.node import node as nodes
+from bloomish.runtime.node import core, loop, sender
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.support import in_virtual_time, now
@@ -85,11 +85,11 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
     assert last.sent == [(time, number) for time in (0, 0.1, 0.3) for number in (4, 5)]
     assert node.evaluator.contents("heard") == [(3,), (6,), (7,)]
     counted = Counters(
-        ticks=node.tick_number, rows_in=10, rows_out=5, rows_resent=10, rows_lost=1,
+        ticks=node.core.tick_number, rows_in=10, rows_out=5, rows_resent=10, rows_lost=1,
         frames_in=4, frames_out=4, bytes_in=sum(map(len, arrived)) + 4,
         bytes_out=slow.bytes + last.bytes, rows_refused=2, frames_refused=2, resends_held_back=2,
     )  # fmt: skip
-    status = node.status()
+    status = node.administration.status()
     assert status.pop("memory_bytes") > 0 and status.pop("idle_seconds") >= 0
     assert status.pop("clock")["agreed"] is None
     assert status == {
@@ -103,8 +103,8 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "checksums": {}, "checksum_seconds": 0.0, "differences": {}, "outvoted": False,
         "repairs": [],
     }  # fmt: skip
-    node.wake()
-    assert node.status()["pending"]
+    node.loop.wake()
+    assert node.administration.status()["pending"]
     await node.close()
 
 
@@ -143,7 +143,7 @@ async def test_an_acknowledgement_starts_the_waits_anew() -> None:
     for sent in (1, 2):
         await insert(node, "know", ("y-0", sent))
     await asyncio.sleep(1)
-    arrive(node, pack([Kind.COMMITTED, node._delivery._stream, 1, ()]))
+    arrive(node, pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()]))
     await asyncio.sleep(1.3)
     assert [one for one in peer.sent if one[0] > 1] == [(1.55, 2), (1.75, 2), (2.15, 2)]
     await node.close()
@@ -177,9 +177,9 @@ async def test_a_durable_row_to_oneself_counts_once(tmp_path: Path) -> None:
     node = started(Kept, tmp_path)
     for _time in range(2):
         await insert(node, "know", ("x-0", 7))
-    assert node.status()["unacknowledged"] == ["x-0"]
+    assert node.administration.status()["unacknowledged"] == ["x-0"]
     await asyncio.sleep(1)
-    status = node.status()
+    status = node.administration.status()
     assert status["unacknowledged"] == [] and min(status["store_bytes"], status["disk_free_bytes"])
     await node.close()
     tables = on_disk(Kept, tmp_path)
@@ -223,7 +223,7 @@ async def test_a_node_is_idle_while_nothing_comes_of_its_ticks(
     program: type[Program], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`bloomish run --until-quiet` relies on this."""
-    monkeypatch.setattr(nodes, "time", SimpleNamespace(monotonic=now, time=now))
+    monkeypatch.setattr(loop, "time", SimpleNamespace(monotonic=now, time=now))
     node = started(program, tmp_path)
     peer = Queue(node, "y-0")
     idle = []
@@ -231,10 +231,10 @@ async def test_a_node_is_idle_while_nothing_comes_of_its_ticks(
         await asyncio.sleep(1)
         arrive(node, frame("Busy.do", (effect,)))
         await ticks()
-        idle.append(node.status()["idle_seconds"])
+        idle.append(node.administration.status()["idle_seconds"])
     assert idle == [1, 0, 0, 0, 0, 1]
     await insert(node, "nothing", (1,))
-    assert node.status()["idle_seconds"] == 0
+    assert node.administration.status()["idle_seconds"] == 0
     assert len(peer.sent) == 1 or peer.sent[:2] == [(0.3, 1), (0.6, 2)]
     await node.close()
 
@@ -262,24 +262,24 @@ class KeptAndBeating(Kept, FailureDetector):
 @in_virtual_time
 async def test_a_node_that_counts_or_sends_is_not_idle(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=now, time=now)
-    monkeypatch.setattr(nodes, "time", clock)
+    monkeypatch.setattr(loop, "time", clock)
     node = started(Chatty)
     Queue(node, "y-0")
     await asyncio.sleep(0.05)
-    assert node.status()["idle_seconds"] == pytest.approx(0.01)
+    assert node.administration.status()["idle_seconds"] == pytest.approx(0.01)
     await node.close()
     node = started(KeptAndBeating)
     Queue(node, "y-0")
     await asyncio.sleep(0.2)
     node.evaluator.insert("know", [("y-0", 1)])
-    node.wake()
+    node.loop.wake()
     await ticks()
-    assert (node.stopped, node.status()["idle_seconds"]) == (None, 0)
+    assert (node.stopped, node.administration.status()["idle_seconds"]) == (None, 0)
     await node.close()
     node = started(Tireless)
     clock.monotonic = lambda: 100
     await ticks()
-    assert node.status()["idle_seconds"] == 0
+    assert node.administration.status()["idle_seconds"] == 0
     await node.close()
 
 
@@ -288,7 +288,7 @@ async def test_a_row_that_is_too_big_is_not_sent_on_an_open_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The peer would close the connection, and get the same frame again on the next one."""
-    monkeypatch.setattr(nodes, "FRAME_MAXIMUM", 10)
+    monkeypatch.setattr(sender, "FRAME_MAXIMUM", 10)
     node = started(Standing)
     peer = Queue(node, "y-0")
     await insert(node, "know", ("y-0", 1))
@@ -300,7 +300,7 @@ async def test_a_row_that_is_too_big_is_not_sent_on_an_open_connection(
 async def test_a_flood_of_one_warning_hides_no_other(caplog: pytest.LogCaptureFixture) -> None:
     """Anybody can make up channels, so all unknown ones count as one kind."""
     node = started(Busy)
-    node._log_rows = True
+    node.transport.context.log_rows = True
     Queue(node, "y-0")
     for count in range(ThrottledLog.FIRST + 1):
         arrive(node, frame(f"Unknown.{count}", (1,)))
@@ -312,7 +312,7 @@ async def test_a_flood_of_one_warning_hides_no_other(caplog: pytest.LogCaptureFi
     refused, rejected, violated = caplog.messages
     assert refused.startswith("refused 1 row from y-0 for Busy.do: ") and "'no'" in refused
     assert rejected.startswith("rejected row no. 1, do('x-0', 4): ") and "division" in rejected
-    assert violated == f"invariant violated at tick {node.tick_number}: wrong(101,)"
+    assert violated == f"invariant violated at tick {node.core.tick_number}: wrong(101,)"
     await node.close()
 
 
@@ -401,13 +401,13 @@ async def test_a_node_that_fails_writes_nothing_more(
         raise fault
 
     for part, method, fault, reason in (
-        ("_store", "commit", StoreError("full"), "cannot commit: full"),
+        ("upkeep.store", "commit", StoreError("full"), "cannot commit: full"),
         ("clients", "concerned_by", KeyError(7), "a tick ended in a bug of bloomish:"),
     ):
         node = started(Busy, tmp_path)
         await asyncio.sleep(1)
         with monkeypatch.context() as patch:
-            patch.setattr(getattr(node, part), method, lambda *_, fault=fault: fail(fault))
+            patch.setattr(attrgetter(part)(node), method, lambda *_, fault=fault: fail(fault))
             arrive(node, frame("Busy.do", (2,)))
             await asyncio.sleep(1)
         assert (node.stopped or "").startswith(reason)

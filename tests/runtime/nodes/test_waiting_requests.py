@@ -34,7 +34,7 @@ async def test_an_insert_that_waits_on_a_lost_connection_counts_once() -> None:
     assert await new.answers() == [(3, None, 0)]
     new.ask(2, "insert", "say", (("y-0", 7),))
     peer.congested = False
-    node.congestion_changed()
+    node.clients.congestion_changed()
     assert await new.answers() == [(2, None, (0, ()))]
     old.ask(2, "insert", "say", (("y-0", 7),))  # a slow network may deliver it even later
     assert await new.answers() == []
@@ -60,7 +60,7 @@ async def test_an_insert_whose_wait_ends_during_a_tick_is_answered_after_its_own
     assert caller.holds
     peer.unreachable = True
     node.evaluator.insert("say", [("x-0", 8)])
-    node.wake()
+    node.loop.wake()
     await ticks()
     assert noted == [[(7,), (8,)]]
     await node.close()
@@ -101,13 +101,13 @@ async def test_only_inserts_wait_for_a_slow_peer_and_those_of_lost_clients_are_d
     lost, closing, other = Caller(node), Caller(node), Caller(node)
     lost.ask(1, "insert", "note", ((1,),))
     lost.cut()
-    assert not node.status()["pending"]
+    assert not node.administration.status()["pending"]
     closing.ask(1, "insert", "note", ((2,),))
     closing.open = False
     other.ask(1, "why_not_ready")
     assert await other.answers() == [(1, None, "")]
     peer.congested = False
-    node.congestion_changed()
+    node.clients.congestion_changed()
     await ticks()
     assert node.evaluator.contents("noted") == []
     await node.close()
@@ -128,7 +128,7 @@ async def test_inserts_wait_until_a_receiver_has_acknowledged_enough(
         await ticks()
     assert [answer[0] for answer in await caller.answers()] == [1] and caller.holds
     if receiver == "y-0":
-        arrive(node, pack([Kind.COMMITTED, node._delivery._stream, 1, ()]))
+        arrive(node, pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()]))
     await asyncio.sleep(0.05)
     assert [answer[0] for answer in await caller.answers()] == [2]
     await node.close()
@@ -144,6 +144,6 @@ async def test_a_tick_that_no_client_has_caused_answers_those_who_wait_for_a_dec
     gone.cut()
     assert await waiting.answers() == []
     node.evaluator.insert("accept", [(2,)])
-    node.wake()
+    node.loop.wake()
     assert (await waiting.answers(), gone.got) == ([(1, None, None)], [])
     await node.close()

@@ -1,0 +1,72 @@
+"""What a node tells each new client about its program."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from functools import cached_property
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.json import encode_value
+from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, page_input
+
+
+class Description:
+    """A program as plain data.  It is made when the first client comes."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self._program = program
+
+    @cached_property
+    def as_dict(self) -> dict[str, Any]:
+        """The calls that may take long, the declared parameters, and the columns."""
+        program = self._program
+        carriers = {lattice.name: lattice.carrier for lattice in program.lattices}
+        return {
+            "long_calls": _long_calls(program),
+            "parameters": _declared_parameters(program),
+            "collections": {
+                collection.name: [
+                    collection.kind,
+                    [[c.name, _plain_type(c.type, carriers), c.key] for c in collection.columns],
+                ]
+                for collection in program.collections
+            },
+        }
+
+
+def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]:
+    """Return the defaults and former names in the calls of a service, and in their answers."""
+    source = program.service.source if program.service else None
+    found: dict[str, dict[str, list[Any]]] = {}
+    for one in source.collections if source else ():
+        if one.kind == "input" or one.name.endswith(f".{ANSWER}"):
+            for column in (column for column in one.columns if column.default or column.was):
+                default = [*map(encode_value, column.default)]
+                found.setdefault(one.name, {})[column.name] = [json.dumps(default), column.was]
+    return found
+
+
+def _long_calls(program: ir.Program) -> dict[str, float]:
+    """Return the calls that may keep the node busy, each with its time limit; 0 if it has none."""
+    seconds = program.service.seconds if program.service else 0.0
+    facts = (one for one in program.facts if one.collection == MAY_TAKE_LONG)
+    names = [str(name) for one in facts for (name,) in one.rows]
+    return dict.fromkeys((*names, *map(page_input, names)), seconds)
+
+
+def _plain_type(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> object:
+    """Return a column's type as plain data, and a user's lattice as the type that carries it."""
+    if isinstance(type_, ir.Plain):
+        if type_.choices:
+            return ["choices", type_.name, type_.choices, type_.python, type_.members]
+        if type_.of is not None:
+            return ["of", type_.name, _plain_type(type_.of, carriers), type_.python]
+        return type_.name
+    if isinstance(type_, ir.TupleOf):
+        kind = ["record", type_.record, " ".join(type_.fields)] if type_.record else ["tuple"]
+        return [*kind, *(_plain_type(item, carriers) for item in type_.items)]
+    if type_.name in carriers:
+        return _plain_type(carriers[type_.name], carriers)
+    return [type_.name, *(_plain_type(arg, carriers) for arg in type_.args)]
