@@ -26,6 +26,7 @@ class Blame:
         self._reach: dict[str, tuple[Finding, ...]] = {}
         self._entries: dict[Finding, tuple[Hop, ...]] = {}
         self._trees: dict[str, Tree] = {}
+        self._hops: dict[tuple[str, str], list[Hop]] = {}
 
     @cached_property
     def rejections(self) -> Mapping[str, tuple[Finding, ...]]:
@@ -153,8 +154,10 @@ class Blame:
             self._trees[start] = _search(
                 [start], lambda node: ((reader.head, reader) for reader in readers[node])
             )[0]
-        way = _way_to(goal, self._trees[start])
-        return [Hop(node, _name(by)) for node, by in reversed(way)]
+        if (start, goal) not in self._hops:
+            way = _way_to(goal, self._trees[start])
+            self._hops[start, goal] = [Hop(node, _name(by)) for node, by in reversed(way)]
+        return self._hops[start, goal]
 
     def path(self, finding: Finding, collection: str) -> tuple[Hop, ...]:
         """Return the path from a channel or input, through the finding's rule, to a collection."""

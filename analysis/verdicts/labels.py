@@ -17,7 +17,9 @@ waits for complete data also makes the path before it harmless (see `r14_contrac
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cache
 from typing import NamedTuple
 
 from bloomish.analysis.graph import System
@@ -86,8 +88,13 @@ def _paths(inference: Inference, role: str) -> list[blazes.Path]:
     ]
     sinks = set(system.sinks)
     paths: dict[blazes.Path, None] = {}
+
+    @cache  # most states are reached from many entries
+    def moves(state: State) -> list[tuple[Step, State]]:
+        return [(step, _onward(state, step)) for step in steps.get(state.node, ())]
+
     for entry in entries:
-        for state, gate in _reachable(steps, entry).items():
+        for state, gate in _reachable(moves, entry).items():
             kind = system.nodes[state.node].kind
             if kind == "channel" or (kind != "input" and state.node in sinks):
                 for annotation in _annotations(state, gate):
@@ -138,7 +145,7 @@ def _annotations(state: State, gate: Gate) -> list[blazes.Annotation]:
     return [read, confluent] if state.written else [read]
 
 
-def _reachable(steps: dict[str, list[Step]], entry: str) -> dict[State, Gate]:
+def _reachable(moves: Callable[[State], list[tuple[Step, State]]], entry: str) -> dict[State, Gate]:
     """Return the collections of a role that an input reaches, with the gates on the way.
 
     The gate is that of the order-sensitive rules on the path, or None if their gates differ.
@@ -147,9 +154,7 @@ def _reachable(steps: dict[str, list[Step]], entry: str) -> dict[State, Gate]:
     queue: deque[tuple[State, Gate]] = deque([(State(entry), frozenset())])
     while queue:
         state, gate = queue.popleft()
-        for step in steps.get(state.node, ()):
-            before = State(state.node, written=state.written) if step.settled else state
-            following = _onward(before, step)
+        for step, following in moves(state):
             own = step.gate
             after = gate if own is None else _joined(gate, own, state.before or state.after)
             if following in reached and (reached[following] in (after, None)):
@@ -161,6 +166,8 @@ def _reachable(steps: dict[str, list[Step]], entry: str) -> dict[State, Gate]:
 
 
 def _onward(state: State, step: Step) -> State:
+    if step.settled:
+        state = State(state.node, written=state.written)
     since = state.after or step.gate is not None
     if step.persisted:
         return State(step.head, state.before or since, True, False)

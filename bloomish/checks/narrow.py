@@ -6,7 +6,7 @@ after `note != None`, a `str | None` may go into a str column.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS, Clash
@@ -24,13 +24,13 @@ Known = frozenset[ir.Expr]
 _NONE = ir.Const(None)
 
 
-def narrow(program: ir.Program) -> None:
-    """Raise a ProgramError for the first rule with such a value.  The types must be right."""
+def narrow(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
+    """Raise a ProgramError for the first of some rules with such a value.  The types must be right."""
     checker = RuleChecker(Schema(program))
     types = [column.type for one in program.collections for column in one.columns]
     types += [type_ for one in program.functions for type_ in (*one.params, one.result)]
     if any(map(_is_narrowed, types)):
-        for rule in program.rules:
+        for rule in rules:
             narrow_rule(checker, rule)
 
 

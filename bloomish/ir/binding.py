@@ -130,19 +130,23 @@ def order(
         if last and not any(ranges(body[place]) for place in waiting):
             last.clear()
         ready: dict[int, frozenset[str]] = {}
+        chosen = None
         for place, options in waiting.items():
             if place in last:
                 continue
-            for binding in options:
-                if binding.needs <= known:
-                    ready[place] = binding.binds
+            for needs, binds in options:
+                if needs <= known:
+                    ready[place] = binds
                     break
+            if place in ready and not ready[place] and not ranges(body[place]):
+                chosen = place  # a test
+                break
         if not ready:
             raise UnboundVariables([body[place] for place in waiting], known)
-        tests = (place for place, binds in ready.items() if not binds and not ranges(body[place]))
-        chosen = next(tests, None)
         if chosen is None:
-            chosen = max(ready, key=lambda place: prefer(place, known))
+            chosen = (
+                max(ready, key=lambda one: prefer(one, known)) if len(ready) > 1 else min(ready)
+            )
         known |= ready[chosen]
         del waiting[chosen]
         ordered.append(chosen)

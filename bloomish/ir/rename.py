@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir import transform
+from bloomish.ir.walk import mentions
 
 Rename = Callable[[str], str]
 
@@ -41,20 +42,19 @@ def embedded(program: ir.Program, path: str) -> ir.Program:
 
 def rule(old: ir.Rule, name: Rename) -> ir.Rule:
     """Return a rule with new names for itself and its collections."""
+    if mentions(old, ir.Size):
+        args = tuple(transform.head_arg(arg, _sizes(name)) for arg in old.args)
+        body = tuple(transform.literal(literal, _sizes(name)) for literal in old.body)
+        old = replace(old, args=args, body=body)
     return replace(
         old,
         name=name(old.name) if old.name else "",
         head=name(old.head),
-        args=tuple(transform.head_arg(arg, _sizes(name)) for arg in old.args),
-        body=tuple(_literal(literal, name) for literal in old.body),
+        body=tuple(
+            replace(one, collection=name(one.collection)) if isinstance(one, ir.Atom) else one
+            for one in old.body
+        ),
     )
-
-
-def _literal(literal: ir.Literal, name: Rename) -> ir.Literal:
-    renamed = transform.literal(literal, _sizes(name))
-    if isinstance(renamed, ir.Atom):
-        return replace(renamed, collection=name(renamed.collection))
-    return renamed
 
 
 def _sizes(name: Rename) -> transform.Change:

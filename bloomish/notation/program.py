@@ -226,7 +226,7 @@ class ProgramMeta(type):
         if is_dedalus:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
-        narrow(result.program)
+        narrow(result.program, new)
         result = with_service(cls, result)
         spans = {rule.span for rule in new}
         warn_of_merged_items(result.program, (r for r in result.program.rules if r.span in spans))
