@@ -116,6 +116,7 @@ def unused(wanted, programs):
     return sorted(wanted.difference(*map(features, programs)))
 
 
+@pytest.mark.slow
 def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
@@ -126,6 +127,7 @@ def test_what_no_generated_service_uses():
     assert unused(wanted, [compile(one).program for one in classes]) == []
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_what_no_generated_program_uses():
     programs = [case(seed).program for seed in range(60)]

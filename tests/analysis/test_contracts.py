@@ -110,6 +110,7 @@ def test_what_is_complete_is_settled(collection: str) -> None:
     assert asking().verdict(collection).word == "monotone"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "collection",
     ["wrong", "all_keys", "early", "elsewhere", "mixed", "after", "taken", "chosen_by_timer"],

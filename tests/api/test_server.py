@@ -101,6 +101,7 @@ def test_a_port_that_is_taken(capsys):
     assert "`--api 0` a free one" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_two_services_behind_tls_and_a_check(folder):
     file, certificate = folder / "api_notes.py", str(folder / "cert.pem")
     tls = ("--api-cert", certificate, "--api-cert-key", folder / "key.pem")

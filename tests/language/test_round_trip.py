@@ -74,7 +74,7 @@ def _others() -> dict[str, str]:
 OTHERS = _others()
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=2)
 @pytest.mark.parametrize("path", DEDALUS, ids=lambda path: path.stem)
 def test_printed_dedalus_says_the_same(path: Path, tmp_path: Path) -> None:
     assert says_the_same(path, tmp_path).notation == "dedalus"

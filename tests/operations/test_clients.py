@@ -34,6 +34,7 @@ def desk(folder: Path) -> join:
     return join(file, name="desk-0", data=folder)
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_client_of_a_cluster_goes_on_at_another_replica(
     tmp_path, capsys, monkeypatch

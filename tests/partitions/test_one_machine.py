@@ -74,6 +74,7 @@ def test_each_kind_of_key_and_write(seed):
     assert seed or seen >= {("compare", "ok"), ("compare", "failed")}
 
 
+@pytest.mark.slow
 def test_a_commit_that_would_carry_too_much_fails_and_unlocks():
     run = Run(Library)
     run.ask("shelve", A, 5, "x", 1 << 20)

@@ -45,7 +45,7 @@ runnable = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["fencing"])
 @named
 def test_the_page_shows_what_happens(system: System, capsys: pytest.CaptureFixture[str]) -> None:
     """Run the commands of the page. `bloomish book` fails if the broken program does not break."""
@@ -98,7 +98,7 @@ def expects_what_breaks(system: System) -> bool:
     return any(re.search(rf"\b{name}\s*\(", path.read_text()) for path in system.story_files)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["hello_world"])
 @pytest.mark.parametrize(
     "system",
     [one for one in SYSTEMS if one.has("system") and expects_what_breaks(one)],

@@ -489,8 +489,12 @@ def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -
     assert stores(run)[0] == stores(run)[1]
 
 
-def test_all_faults() -> None:
-    campaign(world("multipaxos:cluster")).holds([*telling_seeds(*BUGS), *range(100, 103)])
+@pytest.mark.slow(quick=["telling"])
+@pytest.mark.parametrize(
+    "seeds", [telling_seeds(*BUGS), [100, 101, 102]], ids=["telling", "others"]
+)
+def test_all_faults(seeds: list[int]) -> None:
+    campaign(world("multipaxos:cluster")).holds(seeds)
 
 
 @pytest.mark.slow
@@ -583,7 +587,7 @@ def test_replicas_change_under_all_faults(made: Callable[[SimulatedCluster], Cam
     made(world(f"multipaxos:{WORLDS[made]}")).holds(seeds)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("made", "bug"), BUGS_OF_CHANGES, ids=["several", "amnesia", "versions"])
 def test_a_planted_bug_of_changes_is_found(
     made: Callable[[SimulatedCluster], Campaign], bug: Bug, tmp_path: Path
@@ -591,14 +595,14 @@ def test_a_planted_bug_of_changes_is_found(
     assert found(made(planted(bug, f"multipaxos:{WORLDS[made]}", tmp_path)), bug) is not None
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", READING_BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_of_reads_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(reading(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None

@@ -456,13 +456,13 @@ def test_all_faults(cluster: str) -> None:
     campaign(cluster).holds([*telling_seeds(*bugs), *range(3), 10_015, *range(100, 103)])
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["sequenced", "replicated"])
 def test_loss_alone_delays_and_nothing_else(cluster: str) -> None:
     Campaign(world(f"ordering:{cluster}"), words, FaultRates(loss=0.4), 5_000).holds(range(2))
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("bug", SEQUENCED, ids=lambda bug: bug.name)
 def test_a_bug_planted_in_the_sequencer_is_found(bug: Bug, tmp_path: Path) -> None:

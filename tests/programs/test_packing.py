@@ -137,6 +137,7 @@ def test_a_node_marks_the_rows_of_its_copy_too():
     assert ("set", frozenset({""})) in [without_set_marks(piece[3]) for piece in pieces]
 
 
+@pytest.mark.slow
 def test_a_new_leader_gets_votes_that_are_too_large_for_one_message():
     ballot = (1, 3, five.A)
     large = {n: (1, ((0, ((*five.call("x")[:5], f"{n}" * 9_000_000, ""),)),)) for n in (1, 2, 3)}
@@ -174,6 +175,7 @@ def test_small_pages_are_safe_under_faults(seeds, tmp_path):
     assert [seed for seed in seeds if runs.broken(seed)] == []
 
 
+@pytest.mark.slow
 def test_these_runs_find_a_page_that_is_taken_for_a_promise(tmp_path):
     hasty = (
         "promises(ballot, set(), votes) <= MultiPaxos.vote_page(_, ballot, _,",

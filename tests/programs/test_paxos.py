@@ -189,10 +189,12 @@ def test_all_is_quiet_after_a_decision(cluster: SimulatedCluster) -> None:
     assert messages[0] == messages[1]
 
 
-def test_all_faults() -> None:
-    outcomes = Campaign(world("paxos"), rivals).holds(
-        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
-    )
+@pytest.mark.slow(quick=["telling"])
+@pytest.mark.parametrize(
+    "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
+)
+def test_all_faults(seeds: list[int]) -> None:
+    outcomes = Campaign(world("paxos"), rivals).holds(seeds)
     assert all(one.time > FAULTY_TIME for one in outcomes)
 
 
@@ -200,7 +202,7 @@ def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("paxos"), rivals, FaultRates(loss=0.4)).holds(range(3))
 
 
-@pytest.mark.slow(quick=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(Campaign(planted(bug, "paxos", tmp_path), rivals), bug) is not None

@@ -38,6 +38,7 @@ def outcomes(run: World) -> list[list[tuple[object, ...]]]:
     return [run.rows(node, "outcome") for node in PARTICIPANTS if run.nodes[node].up]
 
 
+@pytest.mark.slow
 def test_the_verdicts() -> None:
     assert {one.word for one in check(TARGET).verdicts} == {"protocol", "monotone"}
 
@@ -84,6 +85,7 @@ def test_all_faults() -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     campaign = Campaign(planted(bug, "paxos_commit", tmp_path), commitments)

@@ -74,7 +74,7 @@ def test_what_is_printed_is_short_and_the_same(application: Application, tmp_pat
     assert report.modes == made.after.modes
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=["bank"])
 @every
 def test_what_is_printed_runs(application: Application, tmp_path: Path) -> None:
     file = tmp_path / "printed.py"
@@ -99,6 +99,7 @@ def test_two_modules_share_a_name(tmp_path: Path) -> None:
     assert '    commit = use(Keeper, Submitter, keeper="bank")\n' in text
 
 
+@pytest.mark.slow
 def test_a_module_that_was_changed_is_written_out() -> None:
     deployment = coordinate("bloomish.programs.user_names").deployed.deployment
     registry = next(role for role in deployment.roles if role.name == "registry")

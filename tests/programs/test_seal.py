@@ -102,6 +102,7 @@ def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("seal"), groups, FaultRates(loss=0.4)).holds(range(5))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(Campaign(planted(bug, "seal", tmp_path), groups, RATES), bug) is not None

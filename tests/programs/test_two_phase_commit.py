@@ -170,10 +170,12 @@ def test_a_silent_participant_aborts(simulated: SimulatedCluster) -> None:
     assert outcomes(run)[:2] == [[("t", False)]] * 2
 
 
-def test_all_faults() -> None:
-    Campaign(world("two_phase_commit"), transactions).holds(
-        [*telling_seeds(*BUGS), *range(6), *range(100, 103)]
-    )
+@pytest.mark.slow(quick=["telling"])
+@pytest.mark.parametrize(
+    "seeds", [telling_seeds(*BUGS), [*range(6), 100, 101, 102]], ids=["telling", "others"]
+)
+def test_all_faults(seeds: list[int]) -> None:
+    Campaign(world("two_phase_commit"), transactions).holds(seeds)
 
 
 def test_loss_alone_delays_and_nothing_else() -> None:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -105,6 +106,7 @@ def queries(draw: st.DrawFn) -> str:
             )
 
 
+@pytest.mark.slow
 @given(t_rows, u_rows, st.lists(queries(), min_size=3, max_size=3))
 @settings(max_examples=12, derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
 def test_random_queries(

@@ -78,7 +78,7 @@ def test_no_turn_has_two_commands_with_a_common_key(all_keys: dict[int, set[Any]
                 assert place[one] < place[other]
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["False"])
 @pytest.mark.parametrize("large", [False, True])
 @given(queues, st.integers(0, 9))
 def test_the_engine_arranges_them_in_the_same_way(

@@ -27,9 +27,8 @@ def expected(cls):
     return set(free.split()), set(late.split())
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(n, marks=[pytest.mark.slow] * (n not in vars(classified))) for n in KNOWN]
-)
+@pytest.mark.slow(quick=KNOWN.keys() & vars(classified).keys() - {"Tournament"})
+@pytest.mark.parametrize("name", KNOWN)
 def test_classes(name):
     service = compile(KNOWN[name])
     free, prover = free_operations(service), Prover(Written(service.program))
@@ -57,6 +56,7 @@ def test_what_the_solver_does_not_decide_is_ordered(monkeypatch):
     assert not Prover(Written(classified.Bank.ir)).is_free("deposit")
 
 
+@pytest.mark.slow
 def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
     asked, solve = [], proving.solve
     monkeypatch.setattr(proving, "solve", lambda *args: asked.append(1) or solve(*args))
@@ -65,7 +65,7 @@ def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
     assert free == {"restock", "tip"} and len(asked) < 4 * len(prover.calls)
 
 
-@pytest.mark.slow(quick=13)
+@pytest.mark.slow(quick=["Bank", "Shop", "Sums", "Feed"])
 @pytest.mark.parametrize("name", [name for name in KNOWN if name in vars(classified)])
 def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
     monkeypatch.setattr(proving, "MANY", 1)

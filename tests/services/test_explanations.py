@@ -152,6 +152,7 @@ def test_ordered_true_is_obeyed(bank):
     assert classes(output)["deposit"] == "ordered" and "remove `ordered=True`" in output
 
 
+@pytest.mark.slow
 def test_coordinate_writes_the_program_that_the_replicas_run(bank):
     written = bank.with_name("replicas.py")
     assert run("coordinate", bank, "-o", written).exit_code == 0

@@ -13,7 +13,7 @@ from tests.services.random_services import machine_of
 APPLICATIONS = [tickets.Tickets, shop.Shop, feed.Feed, bank.Bank, scheduler.Scheduler]
 
 
-@pytest.mark.slow(quick=4)
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("service", [*APPLICATIONS, tpcc.Wholesale])
 def test_every_operation_succeeds_within_a_few_calls(service):
     machine = machine_of(service)

@@ -96,6 +96,7 @@ def test_an_interface_has_no_rules_and_says_who_derives_what(cls):
     assert {section for _, _, section in declarations(cls)} <= {"provides", "accepts"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", RULES, ids=title)
 def test_a_module_uses_other_modules_and_the_log_only_through_their_interfaces(cls):
     bases = [one for one in cls.__mro__[1:] if one not in (Program, object)]

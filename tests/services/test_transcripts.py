@@ -5,6 +5,8 @@ from functools import cache
 from pathlib import Path
 from textwrap import indent
 
+import pytest
+
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from tests.services.programs.stock import Stock
 from tests.services.simulated import cluster_of
@@ -193,6 +195,7 @@ def test_escrow_rights_are_granted_spent_and_recalled():
     cluster.ends_well()
 
 
+@pytest.mark.slow
 def test_a_commit_locks_runs_and_unlocks():
     cluster, run = transcript(ledger(), "bank0-0 bank1-0", COMMIT)
     run.call("bank0-0", "transfer", 4, 0, 30)
@@ -212,6 +215,7 @@ def test_a_commit_locks_runs_and_unlocks():
     cluster.ends_well()
 
 
+@pytest.mark.slow
 def test_a_call_that_meets_a_lock_runs_when_the_commit_has_ended():
     watched = "blocked_call resumed_call running_call own_ending reply key_lock"
     cluster, run = transcript(ledger(), "bank0-0", watched)

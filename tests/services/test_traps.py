@@ -208,7 +208,7 @@ TRAPS = {
 }
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(5)
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):

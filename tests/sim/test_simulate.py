@@ -76,7 +76,7 @@ def test_declared_properties_are_checked() -> None:
         simulate(planted.forgetful, seeds=200, faults="default,restart=3")(stand)()
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("target", [user_names.cluster, "bloomish.programs.user_names"])
 def test_coordination_can_be_inserted_first(target: object) -> None:
     def one_owner(run: SimulatedRun) -> None:

@@ -82,6 +82,7 @@ def test_a_shop_answers_with_python_types(run):
     assert run.ask("shop-0", "revenue", Status.EXPIRED, latest=True).rows == [(Decimal("64.60"),)]
 
 
+@pytest.mark.slow
 @simulate(cluster, seeds=2)
 def test_invented_calls_agree_with_one_machine(run):
     run.invent()

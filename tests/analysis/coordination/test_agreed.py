@@ -124,6 +124,7 @@ def test_one_log_gives_the_time_for_all_keys() -> None:
     assert log.shards == 1 and log.why_whole.startswith("lease_1 needs an agreed time")
 
 
+@pytest.mark.slow
 def test_the_printed_program_is_the_same(tmp_path) -> None:
     deployment = made(LOTTERY + "    other(k, 1) <+- a(_, k, v) & (v < now())\n" + STANDING)
     path = tmp_path / "lottery.py"

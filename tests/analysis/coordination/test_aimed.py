@@ -91,6 +91,7 @@ def test_check_proves_the_result_and_replicas_agree(name: str) -> None:
         assert others == [first, first] and any(first), seed
 
 
+@pytest.mark.slow
 @pytest.mark.sample("pair in turn")
 @pytest.mark.parametrize("name", REFUSED)
 def test_check_flags_what_is_refused(name: str) -> None:

@@ -160,6 +160,7 @@ class Standing(Gossip):
     Gossip.heard(other, item, owner) <~ held(item, owner) & peers(other) & (other != here)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("store", [Checking, Choosing, Standing])
 def test_what_a_node_makes_of_it_first_is_refused(store: type[Program]) -> None:
     made = coordinate(Cluster(store=store * 2), mechanism="2pc")

@@ -108,6 +108,7 @@ class Checking(Counting):
     count(key, 0) <+- Counting.reset(_, key)
 
 
+@pytest.mark.slow
 def test_transactions_whose_effects_are_behind_a_view_are_voted_on_together() -> None:
     made = coordinate(Cluster(counter=Checking * 2, user=User * 2), "2pc", "contract")
     assert made.after.status == 0
@@ -231,6 +232,7 @@ class ToBoth(Counting):
     Counting.add(node, key, number) <~ more(key, number) & singles(node)
 
 
+@pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("single", "locked"), [(Claiming, ("key",)), (Single, ())])
 def test_transactions_only_wait_for_those_with_their_key_if_all_roles_keep_to_it(
     single: type[Program], locked: tuple[str, ...]
@@ -314,6 +316,7 @@ def test_a_timer_is_nothing_to_be_voted_on() -> None:
     assert "timer fires at each node" in refusal.why
 
 
+@pytest.mark.slow
 def test_to_delete_whatever_is_there_asks_for_nothing() -> None:
     """A travelling token is not a transaction, although its holder deletes its state."""
 

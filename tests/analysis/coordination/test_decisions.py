@@ -36,7 +36,7 @@ def is_shipped_with_a_plan(name: str) -> bool:
     return name in CLUSTERS and len(GOLDEN[name]) > 1
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample(11)
 @pytest.mark.parametrize("name", sampled(GOLDEN, 40, is_shipped_with_a_plan))
 def test_every_program_gets_the_coordination_that_it_had(name: str, seen: dict[type, int]) -> None:

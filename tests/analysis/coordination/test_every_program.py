@@ -59,6 +59,7 @@ def test_it_is_settled_or_the_plan_says_why_not(name: str) -> None:
     assert made.after.status == (name in GIVEN_UP)
 
 
+@pytest.mark.slow
 def test_what_no_seal_can_answer_beside_others_goes_through_one_log() -> None:
     """One rule asks for the votes of a ballot, and another one for all votes on that answer."""
     made = coordinate(asking.polls)

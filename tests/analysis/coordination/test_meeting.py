@@ -72,7 +72,7 @@ def test_what_is_cancelled_are_the_orders_so_far(shops: int) -> None:
     assert kept(made) == {"orders", "cancelled"}
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["1"])
 @pytest.mark.parametrize("shops", [1, 3])
 def test_an_order_after_the_cancellation_stays(shops: int) -> None:
     made = coordinate(Cluster(shop=Shop * shops, customer=Customer))

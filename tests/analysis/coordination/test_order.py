@@ -202,6 +202,7 @@ def test_a_log_leaves_alone_what_converges_without_it() -> None:
     assert made.after.verdict("latest").word == "convergent" and not made.plan.refusals
 
 
+@pytest.mark.slow
 def test_a_protocol_gets_no_second_one() -> None:
     made = coordinate(str(PROGRAMS / "multipaxos.py"))
     assert made.plan.insertions == ()
@@ -257,6 +258,7 @@ def test_a_message_to_some_names_them_and_is_one_command() -> None:
     assert made.after.status == 0
 
 
+@pytest.mark.slow
 def test_a_standing_send_is_kept_and_not_submitted_at_every_tick() -> None:
     made = coordinate(cluster(Standing))
     assert any(r.head == "order.keep" for r in rules(made, "sender").values())
@@ -286,7 +288,7 @@ class Twofold(Register):
     last(key, max_(value)) <+- Register.write(_, _, key, value)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("shards", [1, 2])
 def test_an_image_replaces_what_its_log_has_written_to_each_table(shards: int) -> None:
     made = coordinate(Cluster(replica=Twofold * 3, sender=ToAll), shards=shards)
@@ -433,6 +435,7 @@ def test_a_deletion_that_reads_nothing_is_ordered_with_the_insertions() -> None:
     assert made.after.status == 0
 
 
+@pytest.mark.slow
 def test_a_timer_that_fires_at_one_replica_prompts_them_all() -> None:
     """If each replica used its own timer, it would close after different entries."""
 
@@ -723,6 +726,7 @@ def test_the_report_has_a_line_for_what_was_inserted() -> None:
     assert "order.free" not in text
 
 
+@pytest.mark.slow
 def test_an_invariant_over_a_log_is_not_broken_by_merging() -> None:
     made = coordinate(str(PROGRAMS / "promotion.py"), log="contract")
     (before,), (after,) = made.before.invariants, made.after.invariants

@@ -214,7 +214,7 @@ SHIPPED = (
 )  # fmt: skip
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sampled(SHIPPED, 7, "user_names".__eq__))
 def test_shipped_programs_save_ticks(name: str) -> None:
     roles = ordered(f"bloomish.programs.{name}")
@@ -299,6 +299,7 @@ def test_a_command_that_is_applied_alone_keeps_no_other_from_sharing_ticks() -> 
     assert keys(M21) == {"(field(command, 1, int),)"}
 
 
+@pytest.mark.slow
 def test_the_plan_says_which_commands_share_ticks() -> None:
     plan = rendered(coordinate("bloomish.programs.cart:destructive"))
     assert "one for all waiting commands with different keys, for Shop.act, Shop.checkout" in plan

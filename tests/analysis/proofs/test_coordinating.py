@@ -82,6 +82,7 @@ def test_a_log_waits_unless_a_proof_drops_the_wait(target):
     assert made.plan.insertions[0].waits and not made.after.status
 
 
+@pytest.mark.slow
 def test_all_three_commands_say_what_is_not_proved_behind_a_log(written, capsys, tmp_path):
     target, forced = written(FINAL), ["--with", "paxos"]
     assert run(["coordinate", target, *forced, "-o", str(tmp_path / "out.py")]) == 1

@@ -68,6 +68,7 @@ def test_within_the_limits(text: str) -> None:
     assert [*map(worst, check_sql(T + text).verdicts)] == [""]
 
 
+@pytest.mark.slow
 def test_a_long_chain_of_views_in_any_order() -> None:
     views = (f"CREATE VIEW v{n} AS SELECT a FROM v{n + 1};" for n in range(300))
     found = check_sql("".join(views) + "CREATE VIEW v300 AS SELECT count(*) AS a FROM t")

@@ -202,6 +202,7 @@ async def test_a_node_with_nothing_to_do_uses_no_cpu() -> None:
         assert max(used) <= 0.021, used
 
 
+@pytest.mark.slow
 @async_test
 async def test_standing_sends_to_each_other_do_not_ping_pong() -> None:
     """The waits double: 0.05, 0.1, 0.2, ... s.  Each resend causes one tick at the other node."""

@@ -411,6 +411,7 @@ def test_a_new_release_expects_the_same_digests_in_a_file(tmp_path: Path) -> Non
     ]
 
 
+@pytest.mark.slow
 def test_a_commit_may_be_longer_than_what_msgpack_usually_takes() -> None:
     rows = [(number, b"x" * (1 << 20)) for number in range(101)]
     packed = join_changes(pack_changes({"rows": ([], rows)}))

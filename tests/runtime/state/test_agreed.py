@@ -118,6 +118,7 @@ def linearizable_lock(cluster: SimulatedCluster, seed: int, ttl: float = 1.0) ->
     return record.verdict(LOCK) == "yes", lost
 
 
+@pytest.mark.slow
 def test_locks_have_one_holder(cluster: SimulatedCluster) -> None:
     lost = 0
     for seed in SEEDS:

@@ -126,6 +126,7 @@ def counts_on(cluster: SimulatedCluster) -> bool:
 NEW_DISK = "notin(disk(_)) & notin(Doubt.doubted_disk(_))"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("right", "bug"),
     [
