@@ -19,13 +19,18 @@ class Net:
 class Pages:
     def __init__(
         self,
-        file: bytes,
-        root: int,
+        tree: tuple[Callable[[int], bytes], int],
         salt: bytes,
         columns: Sequence[Any],
         progress: Callable[[int], None],
     ) -> None: ...
-    def digest(self, progress: Callable[[int], None]) -> int: ...
+    def digest(self) -> int: ...
+    def again(
+        self,
+        tree: tuple[Callable[[int], bytes], int],
+        progress: Callable[[int], None],
+        changed: Exception,
+    ) -> None: ...
     def __iter__(self) -> Pages: ...
     def __next__(self) -> tuple[Any, ...]: ...
 

@@ -19,7 +19,7 @@ from functools import partial
 from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import IO, TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json import stored_text
@@ -29,6 +29,7 @@ from bloomish.runtime.store import erasing
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.net import NetChanges
+from bloomish.runtime.store.pages import PageReader, committed_pages
 from bloomish.runtime.store.tables import (
     DIGESTS,
     ENGINE,
@@ -51,8 +52,6 @@ MANY = 10_000
 """How many rows are read at a time."""
 PARAMETERS = 999
 """Each build of SQLite takes so many in one statement."""
-IN_MEMORY = 256 << 20
-"""The engine reads a file of up to so many bytes from a copy in memory, which is faster."""
 HEAVY, GLANCE = 1 << 20, 0.001
 """Another thread commits more bytes than that.  Each step then waits so many seconds for it."""
 NEWS_EVERY = 5.0
@@ -115,10 +114,11 @@ class Database:
         self.path = path
         self._describe(address, program, values, own)
         self._digests = dict.fromkeys(self.tables, 0)
-        self._found: dict[str, tuple[int, Iterator[Row]]] = {}
-        """The tables that the engine has read from a copy of the file: their digest and rows."""
+        self._found: dict[str, tuple[int, _engine.Pages]] = {}
+        """The tables that the engine has checked: their digest, and its reader."""
         self._thread = futures.ThreadPoolExecutor(1, "commit")
         self._db: sqlite3.Connection
+        self._file: IO[bytes]
 
     def _describe(
         self, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
@@ -178,15 +178,18 @@ class Database:
             )
             raise self._error("its columns are not those that were created", ", ".join(wrong))
         last, digests, omitted = self._parse_state(meta)
-        file = in_memory(db)
-        for name, table in self.tables.items():
-            if table.sql_name in missing:
-                self._compare(table, 0, digests[name])
-            elif (rows := self._regular(db, file, table, digests[name])) is not None:
-                self._found[name] = digests[name], rows
-            else:
-                for _ in self._selected(db, table, digests[name], False):
-                    pass
+        with self.path.open("rb", buffering=0) as file:
+            reader = committed_pages(db, file)
+            for name, table in self.tables.items():
+                if table.sql_name in missing:
+                    self._compare(table, 0, digests[name])
+                elif (found := self._digest_of_pages(db, reader, table)) and found[0] == digests[
+                    name
+                ]:
+                    self._found[name] = found
+                else:
+                    for _ in self._selected(db, table, digests[name], False):
+                        pass
         return Content(last, meta["state"], digests, omitted, bool(meta.get(NEXT)))
 
     def _damaged_tables(self, db: sqlite3.Connection) -> str:
@@ -216,27 +219,16 @@ class Database:
             raise self._error("its state does not match its checksum", META)
         return last, digests, omitted
 
-    def _regular(
-        self, db: sqlite3.Connection, file: bytes, table: StoredTable, digest: int
-    ) -> Iterator[Row] | None:
-        """Return a table's rows in a copy of the file, if the engine finds their digest there.
-
-        If not, SQLite decides.
-        """
-        with suppress(ValueError):
-            pages = self._pages(db, file, table)
-            if pages.digest(progress_of("loaded", table)) == digest:
-                return pages
+    def _digest_of_pages(
+        self, db: sqlite3.Connection, reader: PageReader, table: StoredTable
+    ) -> tuple[int, _engine.Pages] | None:
+        """Return the digest that the engine finds, and its reader.  Without it, SQLite decides."""
+        if ENGINE:
+            error = partial(self._error, table=table.name)
+            with suppress(ValueError):
+                pages = table.pages(_tree(db, reader, table), progress_of("checked", table), error)
+                return pages.digest(), pages
         return None
-
-    def _pages(self, db: sqlite3.Connection, file: bytes, table: StoredTable) -> _engine.Pages:
-        """Return the engine's reader of a table.  Raise ValueError if there is no copy to read."""
-        if not file:
-            raise ValueError("the file is too large")
-        found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
-        (root,) = found.fetchone()
-        error = partial(self._error, table=table.name)
-        return table.pages(file, root, progress_of("checked", table), error)
 
     def _selected(
         self, db: sqlite3.Connection, table: StoredTable, digest: int, wanted: bool
@@ -272,6 +264,7 @@ class Database:
         self._db = sqlite3.connect(
             self.path, timeout=1.0, isolation_level=None, check_same_thread=False
         )
+        self._file = self.path.open("rb", buffering=0)
 
     @property
     def connection(self) -> sqlite3.Connection:
@@ -395,22 +388,22 @@ class Database:
         return " ".join([str(last.number), last.checksum.hex(), proof, *digests]) + _note(omitted)
 
     def rows(self) -> dict[str, Iterator[Row]]:
-        """Return the rows of each table.  They are read while they are used."""
-        found, self._found = self._found, {}
-        same = {
-            name: rows for name, (digest, rows) in found.items() if digest == self._digests[name]
-        }
+        """Return the rows of each table.  They are read while they are used, before any write."""
         try:
-            file = in_memory(self._db) if len(same) < len(self.tables) else b""
-            return {name: same.get(name) or self._rows(name, file) for name in self.tables}
-        except sqlite3.Error as fault:
+            reader = committed_pages(self._db, self._file)
+            return {name: self._rows(table, reader) for name, table in self.tables.items()}
+        except (sqlite3.Error, OSError) as fault:
             raise self._error(fault) from fault
 
-    def _rows(self, name: str, file: bytes) -> Iterator[Row]:
-        table, digest = self.tables[name], self._digests[name]
-        return self._regular(self._db, file, table, digest) or chain.from_iterable(
-            self._selected(self._db, table, digest, True)
-        )
+    def _rows(self, table: StoredTable, reader: PageReader) -> Iterator[Row]:
+        digest, found = self._digests[table.name], self._found.pop(table.name, None)
+        if found is None or found[0] != digest:
+            found = self._digest_of_pages(self._db, reader, table)
+        if found is None or found[0] != digest:
+            return chain.from_iterable(self._selected(self._db, table, digest, True))
+        changed = self._error("its rows have changed since they were checked", table.name)
+        found[1].again(_tree(self._db, reader, table), progress_of("loaded", table), changed)
+        return found[1]
 
     # -- notes
 
@@ -432,16 +425,16 @@ class Database:
         self._found = {}
         self._thread.shutdown()
         self._db.close()
+        self._file.close()
 
 
 def _note(omitted: Omitted | None) -> str:
     return f" omits {omitted.until} {omitted.rows.hex()}" if omitted else ""
 
 
-def in_memory(db: sqlite3.Connection) -> bytes:
-    """Return a copy of the file, with what its log holds.  Return nothing if that is of no use."""
-    (size,) = db.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size")
-    return db.serialize() if ENGINE and size[0] <= IN_MEMORY else b""
+def _tree(db: sqlite3.Connection, reader: PageReader, table: StoredTable) -> tuple[PageReader, int]:
+    found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
+    return reader, found.fetchone()[0]
 
 
 def progress_of(done: str, table: StoredTable) -> Callable[[int], None]:

@@ -26,14 +26,13 @@ from bloomish.runtime.store.database import (
     PARAMETERS,
     SET_META,
     Database,
-    in_memory,
     insert_rows,
-    progress_of,
 )
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.journal import next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows, Rearranged
-from bloomish.runtime.store.tables import DIGESTS, StoredTable, quoted
+from bloomish.runtime.store.pages import copied_pages
+from bloomish.runtime.store.tables import DIGESTS, ENGINE, StoredTable, quoted
 
 
 def commit_of(program: str, last: CommitId) -> CommitId:
@@ -170,14 +169,13 @@ class RewritableDatabase(Database):
 
     def _digested(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
         """Yield tables with the digest of their rows."""
-        file = in_memory(self._db) if tables else b""
+        reader = copied_pages(self._db) if tables and ENGINE else None
         for table in tables:
-            try:
-                digest = self._pages(self._db, file, table).digest(progress_of("checked", table))
-            except ValueError:
+            if found := reader and self._digest_of_pages(self._db, reader, table):
+                yield table, found[0]
+            else:
                 steps = iter(partial(self._db.execute(table.select).fetchmany, MANY), [])
-                digest = sum(map(table.digest_read, steps)) % DIGESTS
-            yield table, digest
+                yield table, sum(map(table.digest_read, steps)) % DIGESTS
 
 
 def _is_written_alike(rows: Rearranged, source: StoredTable, table: StoredTable) -> bool:

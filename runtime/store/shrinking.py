@@ -9,6 +9,8 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
+from bloomish.runtime.store.pages import pragma_number
+
 SPARE = 4 << 20
 """So many free bytes may stay, besides a quarter of the file."""
 STEP = 512
@@ -25,7 +27,7 @@ def prepare(db: sqlite3.Connection) -> None:
 
 def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
     """Give back all that the file does not need."""
-    if _is_wasteful(db) and _number(db, "auto_vacuum") != _INCREMENTAL:
+    if _is_wasteful(db) and pragma_number(db, "auto_vacuum") != _INCREMENTAL:
         prepare(db)
         db.execute("VACUUM")
     while shrink(db, path):
@@ -34,20 +36,16 @@ def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
 
 def shrink(db: sqlite3.Connection, path: Path) -> bool:
     """Take one step.  Return whether another one is due."""
-    if _is_wasteful(db) and _number(db, "auto_vacuum") == _INCREMENTAL:
+    if _is_wasteful(db) and pragma_number(db, "auto_vacuum") == _INCREMENTAL:
         db.executescript(f"PRAGMA incremental_vacuum({STEP})")  # `execute` would free one page
         return True
     log = path.with_name(f"{path.name}-wal")
-    unused = path.stat().st_size - _number(db, "page_count") * _number(db, "page_size")
+    unused = path.stat().st_size - pragma_number(db, "page_count") * pragma_number(db, "page_size")
     if unused > SPARE or (log.exists() and log.stat().st_size > LONGEST_LOG):
         db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     return False
 
 
 def _is_wasteful(db: sqlite3.Connection) -> bool:
-    spare = _number(db, "page_count") // 4 + SPARE // _number(db, "page_size")
-    return _number(db, "freelist_count") > spare
-
-
-def _number(db: sqlite3.Connection, pragma: str) -> int:
-    return int(db.execute(f"PRAGMA {pragma}").fetchone()[0])
+    spare = pragma_number(db, "page_count") // 4 + SPARE // pragma_number(db, "page_size")
+    return pragma_number(db, "freelist_count") > spare

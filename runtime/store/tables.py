@@ -31,6 +31,7 @@ from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.store.pages import PageReader
 
 ENGINE = engine_built()
 """Whether the engine does the work for each row."""
@@ -95,12 +96,11 @@ class StoredTable:
 
     def pages(
         self,
-        file: bytes,
-        root: int,
+        tree: tuple[PageReader, int],
         progress: Callable[[int], None],
         error: Callable[[str], Exception],
     ) -> _engine.Pages:
-        """Return the engine's reader of this table, whose first page in a file is `root`.
+        """Return the engine's reader of this table.  `tree` also has the number of its first page.
 
         It raises an `error` for a value that does not fit its column.
         """
@@ -120,7 +120,7 @@ class StoredTable:
             )
             for one in self.columns
         ]
-        return _engine.Pages(file, root, self.salt, columns, progress)
+        return _engine.Pages(tree, self.salt, columns, progress)
 
     def digest_read(self, rows: list[SqlRow]) -> int:
         """Return the sum of the digests of rows that SQL returned."""

@@ -13,7 +13,7 @@
 //! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
 //! | write JSON for SQLite, and digests | `store/json.rs`, `digest.rs` | `runtime/store/tables.py` |
-//! | read a store of up to 256 MB | `store/pages.rs` | `sqlite3` |
+//! | read a store | `store/pages.rs` | `sqlite3` |
 //!
 //! Python also takes over what is unusual: a question that comes again or does not fit its columns,
 //! and a set or a Decimal on its way to SQLite.

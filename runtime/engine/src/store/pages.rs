@@ -6,14 +6,13 @@
 use crate::store::digest::{put_bytes, put_str, put_value, Sum};
 use crate::store::json::{plain_string, shaped};
 use crate::values::convert::{from_python, quick};
-use crate::values::interner::Interner;
+use crate::values::interner::{hash_bytes, Interner};
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::word::Word;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBool, PyBytes, PyFloat, PyInt, PyString, PyTuple};
-use std::borrow::Cow;
 use std::io::Write;
 
 /// The first byte of the pages of such a table.
@@ -21,6 +20,9 @@ const INNER: u8 = 2;
 const LEAF: u8 = 10;
 /// SQLite's trees are less deep. A damaged one may have a circle.
 const DEEPEST: usize = 32;
+/// SQLite's pages have at least so many bytes, and its rows at most so many.
+const SMALLEST_PAGE: usize = 512;
+const LONGEST_ROW: usize = 1 << 30;
 /// So many rows are read together, or about so many bytes.
 const MANY: usize = 50;
 const LONG: usize = 1 << 20;
@@ -83,17 +85,20 @@ enum Cell<'b> {
 }
 
 /// An iterator of rows. The engine takes them without making Python objects.
+///
+/// The first pass is for `digest`. The second one gives the rows, and fails if they have changed.
 #[pyclass]
 pub struct Pages {
-    file: PyBackedBytes,
+    tree: Tree,
     salt: PyBackedBytes,
     columns: Vec<Column>,
-    /// The way from the root to the next row: pages, each with its next step.
-    path: Vec<(usize, usize)>,
     /// How many rows were read. `progress` is told that now and then.
     count: usize,
     progress: Py<PyAny>,
-    root: usize,
+    /// A hash of the bytes of the rows that this pass has read.
+    seen: u64,
+    /// In the second pass: the hash of the first one, and what to raise if the file has changed.
+    checked: Option<(u64, Py<PyAny>)>,
     /// How many rows `digest` has found.
     pub rows: usize,
 }
@@ -101,20 +106,14 @@ pub struct Pages {
 #[pymethods]
 impl Pages {
     #[new]
-    fn new(
-        file: PyBackedBytes,
-        root: usize,
-        salt: PyBackedBytes,
-        columns: Vec<Column>,
-        progress: Py<PyAny>,
-    ) -> Pages {
-        Pages { file, salt, columns, path: vec![(root, 0)], count: 0, progress, root, rows: 0 }
+    fn new(tree: Tree, salt: PyBackedBytes, columns: Vec<Column>, progress: Py<PyAny>) -> Pages {
+        Pages { tree, salt, columns, count: 0, progress, seen: 0, checked: None, rows: 0 }
     }
 
-    /// Pass over all rows, and return the sum of their digests. Then begin again, and tell `progress`.
-    fn digest(&mut self, py: Python<'_>, progress: Py<PyAny>) -> PyResult<u64> {
+    /// Pass over all rows, and return the sum of their digests.
+    fn digest(&mut self, py: Python<'_>) -> PyResult<u64> {
         let (mut sum, salt) = (Sum::default(), self.salt.to_vec());
-        while !self.path.is_empty() {
+        while !self.tree.has_ended() {
             self.read(py, MANY, |cells, columns| {
                 cells.chunks(columns.len()).try_for_each(|row| {
                     sum.add(&salt, row.len(), |text, place| row[place].put(py, text))
@@ -122,8 +121,13 @@ impl Pages {
             })?;
         }
         self.rows = std::mem::take(&mut self.count);
-        (self.path, self.progress) = (vec![(self.root, 0)], progress);
         Ok(sum.total())
+    }
+
+    /// Begin the second pass. The rows may have moved to other pages.
+    fn again(&mut self, tree: Tree, progress: Py<PyAny>, changed: Py<PyAny>) {
+        self.checked = Some((std::mem::take(&mut self.seen), changed));
+        (self.tree, self.progress) = (tree, progress);
     }
 
     fn __iter__(slf: PyRef<'_, Self>) -> PyRef<'_, Self> {
@@ -170,16 +174,23 @@ impl Pages {
         most: usize,
         take: impl FnOnce(&[Cell], &[Column]) -> PyResult<T>,
     ) -> PyResult<T> {
-        let odd = || PyValueError::new_err("a page is not as expected");
-        let file = File::new(&self.file).ok_or_else(odd)?;
-        let (mut records, mut size) = (Vec::with_capacity(most), 0);
-        while records.len() < most && size < LONG && !self.path.is_empty() {
-            let record = file.step(&mut self.path).ok_or_else(odd)?;
-            records.extend(record.inspect(|record| size += record.len()));
+        let odd = || match &self.checked {
+            Some((_, changed)) => PyErr::from_value(changed.bind(py).clone()),
+            None => PyValueError::new_err("a page is not as expected"),
+        };
+        let (mut bytes, mut records) = (Vec::with_capacity(64 * most), Vec::with_capacity(most));
+        while records.len() < most && bytes.len() < LONG && !self.tree.has_ended() {
+            let start = bytes.len();
+            self.tree.step(py, &mut bytes).ok_or_else(|| PyErr::take(py).unwrap_or_else(odd))?;
+            records.extend((bytes.len() > start).then_some(start..bytes.len()));
         }
         let mut found = Vec::with_capacity(records.len() * self.columns.len());
-        for record in &records {
+        for record in records.iter().map(|span| &bytes[span.clone()]) {
+            self.seen = hash_bytes(self.seen, record);
             cells(record, &self.columns, &mut found).ok_or_else(odd)?;
+        }
+        if self.tree.has_ended() && self.checked.as_ref().is_some_and(|it| it.0 != self.seen) {
+            return Err(odd());
         }
         self.count += records.len();
         if self.count % NEWS < records.len() {
@@ -219,61 +230,83 @@ impl Cell<'_> {
     }
 }
 
-struct File<'b> {
-    bytes: &'b [u8],
-    page_size: usize,
-    /// The bytes of a page that are not reserved.
-    usable: usize,
+/// A walk through the pages of a table. Python names it by the reader of pages and the root.
+struct Tree {
+    reader: Py<PyAny>,
+    /// The page to enter next, if the last step has led to one.
+    child: Option<usize>,
+    /// The way from the root to the next row: pages, each with its next step.
+    path: Vec<(PyBackedBytes, usize)>,
 }
 
-impl<'b> File<'b> {
-    fn new(bytes: &'b [u8]) -> Option<File<'b>> {
-        let page_size = number(bytes, 16, 2).filter(|&size| size >= 1024)?;
-        Some(File { bytes, page_size, usable: page_size - number(bytes, 20, 1)? })
+impl<'py> FromPyObject<'_, 'py> for Tree {
+    type Error = PyErr;
+
+    fn extract(pair: Borrowed<'_, 'py, PyAny>) -> PyResult<Tree> {
+        let (reader, root) = pair.extract()?;
+        Ok(Tree { reader, child: Some(root), path: Vec::new() })
+    }
+}
+
+impl Tree {
+    fn has_ended(&self) -> bool {
+        self.child.is_none() && self.path.is_empty()
     }
 
-    fn page(&self, number: usize) -> Option<&'b [u8]> {
-        self.bytes.get(number.checked_sub(1)? * self.page_size..)?.get(..self.usable)
-    }
-
-    /// Take one step through the tree, and return the row that it comes to, if any.
+    /// Take one step, and append the record of the row that it comes to, if any.
     ///
     /// Inner pages have rows, too. Their steps lead to a child and to a row in turn.
-    fn step(&self, path: &mut Vec<(usize, usize)>) -> Option<Option<Cow<'b, [u8]>>> {
-        let (place, next) = path.last_mut()?;
-        let (page, step) = (self.page(*place)?, *next);
-        *next += 1;
-        let count = number(page, 3, 2)?;
+    fn step(&mut self, py: Python<'_>, out: &mut Vec<u8>) -> Option<()> {
+        let fetch = |number| page(self.reader.bind(py), number);
+        if let Some(child) = self.child.take() {
+            self.path.push((fetch(child).filter(|_| self.path.len() < DEEPEST)?, 0));
+        }
+        let (page, next) = self.path.last_mut()?;
+        let (step, count) = (std::mem::replace(next, *next + 1), number(page, 3, 2)?);
         let cell = |header: usize, nth: usize| page.get(number(page, header + 2 * nth, 2)?..);
         match page[0] {
-            LEAF if step < count => return self.record(cell(8, step)?).map(Some),
-            INNER if step > 2 * count => drop(path.pop()),
-            INNER if step % 2 == 1 => return self.record(cell(12, step / 2)?.get(4..)?).map(Some),
-            INNER if step == 2 * count => path.push((number(page, 8, 4)?, 0)),
-            INNER => path.push((number(cell(12, step / 2)?, 0, 4)?, 0)),
-            LEAF => drop(path.pop()),
+            LEAF if step < count => record(cell(8, step)?, page.len(), fetch, out)?,
+            INNER if step > 2 * count => drop(self.path.pop()),
+            INNER if step % 2 == 1 => {
+                record(cell(12, step / 2)?.get(4..)?, page.len(), fetch, out)?
+            }
+            INNER if step == 2 * count => self.child = Some(number(page, 8, 4)?),
+            INNER => self.child = Some(number(cell(12, step / 2)?, 0, 4)?),
+            LEAF => drop(self.path.pop()),
             _ => return None,
         }
-        (path.len() < DEEPEST).then_some(None)
+        Some(())
     }
+}
 
-    /// Return the record of a cell. The rest of a long one is in a chain of further pages.
-    fn record(&self, mut cell: &'b [u8]) -> Option<Cow<'b, [u8]>> {
-        let size = varint(&mut cell).filter(|&size| size <= self.bytes.len())?;
-        let [least, most] = [32, 64].map(|share| (self.usable - 12) * share / 255 - 23);
-        if size <= most {
-            return cell.get(..size).map(Cow::from);
-        }
-        let here = least + (size - least) % (self.usable - 4);
-        let here = if here <= most { here } else { least };
-        let (mut record, mut next) = (cell.get(..here)?.to_vec(), number(cell, here, 4)?);
-        while record.len() < size {
-            let page = self.page(next)?;
-            record.extend_from_slice(&page[4..self.usable.min(4 + size - record.len())]);
-            next = number(page, 0, 4)?;
-        }
-        Some(record.into())
+/// Read a page. If Python raises something, such as KeyboardInterrupt, that stays pending.
+fn page(reader: &Bound<'_, PyAny>, number: usize) -> Option<PyBackedBytes> {
+    let page = reader.call1((number,)).map_err(|error| error.restore(reader.py())).ok()?;
+    page.extract::<PyBackedBytes>().ok().filter(|page| page.len() >= SMALLEST_PAGE)
+}
+
+/// Append the record of a cell. The rest of a long one is in a chain of further pages.
+fn record(
+    mut cell: &[u8],
+    page_size: usize,
+    fetch: impl Fn(usize) -> Option<PyBackedBytes>,
+    out: &mut Vec<u8>,
+) -> Option<()> {
+    let size = varint(&mut cell).filter(|size| (1..=LONGEST_ROW).contains(size))?;
+    let [least, most] = [32, 64].map(|share| (page_size - 12) * share / 255 - 23);
+    if size <= most {
+        return cell.get(..size).map(|whole| out.extend_from_slice(whole));
     }
+    let here = least + (size - least) % (page_size - 4);
+    let here = if here <= most { here } else { least };
+    let (end, mut next) = (out.len() + size, number(cell, here, 4)?);
+    out.extend_from_slice(&cell[..here]);
+    while out.len() < end {
+        let page = fetch(next)?;
+        out.extend_from_slice(&page[4..page.len().min(4 + end - out.len())]);
+        next = number(&page, 0, 4)?;
+    }
+    Some(())
 }
 
 fn number(bytes: &[u8], start: usize, width: usize) -> Option<usize> {

@@ -80,7 +80,7 @@ fn has_bit(bits: &[u64], place: usize) -> bool {
     bits[place / 64] & (1 << (place % 64)) != 0
 }
 
-fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
+pub fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut hash = mix(seed ^ bytes.len() as u64);
     if bytes.len() >= LONG {
         return hash_long(hash, bytes);

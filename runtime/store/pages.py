@@ -1,0 +1,71 @@
+"""Gives the engine the pages of an SQLite file, from which it reads rows faster than SQLite does.
+
+These functions need not be trusted, because the store compares the digest of the rows that the
+engine finds.  So they skip the checksums of the log, and a page that cannot be read is empty.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Callable
+from pathlib import Path
+from struct import Struct
+from typing import IO
+
+PageReader = Callable[[int], bytes]
+"""Returns the page with a number.  The first one has the number 1."""
+LARGEST_COPY = 256 << 20
+"""A larger file is not copied into memory."""
+_LOG_HEADER = Struct(">16x8s8x")
+"""It has the salt of all frames that count."""
+_FRAME_HEADER = Struct(">II8s8x")
+"""The number of a page, whether a commit ends with it, and a salt."""
+
+
+def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
+    """Return a reader of the last commit.  Nobody may write while it is used.
+
+    If a process closes a file, it loses all its locks on that file.  So `file` must stay open for
+    as long as `db` needs its lock.
+    """
+    size = pragma_number(db, "page_size")
+    logged = _logged_pages(Path(f"{file.name}-wal"), size)
+
+    def page(number: int) -> bytes:
+        try:
+            return logged.get(number) or os.pread(file.fileno(), size, (number - 1) * size)
+        except OSError:
+            return b""
+
+    return page
+
+
+def copied_pages(db: sqlite3.Connection) -> PageReader:
+    """Return a reader of a copy, which also has what the open transaction has written."""
+    size = pragma_number(db, "page_size")
+    copy = db.serialize() if size * pragma_number(db, "page_count") <= LARGEST_COPY else b""
+    return lambda number: copy[(number - 1) * size : number * size]
+
+
+def _logged_pages(path: Path, size: int) -> dict[int, bytes]:
+    """Return the newest version of each page that the commits in a write-ahead log have."""
+    committed: dict[int, bytes] = {}
+    if not path.exists() or path.stat().st_size < _LOG_HEADER.size:
+        return committed
+    with path.open("rb") as log:
+        (salt,), pending = _LOG_HEADER.unpack(log.read(_LOG_HEADER.size)), {}
+        while len(frame := log.read(_FRAME_HEADER.size + size)) == _FRAME_HEADER.size + size:
+            number, ends_commit, its_salt = _FRAME_HEADER.unpack_from(frame)
+            if its_salt != salt:
+                break
+            pending[number] = frame[_FRAME_HEADER.size :]
+            if ends_commit:
+                committed |= pending
+                pending.clear()
+    return committed
+
+
+def pragma_number(db: sqlite3.Connection, pragma: str) -> int:
+    """Return a number that SQLite reports about a file."""
+    return int(db.execute(f"PRAGMA {pragma}").fetchone()[0])
