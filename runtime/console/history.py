@@ -38,6 +38,8 @@ class Interval:
     outcomes: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
     durations: dict[str, Counter[int]] = field(default_factory=lambda: defaultdict(Counter))
     """How many calls fell into each bucket of `BOUNDS`."""
+    failures: dict[str, str] = field(default_factory=dict)
+    """By operation: why its last call has failed, if its node says so."""
     channels: Counter[str] = field(default_factory=Counter)
     work: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
     """By node and `tick` or `commit`: their number, and their seconds."""
@@ -46,6 +48,8 @@ class Interval:
         """Add what a node has counted between two reports."""
         for name, counts in now["calls"].items():
             earlier = before["calls"].get(name, {"outcomes": {}, "durations": ()})
+            if counts["outcomes"].get("failed", 0) > earlier["outcomes"].get("failed", 0):
+                self.failures[f"{role} {name}"] = counts.get("last_failure", "")
             for key in (ALL, f"{role} {name}"):
                 self.outcomes[key] += Counter(counts["outcomes"]) - Counter(earlier["outcomes"])
                 self.durations[key] += _buckets(counts) - _buckets(earlier)
@@ -129,6 +133,7 @@ def _together(end: float, intervals: Sequence[Interval]) -> Interval:
         for key in one.outcomes:
             total.outcomes[key] += one.outcomes[key]
             total.durations[key] += one.durations[key]
+        total.failures |= one.failures
         total.channels += one.channels
         for work, (times, seconds) in one.work.items():
             times_before, seconds_before = total.work.get(work, (0, 0.0))

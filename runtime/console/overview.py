@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from bloomish.ir.errors import counted
 from bloomish.runtime.cluster.statuses import escrow_rights, led_services, state_of, upgrades
 from bloomish.runtime.console.history import Interval, traffic_in, versions_in
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -18,6 +19,7 @@ from bloomish.runtime.node.health import (
     Statuses,
     health,
     logs_in,
+    lost_groups,
     members_in,
 )
 
@@ -28,7 +30,8 @@ SLOW = 0.5
 
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, the nodes, the groups, the escrow rights, and the tasks and timers."""
-    found, services = health(statuses).findings, led_services(statuses)
+    found = [*health(statuses).findings, *_failed_calls(recent)]
+    services = led_services(statuses)
     return {
         "problems": [_finding(one) for one in found if not one.is_warning],
         "warnings": [_finding(one) for one in found if one.is_warning],
@@ -47,6 +50,19 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
             for name, state in service.get("scheduled", {}).items()
         ],
     }
+
+
+def _failed_calls(recent: Interval) -> Iterator[Finding]:
+    """Yield each operation whose calls fail.  No status shows these, since the nodes are well."""
+    for key, reason in sorted(recent.failures.items()):
+        outcomes = recent.outcomes[key]
+        yield Finding(
+            f"{key.replace(' ', '.')}: {outcomes['failed']:,} of "
+            f"{counted(outcomes.total(), 'attempt')} failed in the last minute"
+            + (f"; the last error: {reason}" if reason else ""),
+            "cure the problems first. If calls still fail, correct the rule or their arguments",
+            is_warning=True,
+        )
 
 
 def _finding(finding: Finding) -> Json:
@@ -101,3 +117,5 @@ def _groups(statuses: Statuses) -> Iterator[Json]:
             "voters": sum(name in states and states[name].get("votes", True) for name in members),
             "commits": services.get(leader or "", {}).get("commits"),
         }
+    for group, nodes in lost_groups(statuses).items():
+        yield {"name": group, "leader": None, "members": len(nodes), "voters": 0, "commits": None}

@@ -17,6 +17,7 @@ from rich.filesize import decimal
 
 from bloomish.ir.errors import counted
 from bloomish.ir.service import SERVING
+from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import RENEW, expiry_warning
@@ -84,12 +85,18 @@ def health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
     up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
     of_logs, spare = _of_logs(statuses)
-    found: list[Finding] = []
+    found = [
+        Finding(
+            f"no replica of the group {group} answers, so no call for its keys can run",
+            "start its replicas. If most of its disks are lost, `bloomish restore` all groups",
+        )
+        for group in lost_groups(statuses)
+    ]
     for name, status in statuses.items():
         if name not in spare:
             found += (Finding(*one, name) for one in _of_node(name, status))
         if name in up:
-            found += (Finding(*one, name, is_warning=True) for one in _warnings_of(up[name]))
+            found += (Finding(*one, name, is_warning=True) for one in _warnings_of(up[name], up))
     found += _of_identities({name: up[name] for name in up if name not in spare})
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_repairs(up))
@@ -111,6 +118,19 @@ def members_in(states: Mapping[str, Status]) -> Sequence[str]:
     """Return the members of the latest epoch that a replica knows."""
     members: Sequence[str] = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
     return members
+
+
+def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
+    """Return each group of a partitioned service of which no replica answers, with its replicas."""
+    answering = {role for role, _ in logs_in(statuses)}
+    return {
+        group: nodes
+        for groups in declared_roles(statuses).values()
+        if answering.intersection(groups)
+        for group in groups
+        for nodes in [[name for name in statuses if role_name(name) == group]]
+        if all(isinstance(statuses[name], str) for name in nodes)
+    }
 
 
 def foreign_disk_cure(name: str) -> str:
@@ -306,7 +326,7 @@ def _of_stall(stall: Status) -> tuple[str, str]:
     )
 
 
-def _warnings_of(status: Status) -> Iterator[tuple[str, str]]:
+def _warnings_of(status: Status, up: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield each warning about one node, with its cure."""
     if warning := expiry_warning(status.get("certificate_days")):
         yield warning, RENEW
@@ -329,7 +349,8 @@ def _warnings_of(status: Status) -> Iterator[tuple[str, str]]:
         )
     for log in status["logs"]:
         for silent in log["silent"] if log["leads"] else ():
-            cure = f"start {silent}, or `bloomish members remove {silent}`"
+            first = f"cure the problem of {silent}" if silent in up else f"start {silent}"
+            cure = f"{first}, or `bloomish members remove {silent}`"
             yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
             for one in service.get("rights", ()):
                 if one["replica"] == silent:

@@ -24,6 +24,8 @@ from bloomish.version import __version__
 
 LEASE = 30.0
 """For how many seconds a node counts after it was asked."""
+LONGEST_REASON = 300
+"""How many characters of the reason of a failure are kept."""
 _OUTCOMES = {records.OK: "ok", records.REFUSED: "refused", records.DECLINED: "refused"}
 """Every other outcome counts as `failed`."""
 
@@ -46,6 +48,8 @@ class Traffic:
         """The operation of each question that has no answer yet."""
         self._outcomes: dict[str, Counter[str]] = defaultdict(Counter)
         self._durations: dict[str, Histogram] = defaultdict(Histogram)
+        self._failures: dict[str, str] = {}
+        """Why the last failed call of each operation has failed."""
         self._rows = Counter[str]()
 
     def report(self) -> dict[str, Any]:
@@ -60,6 +64,7 @@ class Traffic:
             "release": __version__,
             "calls": {
                 name: {"outcomes": dict(outcomes), "durations": self._durations[name].counts}
+                | {"last_failure": self._failures.get(name, "")}
                 for name, outcomes in self._outcomes.items()
             },
             "channels": {self._names.get(wire, wire): rows for wire, rows in self._rows.items()},
@@ -96,11 +101,14 @@ class Traffic:
                 outcome, reason, _ = reply[1]
                 if outcome != records.RETRY or reason != records.NOT_REMEMBERED:  # that is no call
                     self._count(operation, _OUTCOMES.get(outcome, "failed"), seconds)
+                    if outcome not in _OUTCOMES:
+                        self._failures[operation] = reason[:LONGEST_REASON]
 
     def unanswered(self, question: str, seconds: float) -> None:
         """Count a question that will get no answer."""
         if operation := self._open.pop(question, None):
             self._count(operation, "failed", seconds)
+            self._failures[operation] = f"no answer after {seconds:.0f} s"
 
     def _count(self, operation: str, outcome: str, seconds: float) -> None:
         self._outcomes[operation][outcome] += 1

@@ -29,12 +29,13 @@ function findings({ problems, warnings, upgrades, nodes }) {
   const all = nodes.length === 1 ? "The node answers." : `All ${nodes.length} nodes answer.`;
   const answering = down.length ? `Nodes that answer: ${nodes.length - down.length} of ${nodes.length}.` : all;
   const [title, tone] = verdict({ problems, warnings, upgrades });
+  const besides = problems.length > 0 && warnings.length > 0 && `and ${counted(merged(warnings).length, "warning")}. `;
   const entries = [
     merged(problems).map((one) => finding(one, "problem", "bad", down)),
     merged(warnings).map((one) => finding(one, "warning", "warn")),
     upgrades.map((text) => finding({ nodes: [], text: text.replace("upgrade: ", "") }, "upgrade", "accent")),
   ];
-  return el(`section.card.findings.${tone}`, el("h2", title, el("span.dim", answering)), el("ul", entries));
+  return el(`section.card.findings.${tone}`, el("h2", title, el("span.dim", besides, answering)), el("ul", entries));
 }
 
 /** Return the health of a cluster in a few words, and their tone. */
