@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
@@ -42,8 +42,8 @@ from bloomish.runtime.simulation.random.runs import (
     run_seed,
 )
 from bloomish.runtime.simulation.random.shrink import shrink
-from bloomish.runtime.simulation.story.play import with_story
-from bloomish.runtime.simulation.story.story import read_story
+from bloomish.runtime.simulation.story.play import play, with_story
+from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
 from bloomish.runtime.simulation.world.agreement import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -101,8 +101,8 @@ DERIVATION_LINES = 40
 @click.option(
     "--story",
     metavar="FILE",
-    help="Let seed 0 play the rows and faults of this story: a case that random runs seldom reach. "
-    "FILE may also name a story of the book, such as `raft/story.txt`.",
+    help="Also play this story, or all stories of a folder, and fail unless they go as told. "
+    "Seed 0 has the rows and faults of the first. The book's folders need no path: `raft`.",
 )
 @click.option(
     "--strict", is_flag=True, help="Also fail if a node rejects a row, as after a key conflict."
@@ -159,8 +159,9 @@ def sim(
     settings = SimulationSettings(
         cluster, parse_rates(faults), ticks, rows, inserts, evaluator, strict=strict
     )
-    if story is not None:
-        settings = with_story(settings, read_story(_story_file(story), cluster))
+    stories = {str(path): read_story(path, cluster) for path in _story_files(story)}
+    if stories:
+        settings = with_story(settings, next(iter(stories.values())))
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)
     started = time.perf_counter()
     outcomes: list[SimulationResult] = []
@@ -175,7 +176,10 @@ def sim(
         shrunk, last = _shrunk(settings, last)
     tried = _tried(cluster, outcomes)
     report = _report(settings, outcomes, last, shrunk, seconds)
-    status = 1 if last.violations else 0 if tried.complete and not report["undecided"] else 3
+    plays = seed is None and wanted is None and not last.violations
+    report["not_as_told"] = list(_not_as_told(settings, stories, seeds)) if plays else []
+    failed = last.violations or report["not_as_told"]
+    status = 1 if failed else 0 if tried.complete and not report["undecided"] else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
         click.echo(json.dumps(json_keys.of_sim(report), ensure_ascii=False, indent=2))
@@ -186,13 +190,29 @@ def sim(
     return status
 
 
-def _story_file(name: str) -> Path:
-    """Return a file of the user, or else the one of that name in the book."""
-    path = Path(name)
-    if path.exists() or len(path.parts) != 2:
-        return path
+def _story_files(name: str | None) -> Sequence[Path]:
+    """Return a file or the stories of a folder: those of the user, or else those of the book."""
+    if name is None:
+        return ()
     book = Path(str(files("bloomish.programs"))) / "book"
-    return next((one / path for one in book.glob("chapter?") if (one / path).is_file()), path)
+    places = (Path(name), *(chapter / name for chapter in book.glob("chapter?")))
+    path = next((one for one in places if one.exists()), places[0])
+    if not path.is_dir():
+        return [path]
+    if not (found := stories_in(path)):
+        raise BloomishError(f"{name} has no story\n  help: name a file, or a folder of .txt files")
+    return found
+
+
+def _not_as_told(
+    settings: SimulationSettings, stories: Mapping[str, Story], seeds: int
+) -> Iterator[str]:
+    """Play each story with at most this many of its seeds, and yield what does not go as told."""
+    for file, story in stories.items():
+        shorter = replace(story, seeds=min(story.seeds, seeds))
+        played = play(shorter, settings.cluster, settings.evaluator, strict=settings.strict)
+        for one in played.failures:
+            yield f"{file}:{one.line}: {one}" if one.line else f"{file}: {one}"
 
 
 def _shrunk(
@@ -310,6 +330,11 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         runs = counted(len(report["undecided"]), "run")
         click.echo(f"  NOT DECIDED: in {runs}, the search for a linearization reached its limit")
         click.echo("  help: try fewer --rows")
+    if report["not_as_told"]:
+        click.echo("\nNOT AS TOLD:")
+        for text in report["not_as_told"][:10]:
+            click.echo(f"  {text}")
+        return
     if not report["violations"]:
         if tried.complete:
             click.echo("  no property was violated")

@@ -86,6 +86,7 @@ def test_the_claim_holds_under_the_faults_of_its_page(
     assert system.target() in command.split()
     assert "pause=" in command or system.name in SYNCHRONOUS, "pauses let rows share a tick"
     assert "not survive" in " ".join(section.split()), "say which faults are too much"
+    assert f"--story {system.name}" in command, "the stories catch what random runs seldom reach"
     status = run([*command.split(), "--seeds", str(seeds), "--format", "json"])
     report = json.loads(capsys.readouterr().out)
     assert status == 0, report

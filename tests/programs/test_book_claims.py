@@ -28,4 +28,5 @@ def command_of(system, target):
 )
 def test_the_command_of_a_page_fails_for_its_broken_program(system, capsys):
     assert run([*command_of(system, system.target("broken")), "--format", "json"]) == 1
-    assert json.loads(capsys.readouterr().out)["violations"]
+    report = json.loads(capsys.readouterr().out)
+    assert report["violations"] or report["not_as_told"]

@@ -30,3 +30,19 @@ def test_the_failure_of_a_story_is_replayed(tmp_path, capsys):
     report = json.loads(capsys.readouterr().out)
     assert report["seed"] == 0 and "secret(7000)" in report["violations"][0]
     assert f"--story {story}" in report["replay"]
+
+
+def test_each_story_of_a_folder_must_go_as_told(tmp_path, capsys):
+    (file := tmp_path / "folder_notes.py").write_text(PROGRAM)
+    (folder := tmp_path / "stories").mkdir()
+    words = ["sim", str(file), "--seeds", "1", "--story", str(folder)]
+    assert run(words) == 2
+    assert "has no story" in capsys.readouterr().err
+    (folder / "story.txt").write_text('0.1 notes-0 put(1, "x")\nend notes-0 shows notes(1, "x")\n')
+    (folder / "twice.txt").write_text('0.1 notes-0 put(1, "x")\n0.2 notes-0 put(1, "y")\n')
+    assert run(words) == 0
+    assert run([*words, "--strict"]) == 1
+    assert "twice.txt: notes-0 rejected a row" in capsys.readouterr().out
+    (folder / "wrong.txt").write_text('0.1 notes-0 put(1, "x")\nend notes-0 shows notes(2, _)\n')
+    assert run(words) == 1
+    assert "wrong.txt:2: in the end, notes-0 should show notes(2, _)" in capsys.readouterr().out

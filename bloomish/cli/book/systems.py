@@ -13,7 +13,7 @@ from types import ModuleType
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
-from bloomish.runtime.simulation.story.story import Story, read_story
+from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.spec import TargetSpec
 
@@ -80,9 +80,7 @@ class System:
     @property
     def story_files(self) -> Sequence[Path]:
         """The files of the stories, beginning with `story.txt`."""
-        if self.story:
-            return [self.story]
-        return sorted(self.folder.glob("*.txt"), key=lambda path: (path.stem != "story", path))
+        return [self.story] if self.story else stories_in(self.folder)
 
     def stories(self, cluster: SimulatedCluster) -> Sequence[Story]:
         """Read the stories, beginning with `story.txt`."""

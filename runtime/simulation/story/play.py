@@ -54,13 +54,15 @@ class Played:
     """The simulated cluster as the run left it; None after a run on real processes."""
 
 
-def play(story: Story, cluster: SimulatedCluster, evaluator: str = "auto") -> Played:
-    """Play a story once per seed, until a run fails."""
+def play(
+    story: Story, cluster: SimulatedCluster, evaluator: str = "auto", *, strict: bool = False
+) -> Played:
+    """Play a story once per seed, until a run fails.  With `strict`, a rejected row fails it."""
     for seed in range(story.seeds):
         recorder = TraceRecorder()
         drawn = draw_faults(story.rates, cluster.nodes, FAULTY_TIME, seed)
         world = World(cluster, seed, story.rates, [*story.faults, *drawn], evaluator, recorder)
-        failures = tuple(_play(story, world))
+        failures = (*_play(story, world), *(_rejections(world) if strict else ()))
         if failures:
             break
     return Played(seed, failures, recorder.records, world)
@@ -109,6 +111,12 @@ def _play(story: Story, world: World) -> Iterator[Failure]:
         if one.collection not in story.told and one.property not in seen:
             seen.add(one.property)
             yield Failure(one.collection or one.kind, str(one))
+
+
+def _rejections(world: World) -> Iterator[Failure]:
+    for node in world.nodes.values():
+        for row in list(node.rejected_rows.rows)[:1]:
+            yield Failure("", f"{node.name} rejected a row: {row.reason}")
 
 
 def _take(step: Step, world: World) -> Iterator[Failure]:

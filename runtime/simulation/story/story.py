@@ -107,6 +107,11 @@ class Story:
         return frozenset(step.collection for step in self.steps if step.verb)
 
 
+def stories_in(folder: Path) -> list[Path]:
+    """Return the files of the stories in a folder, beginning with `story.txt`."""
+    return sorted(folder.glob("*.txt"), key=lambda path: (path.stem != "story", path))
+
+
 def read_story(path: Path, cluster: SimulatedCluster) -> Story:
     """Read the story in a file.  Raise BloomishError if it is wrong or empty."""
     story = parse_story(read_text(path), str(path), cluster)

@@ -79,6 +79,7 @@ class Member(Zab):
     unwanted(name) <= leads(name, here) & notin(asked("lead", name))
     unwanted(name) <= holds(name, here) & notin(asked("lock", name))
     unwanted(name) <= commits(name) & notin(asked("yes", name))
+    unwanted(name) <= commits(name) & aborts(name)
     pre("lead", name) <= asked("lead", name)
     pre("no", name) <= asked("no", name)
     pre("lock", name) <= asked("lock", name) & notin(asked("unlock", name))
