@@ -157,11 +157,7 @@ class Select:
                 end = time.monotonic() + seconds
                 db.set_progress_handler(lambda: time.monotonic() > end, 10_000)
                 db.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, 64 * MIB)
-                db.set_authorizer(
-                    lambda action, *_: (
-                        sqlite3.SQLITE_OK if action in _READING else sqlite3.SQLITE_DENY
-                    )
-                )
+                db.set_authorizer(self._permission)
                 cursor = db.execute(text)
                 names = [column[0] for column in cursor.description]
                 found = within_limit(islice(islice(cursor, MOST_ROWS + 1), limit))
@@ -174,6 +170,12 @@ class Select:
         if len(found) > MOST_ROWS:
             raise too_big(f"{MOST_ROWS:,} rows")
         return names, found
+
+    def _permission(self, action: int, table: str | None, column: str | None, *_: object) -> int:
+        """Allow only reading.  Forbid `rowid`, which would count only the fetched rows."""
+        one = self.tables.get(table or "")
+        is_rowid = one and column == "ROWID" and all(own.name != column for own in one.columns)
+        return sqlite3.SQLITE_OK if action in _READING and not is_rowid else sqlite3.SQLITE_DENY
 
 
 def statements_in(text: str, kind: str = "query", help_: str = _HELP) -> list[exp.Expr]:

@@ -131,6 +131,11 @@ def test_rarer_queries(oracle, text):
         ("SELECT avg(price) FROM sales WHERE id IN (1, 7)", [Decimal("4503599627370498.755")]),
         ("SELECT price / 0, price / 8 FROM sales WHERE id = 4", [None, Decimal("1.125")]),
         ("SELECT CAST(price AS INT), iif(price, price, 1) FROM sales WHERE id = 3", [-7, -7.25]),
+        (
+            'SELECT "max(n * price)" > 5, +"n+1" '
+            "FROM (SELECT max(n * price), n+1 FROM sales WHERE id = 0)",
+            [0, 1],
+        ),
         ("SELECT id, max(price) FROM sales WHERE id < 7", [2, 100]),
         ("SELECT group_concat(DISTINCT price) FROM sales WHERE id IN (1, 6)", ["4.50"]),
         ("SELECT json_object('p', price) FROM sales WHERE id = 1", ['{"p":"4.50"}']),
@@ -153,6 +158,7 @@ def test_what_only_sqlite_has(text, cells):
     ("text", "said"),
     [
         ("SELECT printf('%.2f', price) FROM sales", "`PRINTF` takes no Decimal"),
+        ("SELECT rowid FROM sales WHERE id = 4", "ROWID is prohibited"),
         ("SELECT price & 1 FROM sales", "takes no Decimal"),
         ("SELECT count(*) OVER (ORDER BY price RANGE 5 PRECEDING) FROM sales", "AS REAL"),
         ("SELECT 1 FROM sales WHERE (id, 9) IN (SELECT id, price FROM sales)", "one column"),
