@@ -8,7 +8,7 @@ import unicodedata
 from collections.abc import Callable
 from datetime import timedelta
 from decimal import Decimal
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 from bloomish import ir
@@ -71,8 +71,14 @@ class Numbers:
 
     def learn(self, cell: str) -> None:
         """Note the decimal mark of a cell, if it is the first that shows one."""
-        if not self._mark and len(readings := _readings(cell)) == 1:
-            (self._mark,), self._example = readings, cell
+        if (not self._mark or self._is_guess) and len(readings := _readings(cell)) == 1:
+            if self._mark in ("", *readings):
+                (self._mark,), self._example = readings, cell
+
+    @property
+    def _is_guess(self) -> bool:
+        """Whether the mark comes only from a float such as `1.234`, which shows none."""
+        return bool(self._separator) and "." in self._example and is_ambiguous(self._example)
 
     def integer(self, cell: str) -> int:
         """Return a cell as an int, or raise ValueError."""
@@ -111,7 +117,7 @@ class Numbers:
         self.learn(cell)
         if not self._mark and self._has_point(cell, kind):
             self._mark, self._example = ".", cell
-        if not self._mark:
+        if not self._mark or (kind == "a Decimal" and self._is_guess and len(readings) == 2):
             raise Ambiguous(
                 f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}\n"
                 "  help: save the numbers without separators of thousands; if this is a decimal "
@@ -178,6 +184,7 @@ def may_be_empty(column: ir.Column) -> bool:
     return _unless_null(column) is not None
 
 
+@lru_cache(16)
 def is_ambiguous(cell: str) -> bool:
     """Return whether a cell is another number with each decimal mark."""
     return len({*_readings(cell).values()}) > 1

@@ -21,6 +21,13 @@ def test_a_point_before_three_digits_needs_another_amount(separator):
         assert read(f"{text}al{separator}{other}\n", "who:str amount:Decimal")[0][1] == amount
 
 
+def test_an_ambiguous_float_shows_no_mark_for_an_amount():
+    text, columns = "kilos\tamount\n2.500\t1.234\n", "kilos:float amount:Decimal"
+    with pytest.raises(BadRow, match="'1.234' is ambiguous"):
+        read(text, columns)
+    assert read(f"{text}0.5\t7\n", columns) == [(2.5, Decimal("1.234")), (0.5, 7)]
+
+
 def test_a_point_in_an_argument_is_a_decimal_point():
     assert cell_parser(ir.Column("a", ir.Plain("Decimal")), Numbers())("1.234") == Decimal("1.234")
 
