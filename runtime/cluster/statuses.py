@@ -10,6 +10,7 @@ from typing import Any
 
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.node.health import HELP, NoAnswer, Status, Statuses
 
 PATIENCE = 3.0
@@ -40,6 +41,8 @@ async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dic
         except TimeoutError:
             return _as_told(why, SLOW) if why else await _diagnosis(*file.nodes[name])
         except (RequestFailed, OSError) as fault:
+            if isinstance(fault.__cause__, ConnectionRefusedError):
+                return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
             return _as_told(str(fault))
 
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))

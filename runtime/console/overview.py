@@ -31,6 +31,7 @@ SLOW = 0.5
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, the nodes, the groups, the escrow rights, and the tasks and timers."""
     found = [*health(statuses).findings, *_failed_calls(recent)]
+    found.sort(key=lambda one: bool(one.node))  # what concerns a whole group comes first
     services = led_services(statuses)
     return {
         "problems": [_finding(one) for one in found if not one.is_warning],
@@ -53,7 +54,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
 
 
 def _failed_calls(recent: Interval) -> Iterator[Finding]:
-    """Yield each operation whose calls fail.  No status shows these, since the nodes are well."""
+    """Yield each operation whose calls fail.  No status shows this: the nodes are healthy."""
     for key, reason in sorted(recent.failures.items()):
         outcomes = recent.outcomes[key]
         yield Finding(

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from bloomish.runtime.console.history import History, quantile
-from bloomish.runtime.console.overview import _finding
+from bloomish.runtime.console.overview import _failed_calls, _finding
 from bloomish.runtime.node import clocks
 from bloomish.runtime.node.health import HELP, NoAnswer, health
 from bloomish.runtime.node.latencies import BOUNDS, Histogram
@@ -68,6 +68,7 @@ async def test_it_names_the_group_for_which_locked_keys_wait(tmp_path, capsys):
         )
         trouble = "library0 cannot reach library1, so its commits wait, with 1 locked key"
         await site.shows(None, trouble, "start the replicas of library1")
+        await site.shows(None, "no replica of the group library1 answers", "start its replicas")
         await site.start("library1-0")
         await call
         await site.says("healthy")
@@ -102,6 +103,22 @@ def test_traffic_is_summed_over_nodes_and_survives_a_restart():
     assert changes == [(A, "has restarted"), (C, "does not answer")]
     history.add(200, {A: counting(A, 2, 9), B: counting(B, 1, 99), C: "down"})
     assert history.after(104) == []  # the nodes have not counted all the time
+
+
+def test_failing_calls_are_a_warning_for_a_minute():
+    history = History()
+    for second in range(0, 100, 2):
+        node = counting(A, 1, second)
+        calls = node["traffic"]["calls"]["buy"]
+        calls["outcomes"]["failed"], calls["last_failure"] = min(second, 2), "division by zero"
+        history.add(100 + second, {A: node})
+        if second == 4:
+            (warning,) = _failed_calls(history.recent())
+            assert warning.is_warning and warning.text == (
+                "replica.buy: 2 of 6 attempts failed in the last minute; "
+                "the last error: division by zero"
+            )
+    assert not list(_failed_calls(history.recent()))
 
 
 def test_a_quantile_lies_in_its_bucket():
