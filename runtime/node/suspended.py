@@ -30,6 +30,7 @@ from itertools import count
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
+from bloomish.checks.late import checks_late
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import variables_of, walk
 from bloomish.programs.log.interface import (
@@ -163,6 +164,7 @@ class _Graph:
             self.deriving[rule.head].append(rule)
             for name in _reads(rule):
                 self.reading[name].append(rule)
+        self._lattices = {one.name for one in program.lattices}
         paths = {guard: f"{guard.scope}." if guard.scope else "" for guard in program.guards}
         self._protocols = sorted(set(paths.values()))
         keeping = [path for guard, path in paths.items() if guard.ordered or guard.regained]
@@ -189,7 +191,7 @@ class _Graph:
 
     def may_fail_later(self, rule: ir.Rule) -> bool:
         """Return whether a rule can fail in a tick without rows to reject or commands to skip."""
-        if _events(rule, self._prompt) or not _may_fail(rule, self.declared):
+        if _events(rule, self._prompt) or not self._may_fail(rule):
             return False
         # Rows of a snapshot, or others that a log has agreed on, must never be left out.
         return self.is_view(rule.head) or not any(x.startswith(self._logs) for x in _reads(rule))
@@ -199,7 +201,7 @@ class _Graph:
         found, work = _Suspension(), list(own)
         while work:
             rule = work.pop()
-            if _reads(rule) & self._delivered and _may_fail(rule, self.declared):
+            if _reads(rule) & self._delivered and self._may_fail(rule):
                 return None  # it decides whether a log skips a command
             if rule.head in self._parts:
                 return None  # a snapshot would lack rows
@@ -256,6 +258,14 @@ class _Graph:
         never = ir.Field(ir.TupleExpr((ir.Var("-view"),)), 1, ir.Plain("int"))
         return ir.Rule(f"{rule.name}{NEEDS}{view}", FAILING, (never,), "<=", body, span=rule.span)
 
+    def _may_fail(self, rule: ir.Rule) -> bool:
+        if _can_conflict(rule, self.declared[rule.head]) or any(map(_computes, walk(rule))):
+            return True
+        # A log passes its commands on as `Any`, and knows what they are.
+        return not rule.head.startswith(self._logs) and checks_late(
+            rule, self.declared, self._lattices
+        )
+
     def _triggers(self, rule: ir.Rule, paused: Set[str]) -> bool:
         """Return whether a rule needs a row that can be refused.  Protocols expect lost ones."""
         return any(
@@ -304,13 +314,13 @@ def _plain(arg: ir.Expr) -> ir.Expr:
     return arg if isinstance(arg, (ir.Var, ir.Const, ir.Here)) else ir.Wild()
 
 
-def _may_fail(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> bool:
-    columns = declared[rule.head].columns
-    can_conflict = any(column.key for column in columns) and not all(
+def _can_conflict(rule: ir.Rule, head: ir.Collection) -> bool:
+    if rule.op == "<-" or not any(column.key for column in head.columns):
+        return False
+    return not all(
         column.key or isinstance(column.type, ir.Lattice) or isinstance(arg, ir.Aggregate)
-        for column, arg in zip(columns, rule.args, strict=True)
+        for column, arg in zip(head.columns, rule.args, strict=True)
     )
-    return (can_conflict and rule.op != "<-") or any(map(_computes, walk(rule)))
 
 
 def _computes(part: ir.HeadArg) -> bool:

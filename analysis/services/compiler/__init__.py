@@ -8,7 +8,6 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 | `frame.py` | the inputs, what the protocol must know of the service, and snapshots |
 | `calls.py` | the rules that run an operation, on the base or on the view |
 | `reading.py`, `views.py`, `states.py` | how these rules read tables and scratches |
-| `late_checks.py` | which rules can fail because of a value that the type checker lets pass |
 | `writes.py`, `invariants.py` | what a call changes, and whether it may |
 | `edits.py` | what an operator changes, and whether that is allowed |
 | `feeds.py` | what a round does to the tables that have a feed |

@@ -9,7 +9,7 @@ from __future__ import annotations
 from copy import copy
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.late_checks import checks_late
+from bloomish.checks.late import checks_late
 from bloomish.checks.strata import components
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
@@ -73,17 +73,8 @@ class Views:
 
     def can_fail(self, rule: ir.Rule) -> bool:
         """Return whether a rule can fail a tick, apart from the views that it reads."""
-        sets = {
-            arg
-            for one in filter(is_positive, rule.body)
-            for arg, column in zip(one.args, self._columns(one.collection), strict=True)
-            if isinstance(column.type, ir.Lattice)
-        }
-        return (
-            computes(rule)
-            or any(isinstance(one, ir.Each) and one.source not in sets for one in rule.body)
-            or checks_late(self._service, rule)
-        )
+        own = {one.name for one in self._service.program.lattices}
+        return computes(rule) or checks_late(rule, self._service.collections, own)
 
     def is_safe(self, name: str) -> bool:
         """Return whether a view depends only on tables, and can never fail a tick."""

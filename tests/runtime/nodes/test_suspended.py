@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from functools import reduce
+from typing import Any
 
 import pytest
 
@@ -10,12 +12,14 @@ from bloomish import (
     Key,
     Program,
     _,
+    each,
     field,
     input,
     notin,
     output,
     protocol,
     scratch,
+    size,
     sum_,
     table,
     use,
@@ -132,6 +136,33 @@ class Stepped:
 
 NEEDS_TOTAL = "it needs total, which is suspended because it fails on the stored rows"
 both = pytest.mark.parametrize("which", ["engine", "reference"])
+
+
+class Anything(Program):
+    put = input(name=str, amount=Any)
+    kept = table(name=Key(str), amount=Any)
+    items = scratch(amount=Any)
+    sizes = scratch(amount=int)
+    lists = scratch(amount=list[int])
+    wrapped = scratch(amount=Any)
+
+    kept(name, amount) < +-put(name, amount)
+    items(request) <= kept("items", amount) & each(request, amount)
+    sizes(size(amount)) <= kept("sizes", amount)
+    lists(amount) <= kept("lists", amount)
+    wrapped((amount,)) <= kept("wrapped", amount)
+
+
+@both
+@pytest.mark.parametrize("view", ["items", "sizes", "lists", "wrapped"])
+def test_a_view_that_cannot_take_a_stored_any_is_suspended(which: str, view: str) -> None:
+    deepest = reduce(lambda inner, _: (inner,), range(64), 1)
+    node = Stepped(Anything, which)
+    node.gets("put", (view, deepest if view == "wrapped" else 5))
+    assert [*node.suspended.views] == [view]
+    node.gets("put", (view, (5,)))
+    node.try_again()
+    assert not node.suspended.views and len(node.node.contents(view)) == 1
 
 
 class Squares(Program):

@@ -6,12 +6,11 @@ leaves the items of lists, the depth of a value and the merge of a user's lattic
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 
 from bloomish import ir
 from bloomish.checks.type_relations import ANY, BOOL, plain
 from bloomish.ir.binding import is_positive
-from bloomish.ir.service import Written
 from bloomish.ir.walk import Node, parts, variables_of, walk
 from bloomish.lattices.structure import is_optional, item_of
 
@@ -20,8 +19,11 @@ _Sources = Mapping[ir.HeadArg, set[ir.Type]]
 _PICKING = ("min", "max", "choose", "argmin", "argmax")
 
 
-def checks_late(service: Written, rule: ir.Rule) -> bool:
-    """Return whether a rule may meet a value that it cannot take, even if it computes nothing."""
+def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Container[str]) -> bool:
+    """Return whether a rule may meet a value that it cannot take, even if it computes nothing.
+
+    `own` has the names of the user's lattices.
+    """
     sources: dict[ir.HeadArg, set[ir.Type]] = {}
     used: list[Node] = []
     for literal in rule.body:
@@ -30,10 +32,12 @@ def checks_late(service: Written, rule: ir.Rule) -> bool:
         else:
             used.append(literal)
     for one in filter(is_positive, rule.body):
-        for cell, column in zip(one.args, service.collections[one.collection].columns, strict=True):
+        for cell, column in zip(one.args, declared[one.collection].columns, strict=True):
             sources.setdefault(cell, set()).add(column.type)
-    own = {one.name for one in service.program.lattices}
-    for arg, column in zip(rule.args, service.collections[rule.head].columns, strict=True):
+    for source in (one.source for one in rule.body if isinstance(one, ir.Each)):
+        if not any(isinstance(type_, ir.Lattice) for type_ in sources.get(source, ())):
+            return True
+    for arg, column in zip(rule.args, declared[rule.head].columns, strict=True):
         inside = [*_within(column.type)]
         if any(isinstance(one, ir.Lattice) and one.name in own for one in inside):
             return True
