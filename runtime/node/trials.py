@@ -59,8 +59,11 @@ class MigrationTrial:
                 upgraded(between, new.program, rows, new.values, Path("the data"))
         except (UpgradeRefused, RowRefused, MemoryError) as fault:
             return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
-        derived = {name: some for name, some in rows.items() if some is not tables.get(name)}
-        self._result = _Result(attempt, between, derived, tables.keys() - rows.keys())
+        # The switch empties this evaluator before the new tables are written.  So keep only names.
+        names = {id(some): name for name, some in tables.items()}
+        kept = {name: names[id(some)] for name, some in rows.items() if id(some) in names}
+        derived = {name: some for name, some in rows.items() if name not in kept}
+        self._result = _Result(attempt, between, derived, kept, tables.keys() - rows.keys())
         return ""
 
     def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
@@ -69,6 +72,7 @@ class MigrationTrial:
         if result is None or result.attempt != decided_attempt(tables, self._new.name):
             return self._new.switched(old, tables)
         kept = {name: rows for name, rows in tables.items() if name not in result.dropped}
+        kept |= {name: tables[old_name] for name, old_name in result.kept.items()}
         return result.program, {**kept, **result.derived, CLOSING: []}
 
 
@@ -76,4 +80,6 @@ class _Result(NamedTuple):
     attempt: object
     program: ir.Program
     derived: Tables
+    kept: dict[str, str]
+    """For each table whose rows stay: its old name."""
     dropped: set[str]

@@ -414,6 +414,24 @@ def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
             assert {name: node.contents(name) for name in wanted} == wanted
 
 
+@pytest.mark.slow
+def test_a_table_that_a_migration_only_reads_keeps_its_rows_under_a_new_name(tmp_path):
+    one, renamed = "\ncluster = Cluster(till=Till * 1)\n", f'{OLD_GUESTS[:-1]}, renamed="guests")'
+    with started(tmp_path, "old.py", HEAD + OLD + one) as node:
+        node.ask("add", 1, "ada", "a@x")
+        node.decided()
+    body = f"""{VISITS}
+    people = {renamed}
+    contacts = table(guest=Key(int), email=str)
+    copy = migration(people={renamed})
+    contacts(g, email) <+ copy.people(g, _, email)"""
+    for _start in range(2):
+        with started(tmp_path, "new.py", HEAD + body + one) as node:
+            until(lambda: (log := node.status()["logs"][0])["version"] == log["newest"])
+            assert node.contents("people") == [(1, "ada", "a@x")]
+            assert node.contents("contacts") == [(1, "a@x")]
+
+
 def test_an_evaluator_takes_the_rows_that_another_one_has_committed():
     class Swap(Program):
         rows = table(key=Key(str), value=int, durable=True)
