@@ -1,4 +1,4 @@
-"""Datalog beside DuckDB, egglog, C++ by hand, and plain Python loops.
+"""Datalog beside DuckDB, egglog, a C++ program, and plain Python loops.
 
 Every system runs in its own process and reads the same files in its own way. The figure is the CPU
 time of the whole process until the result is known, including start and imports. Row counts and
@@ -92,15 +92,15 @@ def _whole(workload: str, title: str, folder: Path, program: Path | None) -> Ite
         (_python("benchmarks.datalog_programs", *where), _cpp(program, workload, folder))
         for _ in range(3)
     ]
-    ours, by_hand = map(_least, zip(*turns, strict=True))
+    ours, in_cpp = map(_least, zip(*turns, strict=True))
     assert ours is not None
     peers = {
         "egglog": _python("benchmarks.datalog_peers", "egglog", *where),
         "DuckDB": _python("benchmarks.datalog_peers", "duckdb", *where),
-        "C++ by hand": by_hand,
+        "C++": in_cpp,
         "CPython loops": _python("benchmarks.datalog_peers", "cpython", *where),
     }
-    limits = {"egglog": 0.4, "C++ by hand": 2.0}
+    limits = {"egglog": 0.4, "C++": 2.0}
     if workload != "w5":
         limits["DuckDB"] = 2.0
     for name, peer in peers.items():
