@@ -244,6 +244,9 @@ class Evaluator(Protocol):
     def keep_to_itself(self) -> None:
         """Leave `Tick.durable` empty from now on, because nobody stores it."""
 
+    def keep_only(self, collections: Set[str]) -> None:
+        """Free the rows of all other collections.  No tick may follow."""
+
     def hide(self, outputs: Set[str]) -> None:
         """From now on, let ticks say only whether these outputs change: their lists are empty."""
 

@@ -107,6 +107,7 @@ class NativeEvaluator:
     resend: Callable[[], int]
     resend_stood: Callable[[], tuple[int, int]]
     keep_to_itself: Callable[[], None]
+    keep_only: Callable[[Set[str]], None]
     hide: Callable[[Set[str]], None]
     contents: Callable[[str], list[Row]]
     count: Callable[[str], int]
@@ -152,6 +153,7 @@ class NativeEvaluator:
             "insert", "insert_file", "receive", "tick", "series", "probe", "arrivals",
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
+            "keep_only",
         ):  # fmt: skip
             setattr(self, method, getattr(self._engine, method))
         self._engine.wake_after(waking)

@@ -162,13 +162,17 @@ def switch_store(
 ) -> None:
     """Do to an open store what `open_version` does when the log demands the newest version.
 
-    The store then gives the rows that the old evaluator has, until its first commit.
+    The store then gives the rows that the old evaluator has, until its first commit.  That
+    evaluator frees all other rows now.
     """
     convert = converter(old, newest.program, newest.values, migrate, store.path)
 
     def from_memory(stored: Mapping[str, LazyRows]) -> Tables:
         held = {n: stored[n].also_in(evaluator, one) for n, one in durable_tables(old).items()}
-        return convert({**stored, **held})
+        tables = convert({**stored, **held})
+        sources = filter(None, (getattr(rows, "held", None) for rows in tables.values()))
+        evaluator.keep_only({one.collection for one in sources if one.evaluator is evaluator})
+        return tables
 
     notes = {OFFERED: json.dumps({newest.name: newest.text})}
     store.rewrite(newest.program, newest.values, TABLES, from_memory, notes, later=True)

@@ -298,6 +298,10 @@ class ReferenceEvaluator:
     def keep_to_itself(self) -> None:
         self._tells = False
 
+    def keep_only(self, collections: Set[str]) -> None:
+        for name in self._state.contents.keys() - collections:
+            del self._state.contents[name]
+
     def hide(self, outputs: Set[str]) -> None:
         self._hidden = outputs
 

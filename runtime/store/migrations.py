@@ -297,6 +297,7 @@ class _Migrating:
             evaluator.tick()
         except TickFailed as failure:
             raise UpgradeRefused(f"the migration `{migration.name}` fails: {failure}") from None
+        evaluator.keep_only({one.name for one in written})
         return {one.name: LazyRows.of(evaluator, one) for one in written}
 
 

@@ -179,7 +179,7 @@ pub struct Work {
     /// The relations that changed, each once.
     pub changed: Vec<usize>,
     pub columns: Vec<Column>,
-    buffers: Vec<Vec<Word>>,
+    pub buffers: Vec<Vec<Word>>,
     /// The keys of the table that is being staged, or the groups of an aggregate.
     pub keys: Relation,
     /// For each relation of the current stratum: the rows from `lo` to `hi` are this round's delta.

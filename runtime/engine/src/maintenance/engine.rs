@@ -532,6 +532,16 @@ impl Engine {
         self.nets.iter_mut().for_each(|net| *net = None);
     }
 
+    /// Free the rows of all other relations, and the buffers of ticks. No tick may follow.
+    pub fn keep_only(&mut self, kept: &[usize]) {
+        for (place, relation) in self.relations.iter_mut().enumerate() {
+            if !kept.contains(&place) {
+                *relation = relation.without_rows();
+            }
+        }
+        self.work.buffers.clear();
+    }
+
     /// Free some of the values that nothing refers to. The results of ticks do, until they are shown.
     pub fn sweep(&mut self) {
         if self.interner.wants_sweep() {

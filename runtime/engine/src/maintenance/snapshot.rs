@@ -268,8 +268,9 @@ fn translate(
             let items = each(items);
             into.sorted_set(&items)
         }
-        Value::Int(value) => into.int(value),
-        Value::Float(value) => into.float(value),
+        // A number is found as quickly in the interner, so `known` need not grow.
+        Value::Int(value) => return into.int(value),
+        Value::Float(value) => return into.float(value),
         Value::Str(text) => into.str(text.read(&mut [0; 9])),
         Value::Bytes(bytes) => into.bytes(bytes),
         Value::Scalar(_) => into.scalar_word(from.scalar(word)),

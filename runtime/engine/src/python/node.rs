@@ -643,6 +643,12 @@ impl Node {
         self.engine.keep_to_itself();
     }
 
+    fn keep_only(&mut self, collections: std::collections::HashSet<String>) -> PyResult<()> {
+        let kept = collections.iter().map(|name| self.relation(name));
+        self.engine.keep_only(&kept.collect::<PyResult<Vec<_>>>()?);
+        Ok(())
+    }
+
     fn hide(&mut self, outputs: &Bound<'_, PyAny>) -> PyResult<()> {
         let names = self.engine.plan.outputs.iter().map(|output| &output.name);
         self.engine.hidden = names.map(|name| outputs.contains(name)).collect::<PyResult<_>>()?;

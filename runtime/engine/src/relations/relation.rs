@@ -96,10 +96,14 @@ impl Relation {
         self.version = VERSIONS.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Return an empty relation of the same kind.
+    pub fn without_rows(&self) -> Relation {
+        Relation::new(self.arity, self.key, self.ranked, self.sourced, self.indexes.len())
+    }
+
     /// Return a copy of the live rows, with the words of another interner.
     pub fn translated(&self, words: &mut dyn FnMut(&[Word]) -> Vec<Word>) -> Relation {
-        let indexes = self.indexes.len();
-        let mut other = Relation::new(self.arity, self.key, self.ranked, self.sourced, indexes);
+        let mut other = self.without_rows();
         for id in self.ids() {
             let row = words(self.row(id));
             if let (Ok(new), true) = (other.insert(&row, self.rank(id)), self.sourced) {
