@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, overload
 
 from bloomish.deprecated import former_keywords, former_name
-from bloomish.ir.service import REPLY, SERVING
+from bloomish.ir.service import PENDING_CALLS, REPLY, SERVING
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo, collections_in
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import (
@@ -63,7 +63,7 @@ __all__ = [
 log = logging.getLogger("bloomish.client")
 
 RETRY = 0.2
-"""Seconds between two attempts to reach a node."""
+"""Seconds between two attempts to reach a node, and between two looks at its state."""
 LEAVE = f"{SERVING}.leave"
 """The question that drains a replica of a service."""
 WATCH_LIMIT = 1_000_000
@@ -412,8 +412,13 @@ class RemoteNode(SharedState):
 
     async def flush(self) -> None:
         """Return when the log has what the node has taken so far, from any client."""
-        for _ in range(2):  # a service makes its next bundle only when the last one is decided
-            await self._session.request("decided")
+        await self._session.request("decided")
+        if PENDING_CALLS in self.collections:  # a free call may be in no command yet
+            calls: list[Any] = (await self.selected([Selection(PENDING_CALLS)]))[0]
+            last = max((number for _, number, *_ in calls), default=0)
+            earlier = Selection(PENDING_CALLS, (Comparison(1, "<=", last),), 1)
+            while any(await self.selected([earlier])):
+                await asyncio.sleep(RETRY)
 
     async def drain(self) -> None:
         """Let a replica of a service stop answering early, until its calls are in the log."""

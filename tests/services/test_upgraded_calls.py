@@ -217,6 +217,19 @@ def test_a_minted_key_is_made_once_across_a_queue_an_upgrade_and_a_restore(tmp_p
         assert {key for key, _ in site.rows("paid")} == {f"p{first}", f"p{second}"}
 
 
+@pytest.mark.slow
+def test_a_backup_names_a_replica_whose_free_calls_cannot_become_a_command(tmp_path):
+    (file := tmp_path / "till.py").write_text(PAYMENTS)
+    names = ("till-0", "till-1", "till-2")
+    with site_of(tmp_path, file, *names) as site:
+        site.nodes["till-0"].decided()
+        site.stop(*names)
+        site.start("till-0")  # alone, it does not trust its clock, and makes no bundle
+        site.nodes["till-0"].ask("pay", "ada", 5, ())
+        status, text = site.run("backup", tmp_path / "till.backup")
+    assert status == 1 and "till-0 may have answered calls that are only on its own disk" in text
+
+
 NAMED_COLUMNS = """
 from bloomish import *
 n = variables("n")
