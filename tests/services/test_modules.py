@@ -178,10 +178,14 @@ def test_an_upgrade_may_drop_exactly_the_tables_of_optional_features():
     assert durable(optional) - durable(assembly.modules(())) == FEATURE_TABLES
 
 
-def test_an_ordered_call_waits_for_no_sync_but_that_of_the_votes():
-    program = compile_service(compile(Stock), set()).program
-    written = {*Written(Stock.ir).tables, "serving.answers", "serving.order.seen"}
-    assert written - regained_tables(program) == set()
+@pytest.mark.parametrize("free", [False, True])
+@pytest.mark.parametrize("service", [Stock, Chores])
+def test_an_ordered_call_waits_for_no_sync_but_that_of_the_votes(service, free):
+    written = Written(service.ir)
+    operations = {name for name, one in written.operations.items() if one.kind == "operation"}
+    program = compile_service(compile(service), operations if free else set()).program
+    tables = {*written.tables, "serving.answers", "serving.order.seen"}
+    assert tables - regained_tables(program) == set()
 
 
 def test_channels_keep_the_names_that_other_releases_know():

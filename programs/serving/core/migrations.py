@@ -12,7 +12,7 @@ Every service has this module, because it is the old version that must close.
 """
 
 from bloomish import (
-    Key, Program, _, as_record, formatted, here, input, max_, min_, notin, protocol, scratch, table,
+    Key, Program, _, as_record, formatted, here, input, max_, min_, notin, scratch, table,
     variables,
 )
 from bloomish.programs.log.port import LogPort
@@ -26,8 +26,8 @@ from bloomish.programs.serving.records import (
     BARRIER, MIGRATE, MIGRATED, RETRY, Command, MigrationClosing, MigrationOutcome, Result,
 )
 
-attempt, body, call, command, configuration, epoch, id_, mark, me, name, one = variables(
-    "attempt body call command configuration epoch id_ mark me name one"
+attempt, body, call, command, epoch, id_, mark, me, name, one = variables(
+    "attempt body call command epoch id_ mark me name one"
 )
 problem, request, version = variables("problem request version")
 
@@ -74,17 +74,14 @@ class MigrationRules(Catalog, Draining, LoggedCalls, Migrations, Requests, Round
 
     starting_attempt = scratch(closing=MigrationClosing)    # this round makes it
     new_outcome = scratch(outcome=MigrationOutcome)     # this round ends an attempt
-    round_epoch = scratch(epoch=int)    # that of this round
 
     BASE = (
         Migrations.closing, Migrations.outcome, Migrations.finished_migration, Migrations.void_base
     )
-    protocol(by="the log", ordered=round_epoch)
 
-    round_epoch(configuration.epoch) <= LogPort.configuration(configuration)
     starting_attempt(min_(body)) <= (
         Rounds.round_command(command, _) & (command.kind == MIGRATE)
-        & (body == as_record(command.body, MigrationClosing)) & round_epoch(body.epoch)
+        & (body == as_record(command.body, MigrationClosing)) & Rounds.round_epoch(body.epoch)
         & notin(Migrations.closing(_, _, _, _)) & notin(Migrations.outcome(body.attempt, _, _))
     )
     new_outcome(min_(body)) <= (

@@ -10,7 +10,7 @@ from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.names import known_as
 from bloomish.programs.serving.records import SET_BACK, Command, Setback
 
-command, position, seconds, time = variables("command position seconds time")
+command, entry, position, seconds, time = variables("command entry position seconds time")
 
 
 class Rounds(Program):
@@ -19,6 +19,7 @@ class Rounds(Program):
     # A command of this round. If a rule has failed on it, it does not run, but it moves the time.
     round_command = scratch(command=Command, runs=bool)
     round_end = scratch(position=int)       # this tick has a round, and this position follows it
+    round_epoch = scratch(epoch=int)        # the epoch of this round, or else of the next one
     round_time = scratch(time=float)        # the log's time with the commands of this round
     # The log's time before this round.
     log_time = known_as("agreed", table(time=Max(float), durable=True))
@@ -26,8 +27,10 @@ class Rounds(Program):
 
 
 class RoundRules(Rounds, LogPort):
+    # The base may depend only on what the log decides. Otherwise each round waits for a sync.
     protocol(
-        by=("the log", "proofs that the place of a free call cannot matter"), ordered=LogPort.member
+        by=("the log", "proofs that the place of a free call cannot matter"),
+        ordered=(LogPort.member, Rounds.round_epoch),
     )
 
     latest_clock = scratch(time=Max(float))     # the greatest clock up to the end of this round
@@ -41,6 +44,7 @@ class RoundRules(Rounds, LogPort):
         LogPort.due_command(position, command) & notin(LogPort.delivered_command(position, command))
     )
     Rounds.round_end(position + 1) <= LogPort.due_command(position, _)
+    Rounds.round_epoch(entry.epoch) <= LogPort.configuration(entry)
 
     Rounds.log_time <= [(0.0,)]
     latest_clock(command.clock) <= Rounds.round_command(command, _)

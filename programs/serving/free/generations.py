@@ -17,6 +17,7 @@ from bloomish.programs.serving.core.draining import Draining
 from bloomish.programs.serving.core.edits import Edits
 from bloomish.programs.serving.core.logged_calls import LoggedCalls
 from bloomish.programs.serving.core.replies import Replies
+from bloomish.programs.serving.core.rounds import Rounds
 from bloomish.programs.serving.names import sent_as
 from bloomish.programs.serving.records import RETRY, WRITE, Result, TableChange
 
@@ -40,7 +41,7 @@ class Generations(Program):
 
 
 class GenerationRules(
-    Answers, Catalog, Draining, Edits, Generations, LoggedCalls, Replies, LogPort
+    Answers, Catalog, Draining, Edits, Generations, LoggedCalls, Replies, Rounds, LogPort
 ):
     # The id of the last edit that has needed a drain.
     last_edit = table(one=Key(int), id=str, durable=True)
@@ -90,6 +91,6 @@ class GenerationRules(
         & Edits.running_change(id_, name, _, _) & Generations.early_table(name)
     )
     LoggedCalls.logged.postponement(id_, "the members may answer free calls again") <= (
-        draining_edit(id_, epoch) & LogPort.configuration(entry) & (entry.epoch != epoch)
+        draining_edit(id_, epoch) & notin(Rounds.round_epoch(epoch))
     )
     last_edit(0, id_) <+- draining_edit(id_, _) & LoggedCalls.logged.success(id_)

@@ -9,7 +9,7 @@ Either ends with its epoch. Queries of one key go on.
 """
 
 from bloomish import (
-    Key, Max, Program, _, as_record, here, input, notin, now, protocol, scratch, table, variables,
+    Key, Max, Program, _, as_record, here, input, notin, now, scratch, table, variables,
     when,
 )
 from bloomish.programs.log.port import LogPort
@@ -22,8 +22,8 @@ from bloomish.programs.serving.partitions.locks import Locks
 from bloomish.programs.serving.partitions.records import CLOSE, Closing
 from bloomish.programs.serving.records import Command
 
-closing, command, configuration, epoch, id_, me, name, offset, seconds, time, until = variables(
-    "closing command configuration epoch id_ me name offset seconds time until"
+closing, command, epoch, id_, me, name, offset, seconds, time, until = variables(
+    "closing command epoch id_ me name offset seconds time until"
 )
 
 UPGRADE, NEVER = "", 1e18
@@ -47,24 +47,21 @@ class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
     ))
     # In this epoch, the group was closed for an upgrade and had no lock.
     emptied_epoch = known_as("emptied", table(epoch=Max(int), durable=True))
-    current_epoch = scratch(epoch=int)      # the epoch of this round
     new_closing = scratch(closing=Closing)  # a command of this round has it
     valid_closing = scratch(name=str)       # it is in force in this round
 
     BASE = (stored_closing, emptied_epoch)
-    protocol(by="the log", ordered=current_epoch)
 
-    current_epoch(configuration.epoch) <= LogPort.configuration(configuration)
     new_closing(closing) <= (
         Rounds.round_command(command, _) & (command.kind == CLOSE)
-        & (closing == as_record(command.body, Closing)) & current_epoch(closing.epoch)
+        & (closing == as_record(command.body, Closing)) & Rounds.round_epoch(closing.epoch)
     )
     stored_closing(closing.name, closing.epoch, closing.until) <+- new_closing(closing)
     emptied_epoch(closing.epoch) <+ (
         new_closing(closing) & (closing.name == UPGRADE) & notin(Locks.key_lock(_, _))
     )
     valid_closing(name) <= (
-        Rounds.round_time(time) & stored_closing(name, epoch, until) & current_epoch(epoch)
+        Rounds.round_time(time) & stored_closing(name, epoch, until) & Rounds.round_epoch(epoch)
         & (time < until)
     )
     stored_closing(name, epoch, until) <- (
@@ -90,7 +87,7 @@ class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
     )
     wanted_closing(Closing(name, epoch, until)) <= (
         Closings.pause_request(_, name, seconds) & (name != UPGRADE)
-        & Clocks.clock_correction(offset) & current_epoch(epoch)
+        & Clocks.clock_correction(offset) & Rounds.round_epoch(epoch)
         & (until == when(seconds > 0.0, now() + offset + seconds, 0.0))
     )
 
@@ -98,15 +95,16 @@ class ClosingRules(Catalog, Clocks, Closings, Draining, Locks, Rounds, LogPort):
 
     wanted_closing(Closing(UPGRADE, epoch, NEVER)) <= (
         LogPort.beat(_) & LogPort.leader(here) & Draining.wanted_version(_)
-        & notin(LogPort.dissenter(_)) & current_epoch(epoch) & notin(emptied_epoch(epoch))
+        & notin(LogPort.dissenter(_)) & Rounds.round_epoch(epoch) & notin(emptied_epoch(epoch))
         & Clocks.majority_contact(_) & notin(Draining.undrained_member(_))
         & notin(Closings.postponed_closing(_))
     )
-    Draining.unready_member(here) <= current_epoch(epoch) & notin(emptied_epoch(epoch))
+    Draining.unready_member(here) <= Rounds.round_epoch(epoch) & notin(emptied_epoch(epoch))
     Draining.reopen_request(here, epoch) <~ (
-        LogPort.beat(_) & LogPort.leader(here) & LogPort.dissenter(_) & current_epoch(epoch)
+        LogPort.beat(_) & LogPort.leader(here) & LogPort.dissenter(_) & Rounds.round_epoch(epoch)
         & stored_closing(UPGRADE, epoch, _)
     )
     Draining.reopen_request(here, epoch) <~ (
-        Closings.postponed_closing(_) & current_epoch(epoch) & stored_closing(UPGRADE, epoch, _)
+        Closings.postponed_closing(_) & Rounds.round_epoch(epoch)
+        & stored_closing(UPGRADE, epoch, _)
     )
