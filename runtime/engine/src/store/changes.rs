@@ -10,6 +10,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 use std::ops::Range;
+use std::vec::IntoIter;
 
 /// A part ends after this many bytes, even if it has few rows.
 const LONG: usize = 1 << 16;
@@ -27,12 +28,24 @@ struct Table {
     rows: Vec<[Option<Place>; 2]>,
 }
 
+impl Table {
+    /// Return the places of the keys that have rows, nearly in the order of SQLite's tree.
+    ///
+    /// SQLite then visits each page once. Keys in a random order take three times as long.
+    fn in_order(&self) -> Vec<usize> {
+        let has_rows = |(_, &place): &(_, &usize)| self.rows[place].iter().any(Option::is_some);
+        let mut keys: Vec<_> = self.known.iter().filter(has_rows).collect();
+        keys.sort_unstable_by_key(|&(key, _)| key);
+        keys.into_iter().map(|(_, &place)| place).collect()
+    }
+}
+
 #[pyclass]
 pub struct Net {
     commits: Vec<PyBackedBytes>,
     tables: Vec<Table>,
-    /// The table and the row with which the next part begins.
-    next: (usize, usize),
+    /// The table with which the next part begins, and the places of its rows that are left.
+    next: (usize, Option<IntoIter<usize>>),
 }
 
 #[pymethods]
@@ -41,7 +54,7 @@ impl Net {
     #[new]
     fn new(keys: Vec<(String, Vec<usize>)>) -> Net {
         let tables = keys.into_iter().map(|(name, key)| Table { name, key, ..Table::default() });
-        Net { commits: Vec::new(), tables: tables.collect(), next: (0, 0) }
+        Net { commits: Vec::new(), tables: tables.collect(), next: (0, None) }
     }
 
     /// Take the changes of the next commit.
@@ -61,20 +74,20 @@ impl Net {
         let mut out = Vec::new();
         while let (Some(table), true) = (self.tables.get(self.next.0), out.is_empty()) {
             let (mut found, mut keys, mut size) = ([Vec::new(), Vec::new()], 0, 0);
-            while let Some(rows) = table.rows.get(self.next.1).filter(|_| keys < few && size < LONG)
-            {
+            let left = self.next.1.get_or_insert_with(|| table.in_order().into_iter());
+            while keys < few && size < LONG {
+                let Some(place) = left.next() else { break };
                 let bytes = |(commit, span): Place| &self.commits[commit][span];
-                let [before, after] = rows.clone().map(|row| row.map(bytes));
+                let [before, after] = table.rows[place].clone().map(|row| row.map(bytes));
                 if before != after {
                     found[0].extend(before);
                     found[1].extend(after);
                     size += before.map_or(0, weight) + after.map_or(0, weight);
                     keys += 1;
                 }
-                self.next.1 += 1;
             }
             if keys == 0 {
-                self.next = (self.next.0 + 1, 0);
+                self.next = (self.next.0 + 1, None);
                 continue;
             }
             put_str(&mut out, table.name.as_bytes());
