@@ -59,9 +59,13 @@ def _class_of(
     return _classes[name, names]
 
 
+def _record_class(type_: ir.TupleOf, near: Mapping[str, Any]) -> type[Any]:
+    return _class_of(type_.record, type_.fields, near, partial(namedtuple, rename=True))
+
+
 def _maker(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:
     """Return the function that makes a record of its items."""
-    cls = _class_of(type_.record, type_.fields, near, partial(namedtuple, rename=True))
+    cls = _record_class(type_, near)
     if issubclass(cls, tuple):
         return cls._make  # type: ignore[attr-defined, no-any-return]
 
@@ -72,6 +76,15 @@ def _maker(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:
         return record
 
     return make
+
+
+def named_tuple_of(type_: ir.Type) -> type[Any] | None:
+    """Return the class of a record if that is a NamedTuple, and none of its parts has a class."""
+    if not (isinstance(type_, ir.TupleOf) and type_.record):
+        return None
+    cls = _record_class(type_, {})
+    is_plain = issubclass(cls, tuple) and not any(naming(one, {}, {}) for one in type_.items)
+    return cls if is_plain else None
 
 
 def _plain_naming(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:

@@ -8,17 +8,20 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
-from typing import Any
+from functools import cached_property, partial
+from typing import Any, cast
 
 from bloomish import ir
 from bloomish.ir.json import decode_value
 from bloomish.ir.service import ANSWER, SERVING
-from bloomish.lattices.records import naming
+from bloomish.lattices.records import named_tuple_of, naming
 from bloomish.lattices.structure import structure
 from bloomish.lattices.values import Conform, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.node.questions import REQUEST
+
+_SETS = ("SetUnion", "Antichain")
+"""The lattices whose values arrive as arrays, and are sets."""
 
 
 @dataclass(frozen=True)
@@ -55,6 +58,14 @@ class CollectionInfo:
         """For each column: what turns a received value into one of its type.  Empty if nothing."""
         found = [_form(column.type) for column in self.columns]
         return tuple(form or (lambda value: value) for form in found) if any(found) else ()
+
+    @cached_property
+    def record(self) -> Conform:
+        """What turns a record in the first column into one of its type, if it has all fields."""
+        type_ = self.columns[0].type
+        if not _holds(type_, *_SETS) and (cls := named_tuple_of(type_)):
+            return partial(tuple.__new__, cls)  # this runs no Python for a row
+        return self.forms[0] if self.forms else cast(Conform, tuple)
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:
         """Return the rows with dicts as lists of pairs, because maps travel as pairs."""
@@ -125,7 +136,7 @@ def _type(plain: Any) -> ir.Type:
 def _form(type_: ir.Type) -> Conform | None:
     """Return the function that turns a received value into one of its type, if it needs one."""
     named = naming(type_, {}, {})
-    if not _holds(type_, "SetUnion", "Antichain"):
+    if not _holds(type_, *_SETS):
         return named
     conform = Values().conform(type_)
     return conform if named is None else lambda value: named(conform(value))

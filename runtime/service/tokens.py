@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import lru_cache, partial
 from urllib.parse import quote, unquote
 
 from bloomish.runtime.client.errors import RequestFailed
 
 _NAME, _NUMBER = r"[A-Za-z0-9_.~%-]{0,400}", r"[0-9]{1,18}"
 _FORM = re.compile(rf"{_NAME}!{_NUMBER}(!{_NAME}!{_NUMBER}){{0,100}}")
+_quoted = lru_cache(64)(partial(quote, safe=""))  # each write makes a token with the same names
 
 
 class Token(str):
@@ -30,12 +32,10 @@ class Token(str):
     @classmethod
     def of(cls, cluster: str, position: int, needs: Iterable[tuple[str, int]]) -> Token:
         """Return the token with these parts."""
-        pairs = sorted(needs)
-        token = cls(
-            "!".join(
-                f"{quote(name, '')}!{number}" for name, number in ((cluster, position), *pairs)
-            )
-        )
+        pairs, text = sorted(needs), f"{_quoted(cluster)}!{position}"
+        for name, number in pairs:
+            text += f"!{_quoted(name)}!{number}"
+        token = cls(text)
         token.cluster, token.position, token.needs = cluster, position, dict(pairs)
         token.parts = (cluster, position, tuple(pairs))
         return token
@@ -59,7 +59,7 @@ class Token(str):
     def __or__(self, text: str | None) -> Token:
         if text is self or text == self:
             return self
-        other = Token.read(text)
+        other = text if isinstance(text, Token) and hasattr(text, "needs") else Token.read(text)
         later, earlier = (self, other) if self.position >= other.position else (other, self)
         if not earlier.needs:
             return later

@@ -20,12 +20,17 @@ from bloomish.lattices.values import DEPTH, Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 from bloomish.runtime.service.answers import Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 
+if _ENGINE := engine_built():
+    from bloomish import _engine
+
 DECIDE = f"{SERVING}.decide"
 _SIMPLE = frozenset({str, int, float, bool, bytes})
+_CLASSES: dict[ir.Type, type] = {ir.Plain(one.__name__): one for one in _SIMPLE}
 _ROW = itemgetter(1)
 OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
@@ -60,9 +65,9 @@ class Signature:
         self.cursor_option = _unused("cursor", self._names) if self._pages else ""
         """The name of the option that takes a cursor, if the query has pages."""
         self._forms = [Values().conform(one.type) for one in self.parameters]
+        self._classes = tuple(_CLASSES.get(one.type) for one in self.parameters)
         self._returns = collections.get(f"{SERVING}.returns.{name}")
-        forms = self._returns.forms if self._returns else ()
-        self._row: Callable[[Any], Any] = forms[0] if forms else tuple
+        self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
         self._answer = collections.get(part(name, ANSWER))
         types = tuple(self.returns.values())
         self._width = len(types)
@@ -82,6 +87,8 @@ class Signature:
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
     ) -> tuple[Any, ...]:
         """Return the arguments of a call in their one form, or raise RequestFailed."""
+        if not named and _ENGINE and _engine.are_formed(values, self._classes):
+            return (*values, caller) if self.has_caller else tuple(values)
         if named or len(values) != len(self._names) or self._has_defaults:
             values = self._completed(values, named)
         found: list[Any] = []
@@ -158,10 +165,10 @@ class Signature:
 
     def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
         """Return the rows of an answer as named tuples."""
-        rows = [*map(_ROW, ranked)] if self._returns else []
-        if rows:
-            is_usual = len(rows[0]) == self._width and self._conform is None
-            rows = [*map(self._row if is_usual else self._of_another_version, rows)]
+        if not (ranked and self._returns):
+            return []
+        is_usual = len(ranked[0][1]) == self._width and self._conform is None
+        rows = [*map(self._row if is_usual else self._of_another_version, map(_ROW, ranked))]
         if self.page_size and len(rows) == self.page_size:
             return Page(rows, partial(_cursor, self.name, _ROW(ranked[-1])))
         return rows

@@ -10,6 +10,7 @@
 //! | for each row | here | in Python |
 //! |---|---|---|
 //! | read a question, pack its answer | `python/questions.rs` | `runtime/node/questions.py` |
+//! | check the simple arguments of a call | `python/questions.rs` | `runtime/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
 //! | write JSON for SQLite, and digests | `store/json.rs`, `digest.rs` | `runtime/store/tables.py` |
@@ -102,6 +103,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::node::State>()?;
     module.add_class::<python::plan::ReadPlan>()?;
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
+    module.add_function(wrap_pyfunction!(python::questions::are_formed, module)?)?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_function(wrap_pyfunction!(store::digest::digest, module)?)?;

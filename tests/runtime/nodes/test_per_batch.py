@@ -9,18 +9,22 @@ import sqlite3
 from contextlib import closing
 from datetime import date
 from decimal import Decimal
+from http import HTTPMethod, HTTPStatus
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from bloomish import Any as AnyType
-from bloomish import Program, SetUnion, input, ir, output, variables
+from bloomish import Program, RequestFailed, SetUnion, input, ir, output, variables
 from bloomish.lattices.values import Values
+from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.evaluators import engine_built, make_evaluator
 from bloomish.runtime.network.framing import Kind, framed, hello, pack
 from bloomish.runtime.node import questions
 from bloomish.runtime.node.clients import ClientRequests
+from bloomish.runtime.service import wire
 from bloomish.runtime.store import database, journal, net, tables
 from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.errors import StoreError
@@ -94,6 +98,30 @@ async def test_questions_that_come_together_get_the_same_replies(
 
 
 FLOAT, BOOL, BYTES = ir.Plain("float"), ir.Plain("bool"), ir.Plain("bytes")
+
+
+def test_the_engine_passes_only_arguments_that_python_would_not_change(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def outcomes() -> list[str]:
+        found = []
+        for type_, one, more in product(types, (*PLAIN, *odd), ((), (1,), (1, 2))):
+            columns = map(ir.Column, "abcde", (STR, ANY, ANY, type_, INT))
+            signature = wire.Signature("f", {"f": CollectionInfo("input", tuple(columns))})
+            try:
+                found.append(spelt(signature.arguments((one, *more), {})))
+            except RequestFailed as fault:
+                found.append(str(fault))
+        return found
+
+    types = (INT, STR, FLOAT, BOOL, BYTES, ANY, ir.Plain("str", choices=("", "b")))
+    odd = (2**63, -(2**63) - 1, -0.0, float("nan"), "\ud800", HTTPStatus.OK, HTTPMethod.GET, ...)
+    with_engine = outcomes()
+    assert "('é€🦀', 1)" in with_engine and "(0.0, 1)" in with_engine
+    monkeypatch.setattr(wire, "_ENGINE", False)
+    assert outcomes() == with_engine
+
+
 STORED = ir.Program(
     "Stored",
     (
