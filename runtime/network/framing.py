@@ -310,6 +310,10 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames now."""
+        if len(bodies) == 1 and not self._gathered:
+            if self.works():
+                self.write(bodies[0])
+            return
         self._gathered += chain.from_iterable(
             zip(map(LENGTH.pack, map(len, bodies)), bodies, strict=True)
         )

@@ -116,6 +116,8 @@ class Checksums:
         self._program, self._evaluator, self._has_disk = program, evaluator, has_disk
         self._logs = log_prefixes(program)
         self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
+        self.signals = [log + PAUSED for log in self._logs if self._pauses]
+        """`serve` has work only while one of these has rows, and once more afterwards."""
         self.sums: dict[str, Sums] = {}
         """By position, the oldest first."""
         self.differences: dict[str, list[str]] = {}
@@ -200,8 +202,8 @@ class Checksums:
 
     def serve(self, now: float) -> bool:
         """Take a checksum if the logs have paused, and let them go on.  Return whether they do."""
-        count, logs = self._evaluator.count, self._logs
-        if not (self._pauses and any(count(log + PAUSED) for log in logs)):
+        logs = self._logs
+        if not any(map(self._evaluator.count, self.signals)):
             self._paused_at = None
             return False
         if self._paused_at is None:

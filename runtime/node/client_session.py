@@ -27,6 +27,8 @@ class ClientSession:
         """The current connection, if there is one."""
         self.name = ""
         """The name that the client has given.  Without it, the session ends with the connection."""
+        self.prefix = str(id(self))
+        """What the names of its questions begin with."""
         self.taken = 0
         """Number of the last request that was taken."""
         self.forgetting: asyncio.TimerHandle | None = None
@@ -38,11 +40,6 @@ class ClientSession:
         self._unconfirmed: list[bytes] = []
         self._size = 0
 
-    @property
-    def prefix(self) -> str:
-        """What the names of its questions begin with."""
-        return str(self.name or id(self))
-
     def waits(self, request: int, seconds: float) -> None:
         """Note for how long the client waits for the answers to later questions."""
         self._timeouts.append((request, min(seconds, LONGEST)))
@@ -52,26 +49,28 @@ class ClientSession:
         return next((time for first, time in reversed(self._timeouts) if first < request), LONGEST)
 
     def send(self, body: bytes) -> None:
-        """Send an answer, and keep it until the client confirms it."""
-        self.send_all((body,))
+        """Send an answer with the others of this turn of the event loop."""
+        self.send_all((body,), at_once=False)
 
-    def send_all(self, bodies: Sequence[bytes]) -> None:
-        """Send several answers."""
+    def send_all(self, bodies: Sequence[bytes], at_once: bool = True) -> None:
+        """Send answers, and keep them until the client confirms them."""
         if self.name:
             self._unconfirmed += bodies
             self._size += sum(map(len, bodies))
         if self.client is None:
             return
-        if len(bodies) == 1:
-            self.client.send(bodies[0])
-        else:
+        if at_once:
             self.client.send_all(bodies)
+        else:
+            for body in bodies:
+                self.client.send(body)
         if self._size > UNCONFIRMED:
             self.client.protocol_error("it confirms no answers")
 
     def begin(self, name: str, answers: int) -> None:
         """Give the session a name.  The client has this many answers of an earlier process."""
         self.name, self._confirmed = name, answers
+        self.prefix = str(name or id(self))
 
     def confirm(self, answers: int) -> None:
         """Forget answers that the client has."""

@@ -519,7 +519,7 @@ class ClientRequests:
                 if name in self._questions:
                     why = [[entry.row, entry.reason]]
                     self._questions.fail(name, f"the node rejected it: {why}")
-            if ticks and self._questions:
+            if ticks:
                 self._questions.find_answers(ticks)
             for client, request in decided:
                 reply(client, request, None)

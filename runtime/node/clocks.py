@@ -12,6 +12,7 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
+from functools import partial
 from math import inf
 from typing import Any
 
@@ -73,9 +74,8 @@ def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> dict[
     return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
 
 
-def uptime() -> float:
-    """Return the seconds of a clock that never steps, and that counts while the machine sleeps."""
-    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+uptime = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+"""Returns the seconds of a clock that never steps, and that counts while the machine sleeps."""
 
 
 class TrustedClock:

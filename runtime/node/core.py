@@ -63,6 +63,9 @@ class Sync(Enum):
     NOW = "before anything else leaves the node"
 
 
+_NO, _SOON, _NOW = Sync  # a member of an Enum takes long to look up
+
+
 @dataclass(slots=True)
 class Ready:
     """What a series of ticks has done, and what the driver must do next."""
@@ -125,6 +128,10 @@ class Core:
         self._program, self._nodes = program, nodes
         self._repairs = Repairs(program, evaluator)
         self._snapshots = Snapshots(evaluator, stream)
+        self._signals = self._snapshots.signals + self.checksums.signals + self._repairs.signals
+        """The collections with which the rules ask the runtime for something."""
+        self._was_asked = False
+        self._watch = self.stalls.watch if self.stalls else None
         self._trial = trial
         self.has_disk = has_disk
         self._send_early = send_early
@@ -182,7 +189,7 @@ class Core:
         if delivery.waiting:
             refused = [(sender, receive(frame).refused) for sender, frame in delivery.take()]
         self._rows_early, recovery = 0, None
-        watching = WATCH.set(self.stalls.watch if self.stalls else None)
+        watching = WATCH.set(self._watch)
         try:
             done = self._whole_series(now) if self.commits_series else self._series(now)
         except TickFailed as failure:
@@ -194,23 +201,30 @@ class Core:
         if recovery or (self.stalls.watch.faults and not done.again):
             self.stalls.end_search()
         self.tick_number = done.number
-        served = self._snapshots.serve() | self.checksums.serve(now)
-        if self._trial is not None:
-            served |= self._trial.serve()
-        again = served or done.again or bool(delivery.waiting)
-        ready = Ready(done, Sync.NO, again, recovery, refused, self._rows_early)
-        if repaired := self._repairs.serve(self.checksums):
-            ready.repaired = repaired
-            self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
-            self.checksums.look(now)  # before the log reaches a pause that is planned already
+        again = done.again or bool(delivery.waiting)
+        ready = Ready(done, _NO, again, recovery, refused, self._rows_early)
+        is_asked = any(map(self.evaluator.count, self._signals))
+        if is_asked or self._was_asked or self._trial is not None:
+            self._was_asked = is_asked
+            self._serve(ready, now)
         if abs(now - self._looked) >= LOOK_EVERY:
             ready.departed = self._look(now)
         if self._unsynced or delivery.unfinished:
             is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
             urgent = self._has_voted or (is_told and (self.must_sync or delivery.unfinished))
-            ready.sync = Sync.NOW if urgent else Sync.SOON
+            ready.sync = _NOW if urgent else _SOON
             self._sync_is_due = bool(urgent)
         return ready
+
+    def _serve(self, ready: Ready, now: float) -> None:
+        """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
+        ready.again |= self._snapshots.serve() | self.checksums.serve(now)
+        if self._trial is not None:
+            ready.again |= self._trial.serve()
+        if repaired := self._repairs.serve(self.checksums):
+            ready.repaired = repaired
+            self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
+            self.checksums.look(now)  # before the log reaches a pause that is planned already
 
     def writes(self, syncing: bool = False) -> Writes:
         """Return what to write.  Before a sync, this includes the state of durable channels."""

@@ -318,6 +318,8 @@ class DurableDelivery:
 
     def acknowledgements(self) -> Frames:
         """Return what to tell the senders after a commit."""
+        if not self._owed:
+            return []
         owed, self._owed = self._owed, {}
         return [
             (sender, pack([Kind.COMMITTED, stream, *self._streams(sender).get(stream, (0, ()))]))

@@ -42,6 +42,7 @@ FEW_NODES = 5
 """Up to this size of a cluster, rows of several peers seldom arrive in one turn of the loop."""
 LOOK_AGAIN = 0.1
 """How many seconds after the last progress a node looks whether what it sends is news."""
+_NO, _NOW = Sync.NO, Sync.NOW  # a member of an Enum takes long to look up
 
 
 class Audience(Protocol):
@@ -234,8 +235,8 @@ class Loop:
         rejected = observer.before_commit(ready)
         if core.suspended.views:
             self._retry_suspended_soon()
-        if ready.sync is not Sync.NO:
-            if ready.sync is Sync.NOW or is_traced:
+        if ready.sync is not _NO:
+            if ready.sync is _NOW or is_traced:
                 self._commits.now(wait=False)
             else:
                 self._commits.soon()
@@ -253,7 +254,7 @@ class Loop:
             if frames:
                 self._sender.send(frames)
             self._repeats.sent_something()
-        if is_traced or (done.shown and observer.reads_outputs):
+        if is_traced or (done.shown and observer.concerned_by(done.shown)):
             observer.after_sends(done, now)
             if tell and is_traced:
                 self._sender.leave(tell)

@@ -47,16 +47,10 @@ class Observer:
         self._switches = membership_inputs(program, SWITCH)
         self._invariants = {c.name for c in program.collections if c.kind == "invariant"}
         self._channels = {c.wire for c in program.collections if c.kind == "channel"}
-        has_edits = any(one.name == EDITED for one in program.collections)
-        self.reads_outputs = bool(has_edits or self._switches or self._invariants)
-        """Whether the outputs of a tick can hold a rare event."""
+        self.outputs = frozenset((*self._switches, *self._invariants, EDITED))
+        """The collections that it reads, whether or not a client watches them."""
         self._suspended: set[str] = set()
         """The views that the log has called suspended."""
-
-    @property
-    def outputs(self) -> list[str]:
-        """The outputs that it reads, whether or not a client watches them."""
-        return [*self._switches, EDITED]
 
     def explained(self, failure: TickFailed) -> str:
         """Return why a tick has failed, for the log."""
@@ -101,6 +95,14 @@ class Observer:
             self._report_repair(ready.repaired)
         return self._report_recovery(ready.recovery) if ready.recovery else ()
 
+    def concerned_by(self, ticks: Sequence[Tick]) -> bool:
+        """Return whether these ticks have output something that it reads."""
+        ignores = self.outputs.isdisjoint
+        for tick in ticks:  # noqa: SIM110, because a generator takes longer
+            if not (ignores(tick.events) and ignores(tick.added)):
+                return True
+        return False
+
     def after_sends(self, done: Series, now: float) -> None:
         """Log the edits and the broken invariants of a series, and trace it."""
         if self.recorder is not None:
@@ -115,8 +117,6 @@ class Observer:
 
     def after_answers(self, ticks: Sequence[Tick]) -> None:
         """Stop if a log demands another version of the program, and this node has it."""
-        if not (self._switches and ticks):
-            return
         version, possible = demanded_version(self._switches, ticks, self._core.evaluator)
         if possible:
             self._switch(version)

@@ -140,7 +140,7 @@ class Questions:
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:
         """Send the answers that these ticks have output."""
-        for tick in ticks:
+        for tick in ticks if self._asked else ():
             for output in self.outputs:
                 if output in tick.events:
                     self._answer(output, tick.events[output])
@@ -159,9 +159,10 @@ class Questions:
             self._latency.add(now - since, len(numbers))
             if self._traffic.counts_calls and output == REPLY:
                 self._traffic.answered(answers, now - since)
-            known = by_session.setdefault(session, ([], []))
-            known[0].extend(numbers)
-            known[1].extend(answers)
+            known = by_session.setdefault(session, (numbers, answers))
+            if known[0] is not numbers:
+                known[0].extend(numbers)
+                known[1].extend(answers)
         for session, (numbers, answers) in by_session.items():
             if len(numbers) > 1 and session.client is not None and session.client.reads_batches:
                 body = pack((Kind.ANSWERS, output, numbers, answers))

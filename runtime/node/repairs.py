@@ -67,7 +67,8 @@ class Repairs:
         self._logs = [
             one.removesuffix(REPAIR_FROM) for one in present_in_logs(program, REPAIR_FROM)
         ]
-        self._running = [log + REPAIR for log in self._logs]
+        self.signals = [log + REPAIR for log in self._logs]
+        """`serve` has work only while one of these has rows, and once more afterwards."""
         self._before: _Before | None = None
         self._tries = 0
 
@@ -83,9 +84,9 @@ class Repairs:
     def serve(self, checksums: Checksums) -> Repaired | None:
         """Copy the tables when a repair begins.  When it has ended, return what it has changed."""
         before = self._before
-        if any(map(self._evaluator.count, self._running)):
+        if any(map(self._evaluator.count, self.signals)):
             if before is None:
-                (_, giver, _), *_ = chain(*map(self._evaluator.contents, self._running))
+                (_, giver, _), *_ = chain(*map(self._evaluator.contents, self.signals))
                 tables = {*chain(*checksums.differences.values())} or checksums.tables
                 counts = self._total(APPLIED), self._total(REPAIRS)
                 self._before = _Before(str(giver), *counts, self._copies(tables))

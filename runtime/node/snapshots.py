@@ -174,6 +174,8 @@ class Snapshots:
             for log in (name.removesuffix(COPIED) for name in names if name.endswith(COPIED))
         }
         self._copies: dict[str, _Copy] = {}
+        self.signals = [log + name for log in self._sources for name in (COPYING, GIVING)]
+        """`serve` has work only while one of these has rows, and once more afterwards."""
 
     def serve(self) -> bool:
         """Do what the last tick asks for.  Return whether that has brought rows for another."""

@@ -79,7 +79,8 @@ class Caller:
         self.got.append(unpack(body))
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
-        self.got += map(unpack, bodies)
+        for body in bodies:
+            self.send(body)
 
     def hold(self, reason: str) -> None:
         self.holds.add(reason)
