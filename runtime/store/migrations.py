@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import combinations
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
@@ -40,6 +41,7 @@ from bloomish.runtime.store.shapes import (
     misfits,
     old_name,
     rounded,
+    taken_names,
     widened,
 )
 
@@ -121,6 +123,34 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
             yield _has_run(after.name)
 
 
+def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield why an older backup would get other rows than the cluster has got.
+
+    A restore knows only the new source.  It takes the migrations in their order there, and drops a
+    declared table only if the source lacks it.
+    """
+
+    def tables(migration: ir.Migration) -> set[str]:
+        return {stored_name(one.name) for one in migration.collections if one.kind == "table"}
+
+    ran = [one.name for one in migrations_of(old)]
+    order = [*ran, *(one.name for one in new_migrations(old, new))]
+    for first, second in combinations(migrations_of(new), 2):
+        if order.index(first.name) > order.index(second.name) and tables(first) & tables(second):
+            yield (
+                f"the migration `{first.name}` follows `{second.name}`, but a restore would run it "
+                f"first\n  help: declare it after `{second.name}`"
+            )
+    added = durable_tables(new).keys() - durable_tables(old).keys()
+    for migration in (one for one in migrations_of(new) if one.name in ran):
+        for name in sorted(added & {stored_name(one.name) for one in old_tables(migration)}):
+            yield (
+                f"the migration `{migration.name}` declares an earlier table {name}, whose rows a "
+                "restore would put into the new one\n  help: give the new table another name, or "
+                f"delete `{migration.name}`"
+            )
+
+
 def _has_run(name: str) -> str:
     return (
         f"another migration with the name `{name}` has run already, so this one would not\n"
@@ -179,11 +209,13 @@ class _Migrating:
 
     def run(self, migrations: Sequence[ir.Migration]) -> _Migrating:
         for place, migration in enumerate(migrations):
+            _refuse(taken_names(self.shapes, self._new))
             self._find_tables(migration)
             later = (table for one in migrations[place + 1 :] for table in old_tables(one))
             wanted = {self._stored(one) for one in later}
             wanted |= {old_name(one, self.shapes) for one in durable_tables(self._new).values()}
             self._step(migration, wanted)
+        _refuse(taken_names(self.shapes, self._new))
         return self
 
     def program(self) -> ir.Program:

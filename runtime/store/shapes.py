@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import chain
 from operator import itemgetter
@@ -51,6 +51,20 @@ def old_name(table: ir.Collection, before: Collection[str]) -> str:
     """Return what the old program calls a table; a module's tables keep the module's path."""
     path, dot, _ = table.name.rpartition(".")
     return f"{path}{dot}{table.was}" if table.was and table.name not in before else table.name
+
+
+def taken_names(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterator[str]:
+    """Yield the tables that would take the rows of a table which stays, as in a swap."""
+    after = durable_tables(new)
+    for name, table in after.items():
+        former = old_name(table, ())
+        is_done = name in before and before[name].was == table.was
+        if former != name and former in before and former in after and not is_done:
+            yield (
+                f'{name} has `renamed="{table.was}"`, but there is still a table {former}\n'
+                f"  help: use the name {former} again only in a later version; a swap needs a "
+                f"third name in between{migration_help(before[former])}"
+            )
 
 
 def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:

@@ -36,6 +36,7 @@ from bloomish.runtime.store.migrations import (
     Tables,
     edited_migrations,
     migrated_program,
+    misleading_migrations,
     rounded_rows,
 )
 from bloomish.runtime.store.rewriting import RewritableDatabase, commit_of
@@ -48,6 +49,7 @@ from bloomish.runtime.store.shapes import (
     migration_help,
     misfits,
     old_name,
+    taken_names,
 )
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
@@ -134,6 +136,8 @@ def open_store(
     saved = None if text == stored_text(program) else _program_in(text)
     if saved and migrate is None and new_migrations(saved, program):
         _refuse(["it has no log\n  help: a migration takes the tables of a service"], path)
+    if saved and migrate is None:
+        _refuse([*taken_names(durable_tables(saved), program)], path)
     is_same_service = program.service is None or saved == program
     if saved and is_same_service and _layout(saved) == _layout(program):
         _refuse(_all_misfits(saved, program), path)  # equal types may have other names
@@ -328,6 +332,7 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
         )
         _refuse([why], path)
     calls = [*misread_calls(old, new), *edited_migrations(old, new)]
+    calls += misleading_migrations(old, new)
     try:
         old = migrated_program(old, new)
     except UpgradeRefused as refusal:

@@ -25,6 +25,8 @@ from bloomish.runtime.store.upgrade import (
     UpgradeRefused,
     check_upgrade,
     converter,
+    open_store,
+    replace_store,
     upgraded,
 )
 from bloomish.targets.load import load
@@ -155,6 +157,61 @@ def test_a_migration_runs_once(tmp_path):
 def test_a_migration_that_has_run_is_not_changed_in_silence(tmp_path, old, new, is_refused):
     with pytest.raises(UpgradeRefused, match="has run already") if is_refused else nullcontext():
         assert after(DOUBLE.replace(old, new), tmp_path, old=DOUBLE) == ROWS
+
+
+PAIRS = "table(guest=Key(int), number=Key(int))"
+
+
+def pairs(*names):
+    """Declare some tables.  "b<a" is the table b, which was a."""
+    parts = (one.partition("<") for one in names)
+    return "".join(
+        f"    {name} = {PAIRS[:-1]}{f', renamed={was!r}' * bool(was)})\n" for name, _, was in parts
+    )
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (pairs("a", "b"), pairs("a<b", "b<a")),
+        (pairs("a", "b"), pairs("b<a", "c<b")),
+        (pairs("a"), pairs("a", "b<a")),
+        (pairs("a"), pairs("a", "b<a") + f"    m = migration(a={PAIRS}); a(1, n) <+ m.a(1, n)"),
+        (pairs("a"), pairs("a", "b<a") + f"    m = migration(a={PAIRS}); b(1, n) <+ m.a(1, n)"),
+    ],
+    ids=["swap", "shift", "archive", "migrated old name", "migrated new name"],
+)
+def test_a_table_cannot_take_the_rows_of_one_that_stays(tmp_path, old, new):
+    before, later = version(old, tmp_path).program, version(new, tmp_path)
+    with pytest.raises(UpgradeRefused, match="there is still a table"):
+        check_upgrade(before, later.program, tmp_path)
+    with pytest.raises(UpgradeRefused, match="there is still a table"):
+        later.restored(before, {})
+    plain = [replace(one, service=None) for one in (before, later.program)]
+    path = tmp_path / "node.sqlite"
+    replace_store(path, "node", plain[0], later.values, (), {"a": [(1, 1)]}, 0, {})
+    with pytest.raises(UpgradeRefused, match="there is still a table"):
+        open_store(path, "node", plain[1], later.values)
+
+
+def test_a_later_version_may_use_the_old_name_of_a_table(tmp_path):
+    rows = {"b": [(1, 1)]}
+    assert after(pairs("a", "b<a"), tmp_path, old=pairs("b<a"), rows=rows) == rows
+
+
+def test_a_restore_runs_migrations_in_the_order_in_which_the_cluster_has(tmp_path):
+    more = f"    more = migration(visits={PAIRS}); visits(g, n + 1) <+ more.visits(g, n)\n"
+    once = after(DOUBLE, tmp_path)
+    assert after(DOUBLE + more, tmp_path, DOUBLE, once) == after(DOUBLE + more, tmp_path)
+    for old in (DOUBLE, DOUBLE + more):
+        with pytest.raises(UpgradeRefused, match="declare it after `double`"):
+            after(DOUBLE.replace("    double =", f"{more}    double ="), tmp_path, old)
+
+
+def test_a_restore_brings_back_no_rows_of_a_dropped_table(tmp_path):
+    drop = f"    drop = migration(a={PAIRS})\n"
+    with pytest.raises(UpgradeRefused, match="`drop` declares an earlier table a"):
+        after(pairs("a", "b") + drop, tmp_path, old=pairs("b") + drop, rows={})
 
 
 WIDER = OLD.replace("number=Key(int)", "number=Key(float)")
