@@ -3,14 +3,15 @@
 A long value is in the changes of many tables: a log has it as a vote, as an entry and as a row, and
 each of these is removed again.  So the engine packs a *reference* in its place, with a serial
 number.  Joined changes begin with the *definitions* of these numbers, unless a journal has them.
+A long value is bytes, a text, or a packed tuple without references, such as a batch of commands.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping, Sequence
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from struct import Struct
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgpack
 
@@ -25,10 +26,12 @@ SET = 1
 """MessagePack has no sets.  They are arrays, marked with this number.  The engine does the same."""
 REFERENCE, _REFERENCE = 0, Struct("<QI")
 """The mark of a reference, and its content: the serial number and the length of the value."""
-_DEFINES, _DEFINITION = b"\xc1", Struct("<cQ?I")
-"""A byte that MessagePack never uses, the serial number, whether it is text, and the length."""
+_DEFINES, _DEFINITION = b"\xc1", Struct("<cQBI")
+"""A byte that MessagePack never uses, the serial number, the form, and the length."""
+_BYTES, _TEXT, TUPLE = range(3)
+"""The forms of long values."""
 
-Find = Callable[[int], str | bytes]
+Find = Callable[[int], object]
 """Returns the long value with a serial number."""
 
 
@@ -37,21 +40,42 @@ class Place(NamedTuple):
 
     start: int
     end: int
-    is_text: bool
+    form: int
 
-    def value(self, data: bytes | memoryview) -> str | bytes:
+    def value(self, data: bytes | memoryview) -> object:
         """Return the value, given its bytes."""
-        return str(data, "utf-8") if self.is_text else bytes(data)
+        if self.form == TUPLE:
+            return _unpacked(LongValues().find, data)
+        return str(data, "utf-8") if self.form == _TEXT else bytes(data)
+
+
+class LongValues:
+    """The long values of some joined changes.  Only those that somebody finds are unpacked."""
+
+    def __init__(self) -> None:
+        self._defined: dict[int, tuple[Place, memoryview]] = {}
+
+    def take(self, joined: bytes) -> bytes:
+        """Note the definitions in joined changes, and return what follows these."""
+        (places, tables), view = split_changes(joined), memoryview(joined)
+        for serial, place in places.items():
+            self._defined[serial] = place, view[place.start : place.end]
+        return tables
+
+    def find(self, serial: int) -> object:
+        """Return the value with a serial number."""
+        place, data = self._defined[serial]
+        return place.value(data)
 
 
 class _Referring(bytes):
     """The packed changes of a table, with references."""
 
-    long: Mapping[int, tuple[bool, bytes]]
+    long: Mapping[int, tuple[int, bytes]]
 
 
-def referring(packed: bytes, long: Mapping[int, tuple[bool, bytes]]) -> bytes:
-    """Return changes that carry the values of their references: whether each is text, and it."""
+def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
+    """Return changes that carry the values of their references: the form of each, and its bytes."""
     found = _Referring(packed)
     found.long = long
     return found
@@ -68,16 +92,16 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
     Long values come first, except those that are `known`.
     """
     tables: list[bytes] = []
-    long: dict[int, tuple[bool, bytes]] = {}
+    long: dict[int, tuple[int, bytes]] = {}
     for one in packed:
         for name, rows in one.items():
             tables += (_packed_name(name), rows)
             if type(rows) is _Referring:
                 long |= rows.long
     definitions: list[bytes] = []
-    for serial, (is_text, value) in long.items():
+    for serial, (form, value) in long.items():
         if serial not in known:
-            definitions += (_DEFINITION.pack(_DEFINES, serial, is_text, len(value)), value)
+            definitions += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
     return b"".join(definitions + tables)
 
 
@@ -85,17 +109,11 @@ def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
     """Return where joined changes have long values, by serial number, and what follows these."""
     places, end = {}, 0
     while joined.startswith(_DEFINES, end):
-        _, serial, is_text, length = _DEFINITION.unpack_from(joined, end)
+        _, serial, form, length = _DEFINITION.unpack_from(joined, end)
         start = end + _DEFINITION.size
         end = start + length
-        places[serial] = Place(start, end, is_text)
+        places[serial] = Place(start, end, form)
     return places, joined[end:]
-
-
-def long_values(joined: bytes) -> tuple[dict[int, str | bytes], bytes]:
-    """Return the long values in joined changes, by serial number, and what follows these."""
-    (places, tables), view = split_changes(joined), memoryview(joined)
-    return {serial: at.value(view[at.start : at.end]) for serial, at in places.items()}, tables
 
 
 def turned_removals(packed: bytes) -> tuple[bytes, bytes]:
@@ -128,8 +146,8 @@ def unpack_changes(
     With `find`, they are without their long values.
     """
     if find is None:
-        long, joined = long_values(joined)
-        find = long.__getitem__
+        long = LongValues()
+        joined, find = long.take(joined), cache(long.find)
     unmarked = partial(_unmarked, find)
     with collector_paused():
         unpacker = msgpack.Unpacker(
@@ -154,5 +172,8 @@ def _unmarked(find: Find, mark: int, packed: bytes) -> object:
         return find(_REFERENCE.unpack(packed)[0])
     if mark != SET:
         return from_extension(mark, packed)
-    unmarked = partial(_unmarked, find)
-    return set_of(msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=unmarked))
+    return set_of(_unpacked(find, packed))
+
+
+def _unpacked(find: Find, packed: bytes | memoryview) -> Any:
+    return msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=partial(_unmarked, find))

@@ -20,7 +20,7 @@ from pathlib import Path
 from struct import Struct
 from zlib import crc32
 
-from bloomish.runtime.store.changes import Place, split_changes
+from bloomish.runtime.store.changes import TUPLE, Place, split_changes
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.tables import ENGINE
@@ -31,7 +31,7 @@ if ENGINE:
 ROOM = 1 << 23
 """A journal with so many bytes is full, but the last commit may be longer."""
 LIGHT = 16
-"""Long values count so many times less.  They stay on disk, and most never have to reach SQLite."""
+"""Long texts and bytes count so many times less.  They stay on disk, and few reach SQLite."""
 STEP = 1 << 16
 """The file grows by so many bytes, because a sync takes longer if the size has changed."""
 _HEADER = Struct(f"<I{CHECKSUM_BYTES}s")
@@ -113,16 +113,18 @@ class Journal:
         """Note that the disk has the commit that was written last.  Return how much it counts."""
         places, tables = split_changes(content)
         first = self._end + _HEADER.size
-        for serial, (start, end, is_text) in places.items():
+        light = 0
+        for serial, (start, end, form) in places.items():
             checksum = crc32(memoryview(content)[start:end])
-            self.long[serial] = Place(first + start, first + end, is_text), checksum
+            self.long[serial] = Place(first + start, first + end, form), checksum
+            light += 0 if form == TUPLE else end - start
         self._end = first + len(content)
-        weight = len(tables) + (len(content) - len(tables)) // LIGHT
+        weight = len(content) - light + light // LIGHT
         self.room -= _HEADER.size + weight
         self.contents.append(tables)
         return weight
 
-    def find(self, serial: int) -> str | bytes:
+    def find(self, serial: int) -> object:
         """Read a long value.  Raise OSError if it is not the one that was written."""
         place, checksum = self.long[serial]
         data = os.pread(self.file, place.end - place.start, place.start)

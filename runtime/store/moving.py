@@ -34,7 +34,7 @@ class Moving:
     ) -> None:
         self._left = 8 * len(journal.contents)
         """How many steps are left.  At first it is far more, so that those for SQLite get time."""
-        self._written = self._commits = 0
+        self._written = self._commits = self._hurried_at = 0
         self._journal, self._database, self._last = journal, database, last
         self._later = later if journal.long else None
         self._until = time.monotonic() + PATIENCE
@@ -58,7 +58,7 @@ class Moving:
         if later is not None and omitted is not None:
             later.contents.insert(0, omitted.rows)
 
-    def _find(self, serial: int) -> str | bytes:
+    def _find(self, serial: int) -> object:
         if self._later is None or serial in self._journal.long:
             return self._journal.find(serial)
         return self._later.find(serial)
@@ -90,8 +90,11 @@ class Moving:
             if next(self._steps, True) or taken * max(room, 0) > self._left * mean:
                 return
 
-    def hurry(self, seconds: float) -> None:
-        """Take steps for about so long."""
+    def hurry(self, seconds: float, unless_moved: bool) -> None:
+        """Take steps for about so long, unless a commit has taken some since the last call."""
+        before, self._hurried_at = self._hurried_at, self._commits
+        if unless_moved and before != self._commits:
+            return  # the node is busy, and its calls would wait
         end = time.monotonic() + seconds
         for waits in self._steps:
             self._left -= 1

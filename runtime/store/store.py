@@ -36,7 +36,7 @@ from bloomish.ir.json import stored_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store import shrinking
-from bloomish.runtime.store.changes import join_changes, long_values
+from bloomish.runtime.store.changes import LongValues, join_changes
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,
@@ -158,13 +158,10 @@ class Store:
         if self._read_journals(before) != journals:
             raise StoreError(f"{self.path}: another process has just written to its journal")
         if journals:
-            long: dict[int, str | bytes] = {}
+            long = LongValues()
             changes = [content.omitted.rows] if content and content.omitted else []
-            for _, joined in journals:
-                defined, tables = long_values(joined)
-                long |= defined
-                changes.append(tables)
-            net = NetChanges(self._database.tables, long.__getitem__)
+            changes += (long.take(joined) for _, joined in journals)
+            net = NetChanges(self._database.tables, long.find)
             for one in changes:
                 net.add(one)
             for _ in self._database.write(net, self._last):
@@ -350,7 +347,7 @@ class Store:
                 if self._new_tables.go_on():
                     self._finish_moving()
             elif self._moving is not None and self._other.contents:
-                self._moving.hurry(TIDY_STEP)
+                self._moving.hurry(TIDY_STEP, unless_moved=not self._must_rewrite)
             elif self._journal.must_erase or self._other.must_erase:
                 self._erase_journals()
             elif self._must_rewrite:

@@ -27,6 +27,7 @@ mod values {
     pub mod interner;
     pub mod lattice;
     pub mod operators;
+    pub mod references;
     pub mod scalar;
     pub mod wire;
     pub mod word;

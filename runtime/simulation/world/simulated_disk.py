@@ -39,7 +39,7 @@ class SimulatedDisk:
     def tables(self) -> Tables:
         """Return what is safe."""
         synced, self._synced = self._synced, []
-        for name, (removed, added) in unpack_changes(b"".join(map(join_changes, synced))):
+        for name, (removed, added) in unpack_changes(join_changes(*synced)):
             table = self._tables.setdefault(name, {})
             for row in removed:
                 table.pop(row, None)

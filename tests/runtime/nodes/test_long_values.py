@@ -7,6 +7,7 @@ import random
 import shutil
 import sqlite3
 from contextlib import closing
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -16,12 +17,15 @@ from bloomish import Any as AnyType
 from bloomish import Key, Program, _, compile, input, table, variables
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, moving, net, tables
 from bloomish.runtime.store.store import Store
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 with_engine = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
 key, old, value = variables("key old value")
+LONG = {"text": lambda start: start + "x" * 20_000, "tuple": lambda start: (start, *range(2_000))}
+"""Each makes a long value that begins with a text."""
 
 
 class Copies(Program):
@@ -76,7 +80,8 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
 
     for step in range(160):
         text = f'{draw.randrange(9)}é"\n' * draw.choice((1, 409, 410, 20_000))
-        place, new = draw.randrange(4), draw.choice((text, text.encode()))
+        batch = tuple((n, frozenset({text[:200]})) for n in range(draw.choice((7, 8, 40))))
+        place, new = draw.randrange(4), draw.choice((text, text.encode(), batch, (*batch, text)))
         now[place] = new
         writer.put(place, new)
         if draw.random() < 0.7 or step % 10 == 0:
@@ -93,25 +98,39 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
 
 
 @with_engine
-def test_a_journal_holds_a_long_value_once(tmp_path: Path) -> None:
-    writer, text = Writer(tmp_path, Copies), "x" * 100_000
-    for place, new in ((1, text), (2, text), (1, ""), (2, "")):
+@pytest.mark.parametrize("kind", LONG)
+def test_a_journal_holds_a_long_value_once(kind: str, tmp_path: Path) -> None:
+    writer, long = Writer(tmp_path, Copies), LONG[kind]("the start")
+    for place, new in ((1, long), (2, long), (1, ""), (2, "")):
         writer.put(place, new)
         writer.store.commit()
-    assert (tmp_path / "x-0.1.journal").read_bytes().count(text.encode()) == 1
+    assert (tmp_path / "x-0.1.journal").read_bytes().count(b"the start") == 1
     writer.store.close()
 
 
 @with_engine
-@pytest.mark.parametrize("reader_has_engine", [True, False])
+def test_a_reference_stands_for_its_tuple_after_the_engine_has_freed_others() -> None:
+    """The simulator's disk reads the references.  The engine reuses the words of freed tuples."""
+    node, disk = make_evaluator(compile(Copies).program, node="x-0"), SimulatedDisk()
+    for step in range(120):
+        batch = tuple((step, n, "command") for n in range(500))
+        node.insert("put", [(step % 3, batch)])
+        disk.write([node.series(0.0, 10, 1e6).packed])
+        disk.sync()
+        if step % 2:
+            assert (step % 3, batch) in disk.tables()["plain"] and len(disk.tables()["plain"]) <= 3
+
+
+@with_engine
+@pytest.mark.parametrize(("kind", "reader_has_engine"), [*product(LONG, (True, False))])
 def test_sqlite_omits_long_values_that_the_next_journal_removes(
-    reader_has_engine: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    kind: str, reader_has_engine: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Key 1 goes for good, 2 comes back as it was, and 3 stays."""
-    monkeypatch.setattr(journal, "ROOM", 2_000)
+    monkeypatch.setattr(journal, "ROOM", 15_000)
     monkeypatch.setattr(moving, "PATIENCE", 0.0)
     (live := tmp_path / "live").mkdir()
-    writer, long = Writer(live, Copies), {n: str(n) * 20_000 for n in (1, 2, 3)}
+    writer, long = Writer(live, Copies), {n: LONG[kind](str(n)) for n in (1, 2, 3)}
     for puts in (long.items(), [(1, "one"), (2, "two")]):
         for put in puts:
             writer.put(*put)

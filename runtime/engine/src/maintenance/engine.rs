@@ -15,6 +15,7 @@ use crate::relations::relation::Relation;
 use crate::values::convert::Converted;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::references::PackedTuples;
 use crate::values::word::{Word, NONE};
 use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
@@ -29,6 +30,7 @@ pub struct Engine {
     pub interner: Interner,
     pub externals: Arc<Externals>,
     converted: Converted,
+    pub packed: PackedTuples,
     /// The calls that make the next tick fail, and the number of that tick.
     overdue: Vec<Overdue>,
     overdue_at: i64,
@@ -162,6 +164,7 @@ impl Engine {
             overdue: Vec::new(),
             overdue_at: 0,
             converted: Converted::default(),
+            packed: PackedTuples::default(),
             queue: vec![Vec::new(); stood.len()],
             stood,
             here,
@@ -576,6 +579,7 @@ impl Engine {
         self.mark_snapshots();
         self.interner.forget_unmarked();
         self.converted.forget_unmarked(&self.interner);
+        self.packed.forget_unmarked(&self.interner);
     }
 }
 

@@ -18,8 +18,9 @@ use crate::store::pages::Pages;
 use crate::values::convert::{from_python, quick, row_to_python, to_python};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
-use crate::values::wire::{self, Frames, Reader, Referred, Writer};
-use crate::values::word::{same_words, Mixer, Text, Value, Word};
+use crate::values::references::Packer;
+use crate::values::wire::{self, Frames, Reader, Writer};
+use crate::values::word::{same_words, Mixer, Word};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
@@ -146,27 +147,24 @@ impl Node {
     fn packed<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
         let (dict, mut long) = (PyDict::new(py), HashMap::<u64, Bound<PyBytes>, Mixer>::default());
         for (table, removed, added) in self.engine.take_durable() {
-            let Engine { plan, interner, .. } = &self.engine;
+            let Engine { plan, interner, packed: tuples, .. } = &mut self.engine;
             let key = plan.relations[plan.tables[table].relation].key;
-            let (mut pair, mut referred) = (Vec::new(), Referred::new());
+            let (mut pair, mut packer) =
+                (Vec::with_capacity(1 << 10), Packer::new(interner, tuples));
             wire::put_array(&mut pair, 2);
             for rows in [removed, added] {
                 wire::put_array(&mut pair, rows.len());
                 for row in rows {
-                    wire::put_exact_row(&mut pair, interner, &row, key, Some(&mut referred));
+                    packer.row(&mut pair, &row, key);
                 }
             }
             let mut packed = PyBytes::new(py, &pair).into_any();
-            if !referred.is_empty() {
+            if !packer.referred.is_empty() {
                 let values = PyDict::new(py);
-                for (serial, word) in referred {
-                    let (is_text, bytes) = match interner.value(word) {
-                        Value::Str(Text::Long(text)) => (true, text.as_bytes()),
-                        Value::Bytes(bytes) => (false, bytes),
-                        _ => unreachable!("only strings and bytes are long"),
-                    };
+                for (serial, value) in packer.referred {
+                    let (form, bytes) = value.content();
                     let bytes = long.entry(serial).or_insert_with(|| PyBytes::new(py, bytes));
-                    values.set_item(serial, (is_text, &*bytes))?;
+                    values.set_item(serial, (form, &*bytes))?;
                 }
                 static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
                 let make = MAKE.import(py, "bloomish.runtime.store.changes", "referring")?;

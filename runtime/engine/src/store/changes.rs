@@ -2,7 +2,8 @@
 //!
 //! `NetInPython` in `runtime/store/net.py` defines this, and `changes.py` the form of the changes.
 
-use crate::values::wire::{put_array, put_str, REFERENCE, SET};
+use crate::values::references::{REFERENCE, SET};
+use crate::values::wire::{put_array, put_str};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
 use pyo3::exceptions::PyValueError;

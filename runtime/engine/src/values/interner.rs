@@ -76,6 +76,12 @@ pub struct Interner {
     serials: HashMap<Word, u64, Mixer>,
 }
 
+/// Return a serial number that no other long value of this process has had.
+pub fn next_serial() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    NEXT.fetch_add(1, atomic::Ordering::Relaxed)
+}
+
 fn has_bit(bits: &[u64], place: usize) -> bool {
     bits[place / 64] & (1 << (place % 64)) != 0
 }
@@ -239,23 +245,16 @@ impl Interner {
     /// Give a value a serial number if it is long and has none.
     #[inline(always)]
     fn numbered(&mut self, word: Word, length: usize) -> Word {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
         if length >= LONG {
-            let next = || NEXT.fetch_add(1, atomic::Ordering::Relaxed);
-            self.serials.entry(word).or_insert_with(next);
+            self.serials.entry(word).or_insert_with(next_serial);
         }
         word
     }
 
-    /// Return the serial number and the length of a long value.
+    /// Return the serial number of a string or bytes with this length, if that is long.
     #[inline(always)]
-    pub fn long(&self, word: Word) -> Option<(u64, usize)> {
-        let length = match self.object(handle_of(word)?) {
-            Obj::Str(text) => text.len(),
-            Obj::Bytes(bytes) => bytes.len(),
-            _ => 0,
-        };
-        (length >= LONG).then(|| (self.serials[&word], length))
+    pub fn serial(&self, word: Word, length: usize) -> Option<u64> {
+        (length >= LONG).then(|| self.serials[&word])
     }
 
     /// Return the word of a string that may not be valid UTF-8.

@@ -8,7 +8,6 @@ use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::scalar::Scalar;
 use crate::values::word::{bool_word, is_small_int, Text, Value, Word, NONE};
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 pub const VERSION: u8 = 1;
@@ -56,7 +55,7 @@ pub fn put_int(out: &mut Vec<u8>, value: i64) {
 /// Write a length after the smallest possible header: `fix` (which ends at `limit`), 8, 16 or 32
 /// bits.
 #[inline(always)]
-fn put_length(out: &mut Vec<u8>, length: usize, fix: (u8, usize), codes: [Option<u8>; 3]) {
+pub fn put_length(out: &mut Vec<u8>, length: usize, fix: (u8, usize), codes: [Option<u8>; 3]) {
     if length < fix.1 {
         out.push(fix.0 | length as u8);
     } else if let (Some(code), true) = (codes[0], length <= 0xFF) {
@@ -124,51 +123,6 @@ pub fn put_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
     put_array(out, row.len());
     for &word in row {
         put_word(out, interner, word);
-    }
-}
-
-/// The marks of sets, and of references to long values. `runtime/store/changes.py` reads them.
-pub const SET: u8 = 1;
-pub const REFERENCE: u8 = 0;
-
-/// The long values that were written as references, by their serial numbers.
-pub type Referred = BTreeMap<u64, Word>;
-
-/// Like `put_word`, but the reader can tell sets from tuples. With `referred`, a long value becomes
-/// a reference: its serial number and its length.
-fn put_exact(out: &mut Vec<u8>, interner: &Interner, word: Word, referred: Option<&mut Referred>) {
-    match interner.value(word) {
-        Value::Tuple(items) => put_exact_row(out, interner, items, 0, referred),
-        Value::Set(items) => {
-            let mut content = Vec::new();
-            put_exact_row(&mut content, interner, items, 0, referred);
-            put_length(out, content.len(), (0, 0), [Some(0xC7), Some(0xC8), Some(0xC9)]);
-            out.push(SET);
-            out.extend_from_slice(&content);
-        }
-        _ => match (referred, interner.long(word)) {
-            (Some(referred), Some((serial, length))) => {
-                referred.insert(serial, word);
-                out.extend_from_slice(&[0xC7, 12, REFERENCE]);
-                out.extend_from_slice(&serial.to_le_bytes());
-                out.extend_from_slice(&(length as u32).to_le_bytes());
-            }
-            _ => put_word(out, interner, word),
-        },
-    }
-}
-
-/// Write a row. Its first `key` values have no references, so that equal keys have equal bytes.
-pub fn put_exact_row(
-    out: &mut Vec<u8>,
-    interner: &Interner,
-    row: &[Word],
-    key: usize,
-    mut referred: Option<&mut Referred>,
-) {
-    put_array(out, row.len());
-    for (place, &word) in row.iter().enumerate() {
-        put_exact(out, interner, word, referred.as_deref_mut().filter(|_| place >= key));
     }
 }
 
