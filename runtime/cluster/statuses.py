@@ -15,7 +15,10 @@ from bloomish.runtime.node.health import HELP, NoAnswer, Status, Statuses
 
 PATIENCE = 3.0
 """Seconds that a node may take to answer."""
-SLOW = "look at the load, the memory and the disk of its machine. If it stays so, restart it"
+SLOW = (
+    "look at the load, the memory and the disk of its machine. A long call ends at its time "
+    "limit. If the node stays silent, restart it"
+)
 
 
 async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dict[str, Any] | str]:
@@ -70,7 +73,7 @@ async def _diagnosis(host: str, port: int) -> NoAnswer:
         cure = "look at its machine, and at the network to it"
         return NoAnswer(f"{late}; its machine is down or cut off", cure)
     writer.close()
-    why = "its port is open, so it is slow, starting or stopped by a signal"
+    why = "its port is open, so it is slow, inside a long call, starting, or stopped by a signal"
     return NoAnswer(f"{late}; {why}", SLOW)
 
 

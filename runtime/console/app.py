@@ -89,7 +89,7 @@ class Console(Application):
         name, _, route = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, MAX_BODY)
         await admit(request, self._authorize, self._identify)
-        if self._authorize is None:  # the console shows all rows, so a caller is not enough
+        if self._authorize is None:  # the console shows all rows, so naming a user is not enough
             await admit(request, None)
         allow(request, "GET")
         if not path:
@@ -135,7 +135,7 @@ class Console(Application):
         return None
 
     async def _version(self) -> tuple[TargetSpec, object]:
-        """Return the program of the cluster file, and what changes when nodes are upgraded."""
+        """Return the program of the cluster file, and the versions that the nodes run."""
         file, statuses = await self.monitor.last()
         up = (one for one in statuses.values() if not isinstance(one, str))
         return file.spec, {version for one in up for version in versions_in(one)}

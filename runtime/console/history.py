@@ -15,7 +15,7 @@ from bloomish.runtime.node.latencies import BOUNDS
 from bloomish.runtime.node.traffic import LEASE
 
 KEPT, RECENT = 600.0, 60.0
-"""The seconds that charts show, and those that tables sum up."""
+"""Charts show the last `KEPT` seconds, and tables sum up the last `RECENT` ones."""
 CHANGES = 20
 """How many changes of nodes are kept."""
 ALL = ""
@@ -80,6 +80,8 @@ class History:
         """The newest first."""
         self._time = 0.0
         self._statuses: Statuses = {}
+        self._counts: dict[str, Status] = {}
+        """The last counts of each node.  A node inside a long call misses some looks."""
 
     def add(self, time: float, statuses: Statuses) -> None:
         """Take the statuses of the next look."""
@@ -89,9 +91,10 @@ class History:
             before = self._statuses.get(name, status)
             for text in _changes(before, status):
                 self.changes.appendleft({"time": time, "node": name, "text": text})
-            old, new = traffic_in(before), traffic_in(status)
-            if old and new and old is not new and old["id"] == new["id"]:
-                interval.add(name, roles[role_name(name)], old, new)
+            if new := traffic_in(status):
+                old, self._counts[name] = self._counts.get(name), new
+                if old and old["id"] == new["id"]:
+                    interval.add(name, roles[role_name(name)], old, new)
         if 0 < interval.seconds < LEASE:  # after a longer pause, the nodes have stopped counting
             self._intervals.append(interval)
         while self._intervals and self._intervals[0].end < time - KEPT:

@@ -14,7 +14,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.health import Statuses
 
 PAUSE = 1.5
-"""For how many seconds a look counts as new."""
+"""For how many seconds all pages share the last statuses."""
 
 
 class Monitor:

@@ -25,7 +25,7 @@ from bloomish.runtime.node.health import (
 
 Json = dict[str, Any]
 SLOW = 0.5
-"""A status, an average tick or an average commit that takes so many seconds is marked."""
+"""The page marks a status, an average tick or an average commit that takes more seconds."""
 
 
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
@@ -61,7 +61,7 @@ def _failed_calls(recent: Interval) -> Iterator[Finding]:
             f"{key.replace(' ', '.')}: {outcomes['failed']:,} of "
             f"{counted(outcomes.total(), 'attempt')} failed in the last minute"
             + (f"; the last error: {reason}" if reason else ""),
-            "cure the problems first. If calls still fail, correct the rule or their arguments",
+            "if the cluster has problems, cure them first. Else correct the rule or the arguments",
             is_warning=True,
         )
 

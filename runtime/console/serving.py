@@ -26,7 +26,7 @@ PAUSE = 2.0
 
 
 class _Site:
-    """Applications by their paths.  At a path with both, the console has "" and `-/...`."""
+    """Consoles and APIs by path.  If they share one, the console serves `/` and `/-/...`."""
 
     def __init__(self, server: WebServer) -> None:
         self._server = server

@@ -32,7 +32,7 @@ DISK_FREE = 1 << 30
 SURVIVES = 3
 """A log with fewer members stops when one of them fails."""
 FRESH = 15.0
-"""For so many seconds a repair is a problem, so that a script that polls sees the difference."""
+"""A repair counts as a problem for this many seconds, so that a polling script notices it."""
 HELP = "\n  help: "
 
 Status = Mapping[str, Any]
@@ -92,11 +92,13 @@ def health(statuses: Statuses) -> Health:
         )
         for group in lost_groups(statuses)
     ]
+    running = {*up, *(name for name, one in statuses.items() if getattr(one, "cure", ""))}
     for name, status in statuses.items():
         if name not in spare:
             found += (Finding(*one, name) for one in _of_node(name, status))
         if name in up:
-            found += (Finding(*one, name, is_warning=True) for one in _warnings_of(up[name], up))
+            warnings = _warnings_of(up[name], running)
+            found += (Finding(*one, name, is_warning=True) for one in warnings)
     found += _of_identities({name: up[name] for name in up if name not in spare})
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_repairs(up))
@@ -152,7 +154,7 @@ def stale_disk_cure(name: str, status: Status) -> str:
 
 
 def _of_identities(up: Mapping[str, Status]) -> Iterator[Finding]:
-    """Yield the replicas whose cluster is not that of most others."""
+    """Yield the replicas that belong to another cluster than most others."""
     origins = {
         name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
         for name, one in up.items()
@@ -281,8 +283,8 @@ def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:
     if lost := (status.get("service") or {}).get("lost"):
         yield (
             f"has answered {counted(len(lost), 'free call')} that the log cannot take, because an "
-            "operator has written, or because the version or the "
-            f"members have changed: {', '.join(lost)}",
+            "operator has written, or because the version or the members have changed: "
+            f"{', '.join(lost)}",
             f"repeat them; the table {SERVING}.lost of this replica has their writes. "
             "Then empty its folder, and run `bloomish members replace`",
         )
@@ -326,7 +328,7 @@ def _of_stall(stall: Status) -> tuple[str, str]:
     )
 
 
-def _warnings_of(status: Status, up: Collection[str]) -> Iterator[tuple[str, str]]:
+def _warnings_of(status: Status, running: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield each warning about one node, with its cure."""
     if warning := expiry_warning(status.get("certificate_days")):
         yield warning, RENEW
@@ -349,7 +351,7 @@ def _warnings_of(status: Status, up: Collection[str]) -> Iterator[tuple[str, str
         )
     for log in status["logs"]:
         for silent in log["silent"] if log["leads"] else ():
-            first = f"cure the problem of {silent}" if silent in up else f"start {silent}"
+            first = f"cure the problem of {silent}" if silent in running else f"start {silent}"
             cure = f"{first}, or `bloomish members remove {silent}`"
             yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
             for one in service.get("rights", ()):
@@ -365,7 +367,8 @@ def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
         members = members_in(states)
         others = [name for name in statuses if role_name(name) == role and name not in members]
         of_role = f" of {role}" if any(other != role for other, _ in logs) else ""
-        found += _of_log(f"the log {path}".strip() + of_role, states, members, statuses)
+        log = "the log" if path.startswith(f"{SERVING}.") else f"the log {path}".strip()
+        found += _of_log(log + of_role, states, members, statuses)
         if 0 < len(members) < SURVIVES:
             text = f"with {counted(len(members), 'member')}, no replica{of_role} may fail"
             cure = "add replicas with `bloomish members add NAME`"
@@ -381,7 +384,7 @@ def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
 def _of_log(
     log: str, states: Mapping[str, Status], members: Sequence[str], statuses: Statuses
 ) -> Iterator[Finding]:
-    """Yield what is wrong with a log.  `states` has it as each replica that answers sees it."""
+    """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
     for name in members:
         if not isinstance(status := statuses.get(name), str):
@@ -408,7 +411,7 @@ def _of_log(
 def _of_member(
     name: str, status: Status | None, states: Mapping[str, Status], voters: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield why a member that is not down cannot do its part, each time with the cure."""
+    """Yield each reason why a running member cannot do its part, with the cure."""
     versions = {states[one]["version"] for one in voters}
     if status is None:
         yield (

@@ -99,7 +99,9 @@ class Traffic:
         for reply in replies:
             if operation := self._open.pop(reply[0], None):
                 outcome, reason, _ = reply[1]
-                if outcome != records.RETRY or reason != records.NOT_REMEMBERED:  # that is no call
+                if (
+                    outcome != records.RETRY or reason != records.NOT_REMEMBERED
+                ):  # only a look-up of an id
                     self._count(operation, _OUTCOMES.get(outcome, "failed"), seconds)
                     if outcome not in _OUTCOMES:
                         self._failures[operation] = reason[:LONGEST_REASON]

@@ -105,6 +105,13 @@ def test_traffic_is_summed_over_nodes_and_survives_a_restart():
     assert history.after(104) == []  # the nodes have not counted all the time
 
 
+def test_the_calls_of_a_node_that_has_missed_a_look_count():
+    history = History()
+    for time, node in enumerate((counting(A, 1, 10), "busy", counting(A, 1, 13)), 100):
+        history.add(time, {A: node})
+    assert history.recent().outcomes["replica buy"]["ok"] == 3
+
+
 def test_failing_calls_are_a_warning_for_a_minute():
     history = History()
     for second in range(0, 100, 2):
