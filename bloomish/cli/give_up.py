@@ -62,7 +62,7 @@ async def _run(file: ClusterFile, position: int, patience: float) -> None:
                 raise BloomishError(
                     f"no replica stalls at position {position}\n  help: see `bloomish status`"
                 )
-            for name, log in stalled:  # again, because a crash forgets it
+            for name, log in stalled:  # ask again: a node that crashes forgets the request
                 with suppress(RequestFailed):
                     async with connect(name, cluster=file.path, timeout=3.0, wait=False) as node:
                         await node.insert(in_log(log, GIVE_UP), [(position,)])

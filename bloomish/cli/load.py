@@ -25,7 +25,7 @@ from bloomish.runtime.evaluator import Row
 from bloomish.runtime.garbage import collector_paused
 
 REPORT = 5.0
-"""Without a terminal, a line says every so many seconds how far the load is."""
+"""Seconds between two lines of progress, if there is no terminal."""
 
 
 @click.command()
@@ -62,7 +62,7 @@ def load(
     """
     if len(pairs) % 2:
         raise BloomishError(
-            f"{pairs[-1]} has no partner\n  help: name a table and a file: `guests guests.csv`"
+            f"{pairs[-1]} lacks its table or its file\n  help: name both: `guests guests.csv`"
         )
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return asyncio.run(

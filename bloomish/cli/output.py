@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from collections.abc import Mapping
 from typing import Any
@@ -29,6 +30,11 @@ COUNTERS = {
     "trace_records_lost": "trace records lost",
 }
 """Counters of a node and their names in the summary."""
+
+
+def _counted(number: int, plural: str) -> str:
+    """Return a number with words such as `rows lost`, whose noun loses its `s` after 1."""
+    return f"{number:,} {plural}" if number != 1 else "1 " + re.sub(r"s\b", "", plural, count=1)
 
 
 class Output:
@@ -90,7 +96,7 @@ class Output:
         """Print what the nodes have counted; refused and rejected rows are problems."""
         counters = {name: one["counters"] for name, one in statuses.items()}
         self.problems += [
-            f"{name}: {one[counter]:,} {COUNTERS[counter]}"
+            f"{name}: {_counted(one[counter], COUNTERS[counter])}"
             for name, one in counters.items()
             for counter in ("rows_refused", "rows_rejected")
             if one[counter]
@@ -107,5 +113,5 @@ class Output:
             print(json.dumps(summary, ensure_ascii=False), flush=True)
             return
         totals = {key: sum(one.get(key, 0) for one in counters.values()) for key in COUNTERS}
-        parts = [f"{total:,} {COUNTERS[key]}" for key, total in totals.items() if total]
-        self.message(", ".join([f"{seconds:.1f} s", f"{fed:,} rows fed", *parts]))
+        parts = [_counted(total, COUNTERS[key]) for key, total in totals.items() if total]
+        self.message(", ".join([f"{seconds:.1f} s", _counted(fed, "rows fed"), *parts]))

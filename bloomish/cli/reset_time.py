@@ -100,7 +100,7 @@ async def _reset(file: ClusterFile, clocks: Clocks) -> None:
         async with connect(name, cluster=file.path) as node:
             rows: list[Any] = []
             while not any(seconds >= total for (seconds,) in rows):
-                await node.insert(SET_TIME_BACK, [(total,)])  # again, because a crash forgets it
+                await node.insert(SET_TIME_BACK, [(total,)])  # repeated, in case the node crashes
                 await asyncio.sleep(POLL)
                 rows = await node.contents(SETBACKS)
         click.echo(f"{role}: the agreed time went back by {duration(max(0.0, ahead[name]))}")

@@ -137,10 +137,11 @@ def _kustomization(
 ) -> str:
     """Return the file that lists the others.
 
-    The name of the Secret depends on its content, so new certificates restart the nodes.  So do
-    the names of the ConfigMaps, and the old ones stay for `kubectl rollout undo`.  But the list of
-    nodes changes no name, so running pods get it.  They must: a new replica is not ready before
-    they have added it, and until then Kubernetes restarts no other pod.
+    The Secret and the ConfigMaps are named after their content.  So new certificates or a new
+    program restart the nodes, and the old objects stay for `kubectl rollout undo`.
+
+    The list of nodes is left out of the name, so that running pods get it without a restart.
+    Kubernetes restarts no pod until a new replica is ready, and that needs the others to add it.
     """
     lines = [f"# Made by `bloomish export kubernetes`: {APPLY} .", "resources:"]
     lines += [f"  - {json.dumps(name)}" for name in manifests]
