@@ -162,7 +162,9 @@ class _Group:
         if is_behind or span.cluster != place.cluster:
             raise _expired("the cursor is of another cluster, or of the one before a restore")
         if span.origin != place.origin:
-            raise _expired("an upgrade has changed its tables since the cursor was made")
+            raise _expired(
+                "an upgrade or an import has changed its tables since the cursor was made"
+            )
         if place.number < span.first:
             raise _expired("the cursor is older than the changes that the service keeps")
         return changes

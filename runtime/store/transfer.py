@@ -19,11 +19,12 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.ir.migrations import FINISHED, migrations_of
-from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS
+from bloomish.ir.service import FEATURE_TABLES, FEED_ORIGIN, PENDING_CALLS
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.shapes import first_rows
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import row_key
@@ -100,9 +101,15 @@ def import_rows(
         old = Store(path, path.stem, saved, values, own)
         number, notes = old.number, old.notes()
         notes.pop(OFFERED, None)  # the rows are for this version alone
+        if program.service and _differ(old.lazy_rows(), rows, program.service.feed):
+            rows[FEED_ORIGIN] = []  # no change tells of these rows, so all cursors must end
         old.close()
     replace_store(path, path.stem, program, values, own, rows, number, notes)
     return sum(map(len, rows.values()))
+
+
+def _differ(one: Tables, other: Tables, names: Iterable[str]) -> bool:
+    return any({*one.get(name, ())} != {*other.get(name, ())} for name in names)
 
 
 def _added_tables(

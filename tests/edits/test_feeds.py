@@ -4,6 +4,7 @@ The judge checks the stored changes of generated services: see `test_simulated_e
 """
 
 import asyncio
+import io
 import random
 import re
 import sqlite3
@@ -121,7 +122,7 @@ MIGRATION = """
     register ="""
 
 
-def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp_path):
+def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp_path, monkeypatch):
     forget = (
         ("    forget =", "    leave = operation(guest=str)\n    forget ="),
         (
@@ -154,23 +155,39 @@ def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp
         assert [one.new for one in taken(node, 2, cursor)] == [("bob", "B@x"), None]
 
         node = upgraded("fourth", *forget, *migrating)
-        with pytest.raises(CursorExpired, match="an upgrade has changed"):
+        with pytest.raises(CursorExpired, match="has changed its tables"):
             taken(node, 1, cursor)
         rows, cursor = node.snapshot()
         assert rows == {"guests": [("ann", "a@x")]}
 
-        wider = (
-            "Key(str), email=str)\n    change",
-            "Key(str), email=str, n=Default(int, 3))\n    change",
-        )
-        node = upgraded("fifth", *forget, wider, ("import Cluster,", "import Default, Cluster,"))
-        with pytest.raises(CursorExpired, match="an upgrade has changed"):
-            taken(node, 1, cursor)
-        rows, cursor = node.snapshot()
-        assert rows["guests"][0].n == 3
+        for name, columns, values in (
+            ("wider", "n=Default(int, 3), m=Default(int, 4)", (3, 4)),
+            ("swapped", "n=Default(Renamed(int, 'm'), 4), m=Default(Renamed(int, 'n'), 3)", (4, 3)),
+        ):
+            table = "email=str)\n    change", f"email=str, {columns})\n    change"
+            imports = "import Cluster,", "import Default, Renamed, Cluster,"
+            node = upgraded(name, *forget, table, imports)
+            node.ask("register", name, "x@x")
+            with pytest.raises(CursorExpired, match="has changed its tables"):
+                taken(node, 1, cursor)
+            rows, cursor = node.snapshot()
+            assert {one[2:] for one in rows["guests"]} == {values}
 
+        def imported(old, new):
+            site.stop("replica-0")
+            store = tmp_path / "replica-0/replica-0.sqlite"
+            text = site.run("data", "export", store)[1].replace(old, new)
+            monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+            assert site.run("data", "import", store)[0] == 0
+            site.start("replica-0")
+            return site.nodes["replica-0"]
+
+        node = imported("", "")
         assert site.load(guests="guest,email\ncem,c@x")[0] == 0
-        assert taken(node, 1, cursor)[0].new == ("cem", "c@x", 3)
+        assert taken(node, 1, cursor)[0].new == ("cem", "c@x", 4, 3)
+        node = imported("a@x", "a@y")
+        with pytest.raises(CursorExpired, match="has changed its tables"):
+            taken(node, 1, cursor)
         rows = node.snapshot().rows
 
         assert site.run("backup", tmp_path / "backup")[0] == 0

@@ -6,6 +6,7 @@ The calls of one round touch different keys, so each key has one row before, and
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from hashlib import blake2b
 
 from bloomish import ir
@@ -30,15 +31,19 @@ _TAG, _NONE = ir.Column("all", INT), ir.Const(None)
 def add_feed(out: Builder, service: Written) -> None:
     """Add the rules of the feed, if the service has one.  Call this before any write is applied."""
     tables = service.service.feed
-    shape = [
-        (table, [(c.name, c.key, type_text(c.type)) for c in service.collections[table].columns])
-        for table in tables
-    ]
+    shape = [(table, _shape(service.collections[table].columns)) for table in tables]
     if tables:
         digest = blake2b(repr(shape).encode(), digest_size=8).hexdigest()
         out.state("feed_shape", (digest, service.service.feed_hours * 3600))
     for table in tables:
         _add_table(out, service, table)
+
+
+def _shape(columns: Sequence[ir.Column]) -> list[object]:
+    """Return what no upgrade changes without changing rows.  Columns may exchange their names."""
+    names = {one.name for one in columns}
+    swaps = [(one.name, one.was) for one in columns if one.was in names]
+    return [*((one.name, one.key, type_text(one.type)) for one in columns), *swaps]
 
 
 def _add_table(out: Builder, service: Written, table: str) -> None:
