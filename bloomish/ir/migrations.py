@@ -35,10 +35,15 @@ def old_tables(migration: ir.Migration) -> list[ir.Collection]:
 
 
 def mark_of(migration: ir.Migration) -> str:
-    """Return a hash of the old tables' names and of the rules that read them."""
-    names = {one.name for one in old_tables(migration)}
-    reading = (r for r in migration.rules if any(a.collection in names for a in atoms_of(r)))
-    texts = (to_json(replace(rule, name=""), spans=False) for rule in reading)
+    """Return a hash of the old tables' names and of the rules that depend on them."""
+    names = [one.name for one in old_tables(migration)]
+    scratches = {one.name for one in migration.collections if one.kind == "scratch"}
+    sources, texts = [*names], set()
+    for source in sources:  # the list grows while it is read
+        for rule in migration.rules:
+            if any(atom.collection == source for atom in atoms_of(rule)):
+                texts.add(to_json(replace(rule, name=""), spans=False))
+                sources += {rule.head}.intersection(scratches).difference(sources)
     return blake2b(repr(sorted((*names, *texts))).encode(), digest_size=8).hexdigest()
 
 

@@ -42,7 +42,7 @@ from bloomish.runtime.selection import Selection
 from bloomish.runtime.store.disk import make_private, sync_folder
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import import_rows
-from bloomish.runtime.store.upgrade import open_store, replace_store, saved_note
+from bloomish.runtime.store.upgrade import open_store, replace_store, saved_note, saved_program
 from bloomish.targets.roles import roles
 
 ANSWER = 3.0
@@ -136,7 +136,7 @@ async def take_backup(
                         archive.writestr(_member(number), store)
             output.flush()
             os.fsync(output.fileno())
-        states = read_backup(draft, replicas, pause)
+        states = read_backup(draft, replicas, pause, as_written=True)
         draft.replace(target)
         sync_folder(target.absolute().parent)
     finally:
@@ -290,14 +290,17 @@ def restore_backup(
 
 
 def read_backup(
-    backup: Path, replicas: Replicas, pause: str | None = None
+    backup: Path, replicas: Replicas, pause: str | None = None, as_written: bool = False
 ) -> list[tuple[str, Tables]]:
-    """Return the replica and the rows of each group.  Refuse them unless they show one moment."""
+    """Return the replica and the rows of each group.  Refuse them unless they show one moment.
+
+    With `as_written`, the rows get no upgrade, because that may be one which is called off.
+    """
     groups, states = replicas.groups, []
     with backup.open("rb") as content:
         is_archive = content.read(len(ZIP)) == ZIP
     if not is_archive and len(groups) == 1:
-        return [_read_store(backup, groups[0].version)]
+        return [_read_store(backup, groups[0].version, as_written)]
     if not is_archive:
         raise BloomishError(
             f"{backup} has one log, and this service has {len(groups)} groups\n"
@@ -313,7 +316,7 @@ def read_backup(
                 )
             for number, group in enumerate(groups):
                 store = Path(archive.extract(_member(number), folder))
-                states.append(_read_store(store, group.version))
+                states.append(_read_store(store, group.version, as_written))
     except (BadZipFile, KeyError, EOFError) as fault:
         raise BloomishError(f"{backup} is damaged: {fault}\n  help: use another backup") from fault
     by_role = {group.role: tables for group, (_, tables) in zip(groups, states, strict=True)}
@@ -325,7 +328,7 @@ def read_backup(
     return states
 
 
-def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
+def _read_store(backup: Path, version: Version, as_written: bool) -> tuple[str, Tables]:
     """Return the replica of a backup, and its rows as a version of the program holds them.
 
     A backup may also be the store of a stopped replica, or what `bloomish data export` wrote.
@@ -338,8 +341,8 @@ def _read_store(backup: Path, version: Version) -> tuple[str, Tables]:
             import_rows(copy, version.program, TABLES, file_lines(backup))
         source = saved_note(copy, "node")
         try:
-            program, values = version.program, version.values
-            store = open_store(copy, source, program, values, TABLES, version.restored)
+            program = (as_written and saved_program(copy)) or version.program
+            store = open_store(copy, source, program, version.values, TABLES, version.restored)
         except StoreError as fault:
             raise StoreError(str(fault).replace(str(copy), str(backup))) from fault
         try:

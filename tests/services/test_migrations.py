@@ -9,6 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from bloomish import Key, Program, ProgramError, compile, ir, join, table, variables
+from bloomish.cli.main import run
 from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, mark_of
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -157,6 +158,19 @@ def test_a_migration_runs_once(tmp_path):
 def test_a_migration_that_has_run_is_not_changed_in_silence(tmp_path, old, new, is_refused):
     with pytest.raises(UpgradeRefused, match="has run already") if is_refused else nullcontext():
         assert after(DOUBLE.replace(old, new), tmp_path, old=DOUBLE) == ROWS
+
+
+def test_a_migration_that_has_run_keeps_the_rules_behind_its_scratches(tmp_path):
+    old = f"""{OLD}
+    fill = migration(guests={OLD_GUESTS})
+    known = scratch(guest=int)
+    named = scratch(guest=int)
+    known(g) <= fill.guests(g, _, _)
+    named(g) <= known(g)
+    visits(g, 0) <+ named(g)
+"""
+    with pytest.raises(UpgradeRefused, match="has run already"):
+        after(old.replace("(g, 0)", "(g, 9)"), tmp_path, old=old)
 
 
 PAIRS = "table(guest=Key(int), number=Key(int))"
@@ -399,17 +413,21 @@ def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_pat
     with started(tmp_path, "wrong.py", HEAD + conflict + one) as node:
         until(lambda: node.status()["service"]["migration_problem"])
         assert node.ask("add", 4, "cy", "d@x").id and len(node.contents("guests")) == 4
+        assert run(["backup", f"{tmp_path}/off", "--cluster", f"{tmp_path}/cluster.toml"]) == 0
     with started(tmp_path, "new.py", HEAD + SPLIT + one) as node:
         until(lambda: node.status()["logs"][0]["version"] == node.status()["logs"][0]["newest"])
         assert node.contents("contacts") == [*CONTACTS, (4, "d@x")]
 
-    def restore(folder: Path):
+    def restore(folder: Path, backup: Path = backup):
         replicas = Replicas.of(ClusterFile.read(tmp_path / "cluster.toml"))
         restore_backup(backup, replicas, {"till-0": folder / "till-0.sqlite"})
 
     restore(tmp_path / "restored")
     with join(tmp_path / "cluster.toml", name="till-0", data=tmp_path / "restored") as node:
         assert (node.contents("guests"), node.contents("contacts")) == (NAMES, CONTACTS)
+    restore(tmp_path / "later", tmp_path / "off")
+    with join(tmp_path / "cluster.toml", name="till-0", data=tmp_path / "later") as node:
+        assert node.contents("contacts") == [*CONTACTS, (4, "d@x")]
     (tmp_path / "bare.py").write_text(HEAD + SPLIT.partition("    split =")[0] + one)
     file = tmp_path / "cluster.toml"
     file.write_text(file.read_text().replace("new.py", "bare.py"))
