@@ -58,6 +58,7 @@ mod execution {
     pub mod env;
     pub mod eval;
     pub mod exec;
+    pub mod gil;
     pub mod limits;
     pub mod packing;
     pub mod stopwatch;

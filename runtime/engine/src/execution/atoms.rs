@@ -163,7 +163,7 @@ impl<'a> Exec<'a, '_> {
             Mode::Between => Seen::AtStart,
         };
         if atom.access == Access::Scan {
-            self.env.stopwatch.add(relation.live() * batch.lanes.size());
+            self.env.worked(relation.live() * batch.lanes.size());
         }
         let cap = job.caps.get(at).copied().unwrap_or(ALL);
         // If the atom binds nothing, its other rows would derive the same again.

@@ -1,5 +1,6 @@
 //! What a tick may use besides rows: values, Python functions and the clock.
 
+use crate::execution::gil::Gil;
 use crate::execution::limits::Limits;
 use crate::execution::stopwatch::Stopwatch;
 use crate::relations::relation::Relation;
@@ -41,7 +42,7 @@ pub struct Env<'a> {
     pub interner: &'a mut Interner,
     pub externals: &'a Externals,
     pub converted: &'a mut Converted,
-    pub py: Python<'a>,
+    pub gil: &'a Gil<'a>,
     pub here: Word,
     pub now: f64,
     pub now_word: Option<Word>,
@@ -68,7 +69,7 @@ pub struct Env<'a> {
 
 struct Merges<'a> {
     externals: &'a Externals,
-    py: Python<'a>,
+    gil: &'a Gil<'a>,
 }
 
 impl Callbacks for Merges<'_> {
@@ -80,10 +81,11 @@ impl Callbacks for Merges<'_> {
         b: Word,
     ) -> Result<Word, String> {
         let run = || -> PyResult<Bound<'_, PyAny>> {
-            let args = (to_python(self.py, interner, a)?, to_python(self.py, interner, b)?);
-            self.externals.merges[number].bind(self.py).call1(args)
+            let args =
+                (to_python(self.gil.py(), interner, a)?, to_python(self.gil.py(), interner, b)?);
+            self.externals.merges[number].bind(self.gil.py()).call1(args)
         };
-        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
         from_python(interner, &value)
     }
 }
@@ -95,6 +97,14 @@ impl Env<'_> {
     pub fn allows(&self, values: usize, relations: &[Relation]) -> bool {
         let held = |relation: &Relation| relation.start() as usize * relation.arity.max(2);
         values <= self.allowed || values - self.allowed <= relations.iter().map(held).sum::<usize>()
+    }
+
+    /// Count this many matches or scanned rows.
+    #[inline(always)]
+    pub fn worked(&mut self, work: usize) {
+        self.stopwatch.add(work);
+        // SAFETY: a tick has Python objects only within the methods of `Env`, and in `may_go_on`.
+        unsafe { self.gil.worked(work) };
     }
 
     /// Count a text or a tuple of this many bytes that `+` is about to make, if it is long.
@@ -127,7 +137,7 @@ impl Env<'_> {
     }
 
     pub fn repr(&self, word: Word) -> String {
-        to_python(self.py, self.interner, word)
+        to_python(self.gil.py(), self.interner, word)
             .and_then(|value| Ok(value.repr()?.to_string()))
             .unwrap_or_else(|error| error.to_string())
     }
@@ -136,22 +146,25 @@ impl Env<'_> {
         if self.timed {
             self.stopwatch.before_function();
         }
+        let py = self.gil.py();
         let mut run = || -> PyResult<Bound<'_, PyAny>> {
             let mut values = Vec::with_capacity(args.len());
             for &arg in args {
-                values.push(self.converted.argument(self.py, self.interner, arg)?);
+                values.push(self.converted.argument(py, self.interner, arg)?);
             }
-            self.externals.functions[number].bind(self.py).call1(PyTuple::new(self.py, values)?)
+            self.externals.functions[number].bind(py).call1(PyTuple::new(py, values)?)
         };
-        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        let value = run().map_err(|error| error.value(py).to_string())?;
         from_python(self.interner, &value)
     }
 
     /// Charge a call with the time since the last look. Return it, if it is overdue.
     pub fn charge(&mut self, call: Word, rule: usize) -> Option<&Overdue> {
-        let (py, interner) = (self.py, &*self.interner);
-        let stopwatch = self.externals.stopwatch.bind(py);
-        let ask = |what| stopwatch.call_method1(what, (to_python(py, interner, call)?,));
+        let (gil, interner, stopwatch) = (self.gil, &*self.interner, &self.externals.stopwatch);
+        let ask = |what| {
+            let py = gil.py();
+            stopwatch.bind(py).call_method1(what, (to_python(py, interner, call)?,))
+        };
         let limit = || ask("limit").and_then(|limit| limit.extract()).unwrap_or(f64::INFINITY);
         if !self.stopwatch.charge(call, limit) {
             return None;
@@ -171,13 +184,13 @@ impl Env<'_> {
     pub fn leave_out(&self, rule: usize, rows: &[(usize, Vec<Word>)], message: &str) {
         let report = || -> PyResult<_> {
             let converted = |(relation, row): &(usize, Vec<Word>)| {
-                Ok((*relation, row_to_python(self.py, self.interner, row)?))
+                Ok((*relation, row_to_python(self.gil.py(), self.interner, row)?))
             };
             let rows = rows.iter().map(converted).collect::<PyResult<Vec<_>>>()?;
-            self.externals.left_out.bind(self.py).call1((rule, rows, message))
+            self.externals.left_out.bind(self.gil.py()).call1((rule, rows, message))
         };
         if let Err(error) = report() {
-            error.write_unraisable(self.py, None);
+            error.write_unraisable(self.gil.py(), None);
         }
     }
 
@@ -190,25 +203,25 @@ impl Env<'_> {
         let run = || -> PyResult<Vec<u8>> {
             let mut values = Vec::with_capacity(group.len());
             for &word in group {
-                values.push(to_python(self.py, self.interner, word)?);
+                values.push(to_python(self.gil.py(), self.interner, word)?);
             }
-            let value = to_python(self.py, self.interner, value)?;
+            let value = to_python(self.gil.py(), self.interner, value)?;
             self.externals
                 .priority
-                .bind(self.py)
-                .call1((rule, PyTuple::new(self.py, values)?, value))?
+                .bind(self.gil.py())
+                .call1((rule, PyTuple::new(self.gil.py(), values)?, value))?
                 .extract()
         };
-        run().map_err(|error| error.value(self.py).to_string())
+        run().map_err(|error| error.value(self.gil.py()).to_string())
     }
 
     /// Add floats as Python's `math.fsum` does: rounded once, whatever the order.
     pub fn exact_sum(&mut self, floats: &[f64]) -> Result<f64, String> {
         let run = || -> PyResult<f64> {
-            let math = self.py.import("math")?;
+            let math = self.gil.py().import("math")?;
             math.call_method1("fsum", (floats.to_vec(),))?.extract()
         };
-        run().map_err(|error| format!("sum: {}", error.value(self.py)))
+        run().map_err(|error| format!("sum: {}", error.value(self.gil.py())))
     }
 
     pub fn python_mean(&mut self, total: i128, count: usize) -> Result<Word, String> {
@@ -217,10 +230,10 @@ impl Env<'_> {
             return Ok(self.interner.float(total as f64 / count as f64));
         }
         let run = || -> PyResult<f64> {
-            let operator = self.py.import("operator")?;
+            let operator = self.gil.py().import("operator")?;
             operator.call_method1("truediv", (total, count))?.extract()
         };
-        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
         Ok(self.interner.float(value))
     }
 
@@ -237,20 +250,20 @@ impl Env<'_> {
     /// Call a function of `bloomish.ir.scalars` with the name of an operation, and its operands.
     pub fn with_scalars(&mut self, name: &str, op: &str, words: &[Word]) -> Result<Word, String> {
         let run = || -> PyResult<Bound<'_, PyAny>> {
-            let operands = row_to_python(self.py, self.interner, words)?;
-            self.py.import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
+            let operands = row_to_python(self.gil.py(), self.interner, words)?;
+            self.gil.py().import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
         };
-        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
         from_python(self.interner, &value)
     }
 
     /// Divide two ints that are too large for a float, and round once.
     pub fn python_quotient(&mut self, x: i64, y: i64) -> Result<Word, String> {
         let run = || -> PyResult<f64> {
-            let operator = self.py.import("operator")?;
+            let operator = self.gil.py().import("operator")?;
             operator.call_method1("truediv", (x, y))?.extract()
         };
-        let value = run().map_err(|error| error.value(self.py).to_string())?;
+        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
         Ok(self.interner.float(value))
     }
 
@@ -267,7 +280,7 @@ impl Env<'_> {
     fn converted_to(&mut self, word: Word, type_: &Type) -> Option<Word> {
         let asked = (word, std::ptr::from_ref(type_));
         if self.last_fitted.0 != asked {
-            let mut calls = Merges { externals: self.externals, py: self.py };
+            let mut calls = Merges { externals: self.externals, gil: self.gil };
             self.last_fitted =
                 (asked, lattice::conform(self.interner, &mut calls, word, type_).ok());
         }
@@ -287,10 +300,10 @@ impl Env<'_> {
 
     pub fn misfit_text(&self, misfit: usize, word: Word) -> String {
         let run = || -> PyResult<String> {
-            let value = to_python(self.py, self.interner, word)?;
-            self.externals.misfit.bind(self.py).call1((misfit, value))?.extract()
+            let value = to_python(self.gil.py(), self.interner, word)?;
+            self.externals.misfit.bind(self.gil.py()).call1((misfit, value))?.extract()
         };
-        run().unwrap_or_else(|error| error.value(self.py).to_string())
+        run().unwrap_or_else(|error| error.value(self.gil.py()).to_string())
     }
 
     pub fn merge(&mut self, a: Word, b: Word, lattice: &Lattice) -> Result<Word, String> {
@@ -300,7 +313,7 @@ impl Env<'_> {
             }
             return Ok(self.last_union[2]);
         }
-        let mut calls = Merges { externals: self.externals, py: self.py };
+        let mut calls = Merges { externals: self.externals, gil: self.gil };
         lattice::merge(self.interner, &mut calls, a, b, lattice)
     }
 

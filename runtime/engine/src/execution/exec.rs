@@ -156,7 +156,7 @@ impl Exec<'_, '_> {
     /// Run the steps from this one on. Return true if the run is over.
     pub fn go(&mut self, from: usize, mut batch: Batch) -> Run<bool> {
         let job = self.job;
-        self.env.stopwatch.add(batch.lanes.size());
+        self.env.worked(batch.lanes.size());
         if self.env.timed {
             if let Some(lane) = batch.lanes.into_iter().next() {
                 self.keep_time(&batch, lane)?;
@@ -417,7 +417,7 @@ impl Exec<'_, '_> {
     /// Ask Python whether a long run may go on. A replica interrupts a command that hangs.
     #[cold]
     fn may_go_on(&self, seconds: f64) -> Run<()> {
-        let stopwatch = self.env.externals.stopwatch.bind(self.env.py);
+        let stopwatch = self.env.externals.stopwatch.bind(self.env.gil.py());
         let answer = stopwatch.call_method1("why_to_end", (self.job.rule, seconds));
         match answer.map_or_else(|error| error.to_string(), |why| why.to_string()) {
             why if why.is_empty() => Ok(()),

@@ -5,6 +5,7 @@
 
 use crate::execution::env::{Env, Externals, Overdue};
 use crate::execution::exec::{Fail, Run};
+use crate::execution::gil::Gil;
 use crate::execution::stopwatch::Stopwatch;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::maintenance::maintain::Fixpoint;
@@ -191,8 +192,8 @@ impl Engine {
 
     /// Run one tick.
     pub fn tick(&mut self, py: Python<'_>, now: f64) -> Run<Outcome> {
-        let mut arrivals = std::mem::take(&mut self.arrivals);
-        let result = self.attempt(py, now, &arrivals);
+        let (mut arrivals, gil) = (std::mem::take(&mut self.arrivals), Gil::new(py));
+        let result = self.attempt(&gil, now, &arrivals);
         if result.is_ok() {
             arrivals.iter_mut().filter(|rows| !rows.is_empty()).for_each(recycle);
         }
@@ -360,7 +361,7 @@ impl Engine {
 
     /// Would a tick with these arrivals fail?
     pub fn probe(&mut self, py: Python<'_>, now: f64, arrivals: &[Vec<Word>]) -> Option<Box<Fail>> {
-        let result = self.attempt(py, now, arrivals);
+        let result = self.attempt(&Gil::new(py), now, arrivals);
         self.undo();
         result.err()
     }
@@ -385,7 +386,7 @@ impl Engine {
 
     fn attempt(
         &mut self,
-        py: Python<'_>,
+        gil: &Gil<'_>,
         now: f64,
         arrivals: &[Vec<Word>],
     ) -> Run<(Outcome, Vec<Mark>)> {
@@ -429,7 +430,7 @@ impl Engine {
                 interner: &mut self.interner,
                 externals: &externals,
                 converted: &mut self.converted,
-                py,
+                gil,
                 here: self.here,
                 now,
                 now_word: None,
