@@ -1,4 +1,4 @@
-"""Looks after the store of a running node: gives disk space back, and erases deleted rows."""
+"""Looks after the store of a running node: moves journals, frees space, erases deleted rows."""
 
 from __future__ import annotations
 
@@ -25,6 +25,8 @@ class Upkeep:
 
     def committed(self) -> None:
         """Plan the work that a commit causes."""
+        if self.store is not None and self.store.wants_move:
+            asyncio.get_running_loop().call_soon(self._move)  # after the votes and the answers
         if not self._tidy_scheduled:
             self._tidy_soon()
         if self._erasure is None and self._erases:
@@ -37,6 +39,13 @@ class Upkeep:
         store, self.store = self.store, None
         if store is not None and not keep_store:
             store.close()
+
+    def _move(self) -> None:
+        try:
+            if self.store is not None and self._life.stopped is None:
+                self.store.move()
+        except StoreError as fault:
+            self._life.stop(f"cannot commit: {fault}")
 
     def _erase(self) -> None:
         self._erasure = None

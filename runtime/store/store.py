@@ -97,6 +97,8 @@ class Store:
         """A bit for each of the last syncs."""
         self._moving: Moving | None = None
         """Moves what is in the other journal to SQLite."""
+        self._unmoved = 0
+        """The weight of the last commit, until `move` has taken its share of the steps."""
         self._must_rewrite = False
         self._rewriting: Future[None] | None = None
         """Writes the SQLite file anew.  Meanwhile, the journal takes all commits."""
@@ -296,7 +298,22 @@ class Store:
             return
         if self._journal.room <= 0:
             self._change_journals()
-        elif self._moving is not None:
+        elif self._moving is not None and self._other.contents:
+            self.move()
+            self._unmoved = weight
+
+    @property
+    def wants_move(self) -> bool:
+        """Whether `move` has work."""
+        return bool(self._unmoved)
+
+    def move(self) -> None:
+        """Move the last commit's share of a full journal to SQLite, or raise StoreError.
+
+        Call this when those who wait for the commit have been told.  Otherwise the next one does.
+        """
+        weight, self._unmoved = self._unmoved, 0
+        if weight and self._moving is not None:
             self._moving.go_on(weight, self._journal.early_room)
 
     @property
@@ -316,6 +333,7 @@ class Store:
         if self._rewriting is not None:
             self._rewriting.result()
         if self._moving is not None:
+            self._unmoved = 0
             self._moving.finish()
         if self._other.contents:
             raise StoreError(f"{self.path}: earlier commits could not be written to it")

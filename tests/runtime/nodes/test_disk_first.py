@@ -30,6 +30,9 @@ from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.store import journal
+from bloomish.runtime.store.moving import Moving
+from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.support import in_virtual_time, until
 from tests.runtime.nodes.test_requests import Caller, made, started, stored, ticks
@@ -423,3 +426,28 @@ async def test_what_a_client_is_told_has_reached_the_disk(tmp_path: Path) -> Non
     assert [tables["next"] for tables in seen] == [[(2,)]] * 3
     assert [len(tables["lent"]) for tables in seen][1:] == [1, 0]
     await node.close()
+
+
+@in_virtual_time
+async def test_a_vote_leaves_before_its_commit_moves_the_full_journal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(journal, "ROOM", 1_000)
+    monkeypatch.setattr(Store, "is_slow", False)
+    node, events, go_on = started(Voter, tmp_path), list[str](), Moving.go_on
+
+    def noted(moving: Moving, written: int, room: int) -> None:
+        events.append("move")
+        go_on(moving, written, room)
+
+    monkeypatch.setattr(Moving, "go_on", noted)
+    let_hear(lambda body: events.append("vote"), node)
+    seen = set()
+    for number in range(60):
+        arrive(node, pack([Kind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", number]]}]))
+        await ticks()
+        seen.add(tuple(events))
+        events.clear()
+    assert seen == {("vote",), ("vote", "move")}
+    await node.close()
+    assert len(on_disk(Voter, tmp_path)["voted"]) == 60
