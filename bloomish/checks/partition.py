@@ -6,15 +6,17 @@ a *key*.  All other tables together count as one key.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.checks.drops import blind_body
-from bloomish.checks.origins import Access, Origin, Origins, accesses, exact
+from bloomish.checks.origins import Access, Origin, Origins, Route, accesses, exact
 from bloomish.ir.binding import assignments
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import DUE, Written, is_scheduled, part
+from bloomish.ir.meaning import former_names
+from bloomish.ir.service import DUE, Written, is_scheduled, part, services_of
+from bloomish.ir.signatures import Parameters
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of, group_of
 
@@ -239,6 +241,47 @@ class Partitioning:
     def _prevents(self, rule: ir.Rule, why: str, fix: str, code: str) -> ProgramError:
         what = f"the rule `{rule.name}` prevents partitioning by `{self.by}`: {why}"
         return ProgramError(rule.span, what, fix, code=code)
+
+
+def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield the operations whose repeated calls would go to a group that does not know them.
+
+    Only the lowest group of a call's keys remembers its answer.
+    """
+    services = services_of(old, new) or ()
+    partitions = [one.service.partition for one in services]
+    if not services or not all(one and one.groups > 1 for one in partitions):
+        return
+    before, after = services
+    was, now = (Partitioning(one).reach for one in services)
+    for name, operation in after.operations.items():
+        if operation.kind != "operation" or name not in before.operations:
+            continue
+        earlier, present = Parameters.of(before, name), Parameters.of(after, name)
+        # Both lists have the old names of the arguments.  The caller comes last.
+        names = [*(one.name for one in earlier.columns), ""]
+        later = [*former_names(earlier.columns, present.columns), present.caller_among(earlier)]
+        if _deciding_keys(was[name], names) != _deciding_keys(now[name], later):
+            yield (
+                f"{name} reads or writes other partition keys, so a repeated call would go to "
+                "another group, and take effect again\n"
+                f"  help: keep {name} as it was, and declare the new one under another name. "
+                "Remove the old one when no caller repeats it"
+            )
+
+
+def _deciding_keys(reach: Reach, names: Sequence[str]) -> set[object]:
+    """Return the keys that decide the lowest group of a call: none, if that is always group 0."""
+
+    def by_name(route: Route) -> object:
+        match route:
+            case ("item", ("arguments",), int(place)):
+                return ("argument", names[place])
+            case ("const", _):
+                return route
+        return tuple(by_name(one) if isinstance(one, tuple) else one for one in route)
+
+    return set() if UNSPLIT in reach.keys else {by_name(key.route) for key in reach.keys}
 
 
 def _paths_in(type_: ir.Type, path: Path) -> Iterator[Path]:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.meaning import former_names
 from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
 
@@ -250,6 +251,12 @@ def services_of(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | N
     return (Written(before), Written(after)) if before and after else None
 
 
+def keeps_first_column(old: ir.Collection, new: ir.Collection) -> bool:
+    """Return whether each row of a table has the same first value in a new version."""
+    source, was = former_names(old.columns, new.columns)[0], old.columns[0]
+    return source == was.name and new.columns[0].type == was.type
+
+
 def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield why an upgrade would look for stored rows in the wrong group."""
     if (services := services_of(old, new)) is None:
@@ -270,8 +277,7 @@ def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         stored = name if name in before.tables else table.was
         if stored not in before.tables:
             continue
-        was, first = before.collections[stored].columns[0], table.columns[0]
-        kept = was.name in (first.name, first.was) and was.type == first.type
+        kept = keeps_first_column(before.collections[stored], table)
         if before.is_split(stored) != after.is_split(name) or (after.is_split(name) and not kept):
             yield (
                 f"{name} is split by another column than before\n"

@@ -25,7 +25,7 @@ from bloomish.ir.migrations import (
     stored_name,
     written_table,
 )
-from bloomish.ir.service import FEED_ORIGIN, Written
+from bloomish.ir.service import FEED_ORIGIN, Written, keeps_first_column
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Row, TickFailed
@@ -279,7 +279,7 @@ class _Migrating:
             )
         if self._is_backup:  # the declaration fits the later versions, so it must stay as it is
             _refuse(misfits(stored, table))
-        if any(misfits(stored, table)) or not self._is_split_alike(stored, table):
+        if any(misfits(stored, table)):
             raise UpgradeRefused(
                 f"the migration `{migration.name}` declares {name} otherwise than it is stored\n"
                 f"  help: write `{name}={declaration(stored)}`, or delete a migration that this "
@@ -294,7 +294,7 @@ class _Migrating:
         was, first = stored.columns[0], table.columns[0]
         is_split = first.name == new.partition.by
         by = new.partition.by if stored.name in self.changed else old.partition.by
-        return (was.name == by) == is_split and (was.type == first.type or not is_split)
+        return (was.name == by) == is_split and (keeps_first_column(stored, table) or not is_split)
 
     def _kept(self, table: ir.Collection) -> Iterable[Row]:
         """Return the rows of a table that a migration uses, and does not declare."""
@@ -302,13 +302,14 @@ class _Migrating:
         if name not in self.shapes:
             return first_rows(self._new, table, self._values) if self._has_rows else []
         _refuse(misfits(self.shapes[name], table))
-        if not self._is_split_alike(self.shapes[name], table):
-            raise UpgradeRefused(
-                f"{name} is split by another column than before\n  help: keep its first column"
-            )
         return self._as(name, table)
 
     def _as(self, name: str, table: ir.Collection) -> Iterable[Row]:
+        if not self._is_split_alike(self.shapes[name], table):
+            raise UpgradeRefused(
+                f"{name} is split by another column than before\n"
+                "  help: keep its first column, and the column that `partition` names"
+            )
         if not self._has_rows:
             return []
         stored, rows = self.shapes[name], self.rows.get(name, ())

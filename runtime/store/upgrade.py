@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.partition import moved_answers
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json, stored_text
 from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
@@ -331,8 +332,8 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
             "  help: first upgrade to this release without the migration, and then add it"
         )
         _refuse([why], path)
-    calls = [*misread_calls(old, new), *edited_migrations(old, new)]
-    calls += misleading_migrations(old, new)
+    calls = [*misread_calls(old, new), *moved_answers(old, new)]
+    calls += [*edited_migrations(old, new), *misleading_migrations(old, new)]
     try:
         old = migrated_program(old, new)
     except UpgradeRefused as refusal:
@@ -379,6 +380,7 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     Many versions may lie between the two, and no old client is left.  So names may differ.
     """
     problems = [*misread_state(old, new, _has_keys(tables))]
+    problems += moved_answers(old, new) if _has_keys(tables) else ()
     try:
         problems += moved_rows(migrated_program(old, new, is_backup=True), new)
     except UpgradeRefused as refusal:

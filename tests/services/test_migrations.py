@@ -364,6 +364,58 @@ def test_a_migration_that_does_not_fit_the_data_is_refused(tmp_path, old, new, w
         after(SPLIT.replace(old, new), tmp_path)
 
 
+GROUPS = """
+    partition(by='guest', groups=2)
+    visits = table(guest=Key(str), host=Key(str))
+    total = counter()
+    add = operation(guest=str, host=str)
+    visits(g, name) <+ add(g, name)
+"""
+TURNED = "table(host=Key(str), guest=Key(str))"
+COUNTED = "\n    total.add(1) <+ add(_, _)"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "why"),
+    [
+        ("", GROUPS + COUNTED, "add reads or writes other partition keys"),
+        (COUNTED, GROUPS, "other partition keys"),
+        ("", GROUPS + "    visits(name, g) <+ add(g, name)", "other partition keys"),
+        ("", GROUPS.replace("visits(g, name)", "visits(name, g)"), "other partition keys"),
+        (COUNTED, GROUPS.replace("visits(g, name)", "visits(name, g)") + COUNTED, ""),
+        ("", GROUPS.replace("guest=str", "who=Renamed(str, 'guest')"), ""),
+        (
+            "",
+            GROUPS.replace("guest=str, ", "").replace(
+                "(g, name) <+ add(g, ", "(caller(), name) <+ add("
+            ),
+            "",
+        ),
+        (
+            "",
+            GROUPS.replace(
+                "Key(str), host=Key(str)",
+                "Key(Renamed(str, 'host')), host=Key(Renamed(str, 'guest'))",
+            ),
+            "visits is split by another column",
+        ),
+        (
+            "",
+            f"""    partition(by='host', groups=2); visits = {TURNED}
+    turn = migration(visits={TURNED}); visits(name, g) <+ turn.visits(name, g)""",
+            "visits is split by another column",
+        ),
+    ],
+    ids=["unsplit", "no unsplit", "more", "other", "group 0", "name", "caller", "swap", "migrated"],
+)
+def test_rows_and_remembered_answers_stay_in_their_groups(tmp_path, old, new, why):
+    before, later = version(GROUPS + old, tmp_path).program, version(new, tmp_path)
+    with pytest.raises(UpgradeRefused, match=why) if why else nullcontext():
+        check_upgrade(before, later.program, tmp_path)
+    with pytest.raises(UpgradeRefused, match=why) if why else nullcontext():
+        assert later.restored(before, {BATCHES: [(True,)]})[0] is before
+
+
 def test_a_refusal_names_the_migration_that_would_help(tmp_path):
     with pytest.raises(UpgradeRefused) as refused:
         after(f"{VISITS}    guests = table(guest=Key(int), name=str)", tmp_path)
