@@ -27,6 +27,7 @@ from zipfile import BadZipFile, ZipFile
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.migrations import VOID
 from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.partitions import cuts
 from bloomish.readers.text import file_lines
@@ -137,6 +138,11 @@ async def take_backup(
             output.flush()
             os.fsync(output.fileno())
         states = read_backup(draft, replicas, pause, as_written=True)
+        for source in (source for source, tables in states if tables.get(VOID)):
+            raise BloomishError(
+                f"{source} has missed a migration, and has no tables yet\n"
+                "  help: start the other replicas, and try again"
+            )
         draft.replace(target)
         sync_folder(target.absolute().parent)
     finally:

@@ -1,5 +1,6 @@
 """What a migration derives, and which ones are refused.  `operations/test_changes.py` runs them."""
 
+import json
 import shutil
 from contextlib import nullcontext
 from dataclasses import replace
@@ -20,7 +21,7 @@ from bloomish.runtime.node.versions import Version
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.transfer import export_rows
+from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import (
     BATCHES,
     UpgradeRefused,
@@ -28,6 +29,7 @@ from bloomish.runtime.store.upgrade import (
     converter,
     open_store,
     replace_store,
+    saved_program,
     upgraded,
 )
 from bloomish.targets.load import load
@@ -465,7 +467,8 @@ def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_pat
     with started(tmp_path, "wrong.py", HEAD + conflict + one) as node:
         until(lambda: node.status()["service"]["migration_problem"])
         assert node.ask("add", 4, "cy", "d@x").id and len(node.contents("guests")) == 4
-        assert run(["backup", f"{tmp_path}/off", "--cluster", f"{tmp_path}/cluster.toml"]) == 0
+        taking = ["backup", f"{tmp_path}/off", "--cluster", f"{tmp_path}/cluster.toml"]
+        assert run(taking) == 0
     with started(tmp_path, "new.py", HEAD + SPLIT + one) as node:
         until(lambda: node.status()["logs"][0]["version"] == node.status()["logs"][0]["newest"])
         assert node.contents("contacts") == [*CONTACTS, (4, "d@x")]
@@ -477,6 +480,11 @@ def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_pat
     restore(tmp_path / "restored")
     with join(tmp_path / "cluster.toml", name="till-0", data=tmp_path / "restored") as node:
         assert (node.contents("guests"), node.contents("contacts")) == (NAMES, CONTACTS)
+    program = saved_program(store := tmp_path / "till-0.sqlite")
+    lines = [*export_rows(store, TABLES), json.dumps({"table": VOID, "row": {"yes": True}})]
+    import_rows(store, program, TABLES, lines)
+    with started(tmp_path, "new.py", HEAD + SPLIT + one):
+        assert run(taking) == 2  # a replica without tables must not replace the last backup
     restore(tmp_path / "later", tmp_path / "off")
     with join(tmp_path / "cluster.toml", name="till-0", data=tmp_path / "later") as node:
         assert node.contents("contacts") == [*CONTACTS, (4, "d@x")]
