@@ -126,6 +126,8 @@ class Node(Audit):
 
     append_only = invariant(i=int)
     append_only(i) <= leading(_) & fits(i, t, _) & log(i, old, _) & (t != old)
+    forgotten = invariant(i=int, text=str)          # an applied entry has left the log
+    forgotten(i, text) <= done(i, text) & notin(log(i, _, text))
     Audit.held(node, i, before, t, text) <~ (
         log(i, t, text) & log(i - 1, before, _) & Audit.auditors(node)
     )
