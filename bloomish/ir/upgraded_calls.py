@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 from bloomish import ir
 from bloomish.ir.meaning import Columns, converts, fits, former_names, misread, moved
-from bloomish.ir.service import ANSWER, Written, part, services_of
+from bloomish.ir.service import ANSWER, DUE, Written, part, services_of
 from bloomish.ir.signatures import Parameters
 from bloomish.ir.text import type_text, value_text
 
@@ -22,6 +23,7 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
     if (services := services_of(old, new)) is None:
         return
     before, after = services
+    yield from _renamed_tasks(before, after)
     for name, operation in after.operations.items():
         if name not in before.operations or operation.kind == "timer":
             continue
@@ -48,6 +50,7 @@ def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[
     """Yield how the work that is due, and the answers to given keys, would change their meaning."""
     if (services := services_of(old, new)) is None:
         return
+    yield from _renamed_tasks(*services)
     for name in (name for name in services[1].operations if name in services[0].operations):
         operation = services[1].operations[name]
         if operation.kind == "task":
@@ -106,6 +109,27 @@ def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[
             )
     for one in old[len(new) :] if is_remembered else ():
         yield f"the answer column `{one.name}` of {name} is gone, and repeated calls get it\n{fix}"
+
+
+def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
+    """Yield the tasks that are gone, and whose rule for due rows a new task has."""
+
+    def own_tasks(service: Written, other: Written) -> list[tuple[str, object]]:
+        return [
+            (name, rule.body)
+            for name, one in service.operations.items()
+            if one.kind == "task" and name not in other.operations
+            for rule in service.program.rules
+            if rule.head == part(name, DUE)
+        ]
+
+    for (old, was), (new, body) in product(own_tasks(before, after), own_tasks(after, before)):
+        if was == body:
+            yield (
+                f"the task {old} is now {new}, so work that is due would get another `key`\n"
+                f"  help: keep the name {old}; or keep it for the rows that are due, and let "
+                f"{new} take only new rows"
+            )
 
 
 def _of_task(name: str, old: Columns, new: Columns) -> Iterator[str]:

@@ -4,6 +4,7 @@ They stand apart from the rules, so a node with a remembered program need not bu
 """
 
 from hashlib import blake2b
+from numbers import Number
 from typing import Any
 
 import msgpack
@@ -39,8 +40,26 @@ def weight(value: Any) -> int:
 
 @function
 def key_of(value: Any) -> str:
-    """Return a 128-bit hash of a value."""
-    return blake2b(repr(value).encode(), digest_size=16).hexdigest()
+    """Return a 128-bit hash of a value, which is the same in every process."""
+    return blake2b(repr(_with_sorted_sets(value)).encode(), digest_size=16).hexdigest()
+
+
+class _SortedSet(tuple[Any, ...]):
+    def __repr__(self) -> str:
+        return f"frozenset({{{', '.join(map(repr, self))}}})"
+
+
+def _with_sorted_sets(value: Any) -> Any:
+    """Sort the sets whose order differs between processes.  Those of numbers keep their keys."""
+    if isinstance(value, frozenset) and not _has_only_numbers(value):
+        return _SortedSet(map(_with_sorted_sets, sorted(value, key=order_key)))
+    return tuple(map(_with_sorted_sets, value)) if type(value) is tuple else value
+
+
+def _has_only_numbers(value: Any) -> bool:
+    if isinstance(value, (tuple, frozenset)):
+        return all(map(_has_only_numbers, value))
+    return isinstance(value, Number)
 
 
 @function

@@ -4,6 +4,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from hashlib import blake2b
 
 import pytest
 
@@ -11,6 +12,7 @@ from benchmarks.embedded import free_ports
 from bloomish import BloomishError, Failed, NodeUnavailable, connect, join
 from bloomish.ir.signatures import EARLIER, forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls
+from bloomish.programs.serving.functions import key_of
 from bloomish.runtime.client.collection import collections_in
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.service.tokens import NEW
@@ -63,6 +65,7 @@ def as_stored(source, file):
         ("who=str, amount=int", "amount=int, who=str", "column `who` of total has moved", False),
         ("who=str, amount=int", "who=str, amount=Any", "", False),
         ("order=int", "order=float", "would get another `key`", False),
+        ("    charge", "    collect", "task charge is now collect", False),
         ("cents=int", "sum=int", r'write `sum=Renamed\(int, "cents"\)`', True),
         ("cents=int", "sum=Renamed(int, 'cents')", "", False),
         ("cents=int", "cents=float", "", False),
@@ -84,6 +87,17 @@ def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forget
             check_upgrade(before, after, tmp_path)
     else:
         check_upgrade(before, after, tmp_path)
+
+
+def test_the_key_of_a_row_with_a_set_is_the_same_in_every_process():
+    words = [f"word {n}" for n in range(20)]
+    for value, text in (
+        (frozenset(words), f"frozenset({{{repr(sorted(words))[1:-1]}}})"),
+        *((one, repr(one)) for one in (frozenset([8, 1]), frozenset("a"), frozenset(), "frozen")),
+    ):
+        row = f"('salt', 'charge', (1, {text}))"
+        wanted = blake2b(row.encode(), digest_size=16).hexdigest()
+        assert key_of.__wrapped__(("salt", "charge", (1, value))) == wanted
 
 
 @pytest.mark.parametrize(("added", "is_refused"), [("str", True), ("bytes", False)])
