@@ -124,7 +124,8 @@ class Observer:
             self._context.warn(
                 "version",
                 "this replica applies no commands, because the others run another version of the "
-                f"program ({version})\n  help: install the same version here",
+                f"program ({version})\n  help: just after an upgrade, this ends by itself. If it "
+                "lasts, install the same version here",
             )
 
     # -- the messages
