@@ -15,6 +15,8 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.order import bare
+from bloomish.ir.text import value_text
 from bloomish.runtime.edits.draft import Draft
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.cells import Numbers, cell_parser, holds_json, typed_json
@@ -22,6 +24,7 @@ from bloomish.runtime.input.json_values import shape
 from bloomish.runtime.query.sql import Select, statements_in
 
 _NUMBER = ir.Column("bloomish_row", ir.Plain("int"))
+_IN_SQL = (type(None), int, float, str, bytes)
 _CLAUSES: dict[type, set[str]] = {
     exp.Insert: {"this", "expression", "with_"},
     exp.Update: {"this", "expressions", "from_", "where", "with_"},
@@ -140,11 +143,33 @@ async def _answer(
     if numbered and select.answer([[] for _ in select.needed], draft.seconds)[1]:
         raise BloomishError("SET has an aggregate\n  help: put it into a subquery: `(SELECT ...)`")
     found = await draft.rows(select.needed) if select.needed else []
+    if untyped := [at for at, one in enumerate(columns) if _plain_name(one.type) == "Any"]:
+        # In an UPDATE, the settings decide the values.  In an INSERT, any part of the query may.
+        parts = [query.expressions[at] for at in untyped] if numbered else [query]
+        _check_copies(
+            [*parts, *filter(None, [common, *query.args.get("joins", ())])], select, found
+        )
     numbers: dict[str, tuple[int, Row]] = {}
     for wanted, rows in zip(select.needed, found, strict=True):
         if wanted.collection == numbered:
             rows[:] = [(*r, numbers.setdefault(repr(r), (len(numbers), r))[0]) for r in rows]
     return select.answer(found, draft.seconds)[1], [row for _, row in numbers.values()]
+
+
+def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]) -> None:
+    """Raise BloomishError if these parts read a value whose type an `Any` column would not get."""
+    names = {one.name.lower() for part in parts for one in part.find_all(exp.Column, exp.Star)}
+    for wanted, rows in zip(select.needed, found, strict=True):
+        for at, column in enumerate(select.tables[wanted.collection].columns):
+            if column is _NUMBER or names.isdisjoint((column.name.lower(), "*")):
+                continue
+            kept = (*_IN_SQL, Decimal) if _plain_name(column.type) == "Decimal" else _IN_SQL
+            for value in (row[at] for row in rows if type(bare(row[at])) not in kept):
+                raise BloomishError(
+                    f"{wanted.collection}.{column.name} has {value_text(value)}, which SQL would "
+                    "write into a column of type Any as a text or a number\n"
+                    "  help: use a rule, which keeps the types of values"
+                )
 
 
 def _in_backticks(node: exp.Expr) -> exp.Expr:

@@ -3,6 +3,7 @@
 from datetime import date
 from decimal import Decimal
 from enum import Enum
+from typing import Any
 
 from bloomish import (
     Cluster,
@@ -37,6 +38,7 @@ class Library(Service):
     series = table(series=Key(int), name=str)
     volumes = table(series=int, number=int)
     tags = table(book=Key(int), tags=SetUnion(str))
+    notes = table(book=Key(int), note=Any)
     visits = counter(book=int)
 
     change_feed(authors, books, prices, volumes, tags, visits)

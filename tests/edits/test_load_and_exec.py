@@ -15,7 +15,7 @@ from bloomish.runtime.edits import editor, loading
 from tests.edits.sites import site_of
 
 pytestmark = pytest.mark.slow
-TABLES = ("books", "authors", "prices", "volumes", "series", "tags", "visits")
+TABLES = ("books", "authors", "prices", "volumes", "series", "tags", "visits", "notes")
 
 
 @pytest.fixture(scope="module")
@@ -218,6 +218,26 @@ def test_values_keep_their_types_and_all_their_digits(site):
     assert site.rows("tags") == [(1, {"c"}), (2, set())]
     status, said = site.run("exec", f"UPDATE visits SET value = {2**62 + 1}", "--yes")
     assert status == 1 and "beyond 2**62" in said and site.rows("visits") == [(1, 5)]
+
+
+def test_sql_changes_the_type_of_no_value_that_it_copies(site):
+    rows = [(1, True), (2, (1, 2)), (3, "text")]
+    assert site.run("exec", f"notes <+ {rows}", "--yes")[0] == 0
+    for text in (
+        "UPDATE notes SET note = note WHERE book = 1",
+        "UPDATE notes SET note = (SELECT note FROM notes WHERE book = 2) WHERE book = 3",
+        "UPDATE notes SET note = x FROM (SELECT note AS x FROM notes WHERE book = 2)",
+        "INSERT INTO notes SELECT book + 5, note FROM notes",
+    ):
+        status, said = site.run("exec", text, "--yes")
+        assert status == 2 and "use a rule" in said, text
+    for text in (
+        "UPDATE notes SET book = book + 1",
+        "UPDATE notes SET note = upper(note) WHERE book = 4",
+        "UPDATE notes SET note = 7 WHERE note = 1",
+    ):
+        assert site.run("exec", text, "--yes")[0] == 0, text
+    assert site.rows("notes") == [(2, 7), (3, (1, 2)), (4, "TEXT")]
 
 
 def test_rules_put_replace_set_and_drop(site):
