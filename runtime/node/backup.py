@@ -344,7 +344,7 @@ def _read_store(backup: Path, version: Version, as_written: bool) -> tuple[str, 
         if is_store := content.read(len(SQLITE)) == SQLITE:
             copy = copied_store(backup, Path(folder))
         else:
-            import_rows(copy, version.program, TABLES, file_lines(backup))
+            import_rows(copy, version.program, TABLES, file_lines(backup), is_backup=True)
         source = saved_note(copy, "node")
         try:
             program = (as_written and saved_program(copy)) or version.program

@@ -10,7 +10,9 @@ Protocols keep promises in their tables.  So all tables are written, and a node 
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from hashlib import blake2b
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -19,7 +21,8 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.ir.migrations import FINISHED, migrations_of
-from bloomish.ir.service import FEATURE_TABLES, FEED_ORIGIN, PENDING_CALLS
+from bloomish.ir.service import FEATURE_TABLES, FEED_ORIGIN, PENDING_CALLS, SERVING, VERSION
+from bloomish.ir.text import row_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.records import json_records
@@ -35,6 +38,8 @@ from bloomish.runtime.store.upgrade import (
     saved_program,
 )
 from bloomish.targets.externals import find_externals
+
+RIGHTS, LAST_EDIT = f"{SERVING}.rights", f"{SERVING}.last_edit"
 
 
 class BadRows(BloomishError):
@@ -61,7 +66,20 @@ def export_rows(
                 column.name: encode_value(value)
                 for column, value in zip(table.columns, row, strict=True)
             }
-            yield json.dumps({"table": table.name, "row": cells}, ensure_ascii=False)
+            entry: dict[str, object] = {"table": table.name, "row": cells}
+            if table.name == FEED_ORIGIN:
+                entry["digest"] = _feed_digest(program, tables)
+            yield json.dumps(entry, ensure_ascii=False)
+
+
+def _feed_digest(program: ir.Program, tables: Tables) -> str:
+    """Return a hash of the rows that the feed tells of, whatever their order."""
+    names = program.service.feed if program.service else ()
+    texts = (
+        json.dumps([name, encode_value(row)]) for name in names for row in tables.get(name, ())
+    )
+    total = sum(int.from_bytes(blake2b(one.encode(), digest_size=16).digest()) for one in texts)
+    return f"{total:x}"
 
 
 def import_rows(
@@ -71,13 +89,15 @@ def import_rows(
     lines: Iterable[str],
     changes: Mapping[str, Callable[[Row], Row]] = MappingProxyType({}),
     allow_empty: bool = True,
+    is_backup: bool = False,
 ) -> int:
     """Replace the content of a store by the rows of a text.  Return how many there are.
 
-    `changes` has a function for each table whose rows must not stay as they are.
+    `changes` has a function for each table whose rows must not stay as they are.  The escrow rights
+    of a backup are not checked, because a restore ends them.
     """
     values = _values(program)
-    rows = _parse({table.name: table for table in _tables(program, own)}, values, lines)
+    rows, digests = _parse({table.name: table for table in _tables(program, own)}, values, lines)
     if not (allow_empty or any(rows.values())):
         raise BadRows(
             f"there are no rows to import, so {path} is left as it is\n"
@@ -95,21 +115,41 @@ def import_rows(
         rows |= _added_tables(program, values, rows)
     for name, change in changes.items():
         rows[name] = [change(row) for row in rows.get(name, ())]
+    if not is_backup:
+        _check_rights(program, rows)
     number, notes = 0, {}
     saved = saved_program(path)
     if saved is not None:
         old = Store(path, path.stem, saved, values, own)
         number, notes = old.number, old.notes()
         notes.pop(OFFERED, None)  # the rows are for this version alone
-        if program.service and _differ(old.lazy_rows(), rows, program.service.feed):
-            rows[FEED_ORIGIN] = []  # no change tells of these rows, so all cursors must end
+        if rows.get(FEED_ORIGIN):
+            digests.append(_feed_digest(program, old.lazy_rows()))
         old.close()
+    if rows.get(FEED_ORIGIN) and {*digests} != {_feed_digest(program, rows)}:
+        rows[FEED_ORIGIN] = []  # no change tells of these rows, so all cursors must end
     replace_store(path, path.stem, program, values, own, rows, number, notes)
     return sum(map(len, rows.values()))
 
 
-def _differ(one: Tables, other: Tables, names: Iterable[str]) -> bool:
-    return any({*one.get(name, ())} != {*other.get(name, ())} for name in names)
+def _check_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]]) -> None:
+    """Raise BadRows if replicas may take more from a counter than it has."""
+    versions = (row for one in program.facts if one.collection == VERSION for row in one.rows)
+    edits = "".join(f"/{id_}" for _, id_ in rows.get(LAST_EDIT, ()))
+    generation = {f"{version}{edits}" for (version,) in versions}
+    held = Counter[Any]()
+    for key, _, name, _, amount in rows.get(RIGHTS, ()):
+        held[key] += amount * (name in generation)
+    counters = {name for name, *_ in held}
+    left = {(name, *key): value for name in counters for *key, value in rows.get(name, ())}
+    for key, amount in (+held).items():
+        if left.get(key, 0) < amount:
+            raise BadRows(
+                f"replicas hold escrow rights to {amount} of "
+                f"{row_text(key[0], (*key[1:], left.get(key, 0)))}, so they could take too much\n"
+                "  help: import the counter as it was exported, and then change it with "
+                "`bloomish exec`"
+            )
 
 
 def _added_tables(
@@ -140,10 +180,14 @@ def _tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Co
 
 def _parse(
     tables: Mapping[str, ir.Collection], values: Values, lines: Iterable[str]
-) -> dict[str, list[Row]]:
+) -> tuple[dict[str, list[Row]], list[str]]:
+    """Return the rows of a text, and what it says of the digest of the feed's tables."""
+    digests = []
     keys = {name: row_key(table) for name, table in tables.items()}
     found: dict[str, dict[object, Row]] = {name: {} for name in tables}
-    for number, name, cells in _entries(lines):
+    for number, name, cells, digest in _entries(lines):
+        if digest:
+            digests.append(str(digest))
         if name not in tables and name in FEATURE_TABLES and name != PENDING_CALLS:
             continue  # earlier releases had these tables in every service
         if name not in tables:
@@ -162,16 +206,16 @@ def _parse(
                 )
         except (ValueError, TypeError, RecursionError, BloomishError) as fault:
             raise BadRows(f"line {number}: {fault}") from fault
-    return {name: list(rows.values()) for name, rows in found.items()}
+    return {name: list(rows.values()) for name, rows in found.items()}, digests
 
 
-def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any]]]:
-    """Yield line, table and cells of each row.  Tools such as `jq` also write arrays of rows."""
+def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any], object]]:
+    """Yield line, table, cells and digest of each row.  Tools such as `jq` also write arrays."""
     for number, value, fault in json_records(enumerate(lines, 1)):
         for entry in value if isinstance(value, list) else [value]:
             match entry:
                 case {"table": str(name), "row": dict(cells)}:
-                    yield number, name, cells
+                    yield number, name, cells, entry.get("digest")
                 case _:
                     what = fault or 'a row must look like {"table": "stock", "row": {"amount": 3}}'
                     raise BadRows(f"line {number}: {what}")

@@ -173,10 +173,12 @@ def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp
             rows, cursor = node.snapshot()
             assert {one[2:] for one in rows["guests"]} == {values}
 
-        def imported(old, new):
+        def imported(old, new, folder_is_lost=False):
             site.stop("replica-0")
             store = tmp_path / "replica-0/replica-0.sqlite"
             text = site.run("data", "export", store)[1].replace(old, new)
+            for file in [*store.parent.iterdir()] if folder_is_lost else ():
+                file.unlink()
             monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
             assert site.run("data", "import", store)[0] == 0
             site.start("replica-0")
@@ -185,10 +187,12 @@ def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp
         node = imported("", "")
         assert site.load(guests="guest,email\ncem,c@x")[0] == 0
         assert taken(node, 1, cursor)[0].new == ("cem", "c@x", 4, 3)
-        node = imported("a@x", "a@y")
-        with pytest.raises(CursorExpired, match="has changed its tables"):
-            taken(node, 1, cursor)
-        rows = node.snapshot().rows
+        assert taken(imported("", "", True), 1, cursor)[0].new == ("cem", "c@x", 4, 3)
+        for change in (("a@x", "a@y", False), ("a@y", "a@z", True)):
+            node = imported(*change)
+            with pytest.raises(CursorExpired, match="has changed its tables"):
+                taken(node, 1, cursor)
+            rows, cursor = node.snapshot()
 
         assert site.run("backup", tmp_path / "backup")[0] == 0
         site.stop("replica-0")
