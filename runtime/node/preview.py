@@ -218,13 +218,21 @@ def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, lis
 
 
 def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) -> dict[str, int]:
-    """Count the rows of each invariant that is new, has other rules, or follows a migration."""
+    """Count the rows of each invariant that follows a migration, or means something new."""
     if (services := services_of(old, new.program)) is None:
         return {}
     before, after = services
 
     def meaning(service: Written, name: str) -> set[object]:
-        return {(one.head, one.args, one.body) for one in service.rules_below([name])}
+        rules = [*service.rules_below([name])]
+        read = [service.collections[atom.collection] for one in rules for atom in atoms_of(one)]
+        consts = {one.name for one in read if one.kind == "const"}
+        facts = (one for one in service.program.facts if one.collection in consts)
+        return {
+            *((one.head, one.args, one.body) for one in rules),
+            *((one.name, one.columns, *(column.was for column in one.columns)) for one in read),
+            *((one.collection, row) for one in facts for row in one.rows),
+        }
 
     has_migrated = bool(new_migrations(old, new.program))
     names = [n for n in after.invariants if has_migrated or meaning(before, n) != meaning(after, n)]

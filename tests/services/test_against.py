@@ -21,6 +21,10 @@ class Till(Service):
     names = query().returns(name=str)
     guests(guest=g, name=name, total=price(n)) <+ add(guest=g, name=name, nights=n)
     names.answer(name) <= names() & guests(name=name)
+    banned = const(name=str)
+    banned <= [("eve",)]
+    barred = invariant(name=str)
+    barred(name) <= guests(name=name) & banned(name)
     # more
 cluster = Cluster(till=Till * 1)
 """
@@ -70,6 +74,7 @@ def test_a_cluster_and_a_store_have_rows_to_try(tmp_path):
         found = report(tmp_path, "# more", UNIQUE, tmp_path / "cluster.toml")
         assert found["violations"] == {"twice": 1} and not found["is_safe"]
     store = tmp_path / "till-0.sqlite"
+    assert report(tmp_path, '"eve"', '"bob"', store)["violations"] == {"barred": 1}
     (refusal,) = report(tmp_path, "# more", REKEY, store)["refused"]
     assert "the migration `fill` fails" in refusal and "ada" in refusal
     found = report(tmp_path, "# more", REKEY.replace("name=Key(str)", "name=str"), store)
