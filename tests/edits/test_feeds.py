@@ -190,7 +190,7 @@ def test_a_cursor_outlives_new_rules_but_no_change_that_the_feed_cannot_tell(tmp
         assert taken(imported("", "", True), 1, cursor)[0].new == ("cem", "c@x", 4, 3)
         for change in (("a@x", "a@y", False), ("a@y", "a@z", True)):
             node = imported(*change)
-            node.ask("register", change[1], "x@x")  # so that a feed that goes on has a change
+            node.ask("register", "dan", change[0])  # so that a feed that goes on has a change
             with pytest.raises(CursorExpired, match="has changed its tables"):
                 taken(node, 1, cursor)
             rows, cursor = node.snapshot()
