@@ -29,7 +29,7 @@ def test_whatever_a_function_raises_its_row_is_tried_again(node, operation, tabl
     node.ask(operation, [*jobs, "always"])
     until(lambda: node.contents(table) == [("always",)])
     assert [chores.BEGUN.count(job) for job in jobs] == [2] * 4
-    until(lambda: "SystemExit('cannot read it')" in "".join(dict(_warnings_of(node.status()))))
+    until(lambda: "SystemExit('cannot read it')" in "".join(dict(_warnings_of(node.status(), ()))))
     node.ask("cancel", idempotency_key="more results than `remember` allows have not used it up")
 
 
