@@ -6,10 +6,11 @@ The way of a row from one node to another:
 2. `Loop.rows_arrived` in `node/loop.py` lets the evaluator check each row against its channel,
    and keeps the valid rows for the next tick.
 3. `Core.tick` in `node/core.py` runs the rules, and says what must be on disk.
-   `Loop._step` lets `node/commits.py` commit that to `store/store.py`.
+   `Loop.step` lets `node/commits.py` commit that to `store/store.py`.
 4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients.py` answers
    clients and sends them new outputs.
 
+If it can, `node/native_loop.py` lets the engine take these steps without Python.
 `node/node.py` puts these parts together, and names the others.
 """
 

@@ -133,7 +133,7 @@ class NativeEvaluator:
         hooks = Hooks(program, self._schemas, node, seed)
         self.stopwatch, self.left_out = Stopwatch(), hooks.left_out
         timed = callbacks.recipes.timed
-        self._engine = _engine.Node(
+        self.engine = _engine.Node(
             read,
             node,
             [partial(self.stopwatch.run, f) if n in timed else f for n, f in enumerate(functions)],
@@ -155,15 +155,15 @@ class NativeEvaluator:
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
             "keep_only",
         ):  # fmt: skip
-            setattr(self, method, getattr(self._engine, method))
-        self._engine.wake_after(waking)
+            setattr(self, method, getattr(self.engine, method))
+        self.engine.wake_after(waking)
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         """Return the steps of each selection, or raise TooBig."""
         found, work = [], work or WORK
         for collection, tests, limit in selections:
             given = [(column, HOLDS[op], value) for column, op, value in tests]
-            begun = self._engine.select(collection, given, limit, work, STEP)
+            begun = self.engine.select(collection, given, limit, work, STEP)
             if begun is None:
                 raise TooBig(collection)
             steps, work = begun
@@ -172,11 +172,11 @@ class NativeEvaluator:
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""
-        return frozenset(self._engine.fired()).intersection(r.name for r in self.program.rules)
+        return frozenset(self.engine.fired()).intersection(r.name for r in self.program.rules)
 
     def restore(self, snapshot: object) -> None:
         """Go back to a snapshot of this evaluator, or of one created the same way."""
-        self._engine.restore(snapshot)
+        self.engine.restore(snapshot)
 
     def load(self, tables: Mapping[str, Iterable[Row]]) -> None:
         """Load durable tables as they were committed.  Call this before the first tick."""
@@ -185,14 +185,14 @@ class NativeEvaluator:
             if schema is None or not schema.collection.durable:
                 raise RowRefused(f"{name} is not a durable table of this program")
         held = {
-            name: (one.evaluator._engine, one.collection, one.places, [one.constants])
+            name: (one.evaluator.engine, one.collection, one.places, [one.constants])
             for name, rows in tables.items()
             if (one := getattr(rows, "held", None)) and isinstance(one.evaluator, NativeEvaluator)
         }
         try:
-            self._engine.load({n: tables[n] for n in tables if n not in held}, self._converted)
+            self.engine.load({n: tables[n] for n in tables if n not in held}, self._converted)
             for name, source in held.items():
-                self._engine.take_over(name, *source)
+                self.engine.take_over(name, *source)
         except (Misfit, ValueError) as error:
             raise RowRefused(str(error)) from None
 

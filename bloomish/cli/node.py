@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import click
-import uvloop
 
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import HostPort, parse_host_port
+from bloomish.runtime.node import event_loop
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.start import NodeOptions, serve
 
@@ -150,8 +150,7 @@ def node(
         log_rows=log_rows,
         http=http,
     )
-    # The loop of asyncio is written in Python, and would delay every message.
-    return uvloop.run(
+    return event_loop.run(
         serve(file, name, options, lambda: node_listener(file, name, listen, insecure))
     )
 

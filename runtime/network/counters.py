@@ -20,6 +20,8 @@ class Counters:
     """
 
     ticks: int = 0
+    native_ticks: int = 0
+    """Those of them that the native loop has taken."""
     ticks_failed: int = 0
     commits: int = 0
     """Transactions of durable tables, each with a sync to disk."""

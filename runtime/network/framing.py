@@ -14,6 +14,7 @@ import asyncio
 import threading
 from collections.abc import Callable, Sequence
 from enum import IntEnum
+from functools import cached_property
 from itertools import chain
 from struct import Struct
 from typing import Any, cast
@@ -23,6 +24,7 @@ import msgpack
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import from_extension, to_extension
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB
+from bloomish.runtime.network.records import Records
 
 PROTOCOL = 1
 """Version of the protocol.  Both sides of a connection must use the same one."""
@@ -213,6 +215,8 @@ class FramedConnection(asyncio.BufferedProtocol):
     def __init__(self) -> None:
         self.limit = HELLO_MAXIMUM
         self.open = False
+        self.socket = -1
+        """The number of its file."""
         self._buffer = bytearray(BUFFER)
         self._view = memoryview(self._buffer)
         self._start = 0
@@ -338,6 +342,34 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.open = False
         self.transport.abort()
 
+    # -- while the native loop uses the socket
+
+    def is_quiet(self) -> bool:
+        """Return whether the connection works, and no bytes wait in either direction."""
+        if self.holds or self._gathered or self._start != self._end or not self.works():
+            return False
+        below = self._socket_transport
+        return not (self.transport.get_write_buffer_size() or below.get_write_buffer_size())
+
+    @cached_property
+    def records(self) -> Records | None:
+        """What encrypts the connection, if anything does."""
+        protocol = getattr(self.transport, "_ssl_protocol", None)
+        return None if protocol is None else Records(protocol)
+
+    def write_rest(self, data: bytes) -> None:
+        """Write bytes that the socket has not taken.  They are encrypted already."""
+        self._socket_transport.write(data)
+
+    def take_bytes(self, data: bytes) -> None:
+        """Handle bytes that were read from the socket while the connection was quiet."""
+        if self.open:
+            self._start = self._end = 0
+            if len(data) > len(self._buffer) - BUFFER // 2:
+                self._replace_buffer(len(data) + BUFFER)
+            self._view[: len(data)] = data
+            self.buffer_updated(len(data))
+
     # -- reading, called by asyncio
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -348,6 +380,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         below = getattr(getattr(transport, "_ssl_protocol", None), "_transport", None)
         self._loop = asyncio.get_running_loop()  # each such call is a system call
         self._socket_transport = below or self.transport
+        if (socket := transport.get_extra_info("socket")) is not None:
+            self.socket = socket.fileno()
         self.open = True
 
     def get_buffer(self, sizehint: int) -> memoryview:

@@ -72,6 +72,8 @@ class Inbound:
     positions: dict[str, PeerPosition] = field(default_factory=dict)
     """By peer.  They outlive connections, so that a peer continues where it was cut off."""
     connections: set[InboundConnection] = field(default_factory=set)
+    welcomed: dict[int, InboundConnection] = field(default_factory=dict)
+    """By socket."""
     unidentified: dict[InboundConnection, None] = field(default_factory=dict)
     """Connections without a HELLO message, the oldest first."""
     clients: int = 0
@@ -104,7 +106,7 @@ class InboundConnection(FramedConnection):
         """Name of the other side, for the log."""
         self.initial_bytes = 0
         self.reads_batches = False
-        self._rows_prefix = b""
+        self.rows_prefix = b""
         """How every ROWS message of the peer starts, if it uses the shortest encoding."""
         self._position: PeerPosition | None = None
         self._unacknowledged_frames = 0
@@ -157,7 +159,7 @@ class InboundConnection(FramedConnection):
 
     def frame_received(self, body: bytes) -> None:
         """Handle one message: rows of a peer, a request of a client, or HELLO."""
-        if self._rows_prefix and body.startswith(self._rows_prefix):
+        if self.rows_prefix and body.startswith(self.rows_prefix):
             self._rows_received(body)
             return
         try:
@@ -213,11 +215,16 @@ class InboundConnection(FramedConnection):
     def _rows_received(self, body: bytes) -> None:
         position = self._position
         assert position is not None
-        position.position += 1
+        self.context.loop.rows_arrived(self.peer, position.incarnation, position.position + 1, body)
+        self.has_received(1, len(body))
+
+    def has_received(self, frames: int, size: int) -> None:
+        """Note that the node has taken frames of rows, and acknowledge them from time to time."""
+        assert self._position is not None
+        self._position.position += frames
         self._heard = True
-        self.context.loop.rows_arrived(self.peer, position.incarnation, position.position, body)
-        self._unacknowledged_frames += 1
-        self._unacknowledged_bytes += len(body)
+        self._unacknowledged_frames += frames
+        self._unacknowledged_bytes += size
         if self._unacknowledged_frames >= ACK_FRAMES or self._unacknowledged_bytes >= ACK_BYTES:
             self._acknowledge()
 
@@ -296,6 +303,7 @@ class InboundConnection(FramedConnection):
         if self._timer is not None:
             self._timer.cancel()
         self.inbound.unidentified.pop(self, None)
+        self.inbound.welcomed[self.socket] = self
         self.allow_large_frames()
         message = {
             "protocol": PROTOCOL,
@@ -319,7 +327,7 @@ class InboundConnection(FramedConnection):
         self.peer = self.name = peer
         self.spare = PEER_BUFFER
         keep_freed_memory()
-        self._rows_prefix = START_OF_ROWS + pack(peer)
+        self.rows_prefix = START_OF_ROWS + pack(peer)
         self._welcome(position=position.position)
         self._check_for_silence_later()
 
@@ -394,15 +402,16 @@ class InboundConnection(FramedConnection):
         A peer asks again when it reconnects, and a client notices the disconnect.
         """
         super().send(body)
-        self._has_sent(len(body) + 4)
+        self.has_sent((body,))
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames."""
         super().send_all(bodies)
-        self._has_sent(sum(map(len, bodies)) + 4 * len(bodies))
+        self.has_sent(bodies)
 
-    def _has_sent(self, size: int) -> None:
-        self._sent += size
+    def has_sent(self, bodies: Sequence[bytes]) -> None:
+        """Count written frames, and disconnect a client that lets too many of them wait."""
+        self._sent += sum(map(len, bodies)) + 4 * len(bodies)
         if self.is_client and self.open:
             waiting = self.transport.get_write_buffer_size()
             if waiting > self.context.limits.client_backlog + self.initial_bytes:
@@ -427,6 +436,8 @@ class InboundConnection(FramedConnection):
         if self not in self.inbound.connections:
             return
         self.inbound.connections.remove(self)
+        if self.inbound.welcomed.get(self.socket) is self:
+            del self.inbound.welcomed[self.socket]
         self.inbound.unidentified.pop(self, None)
         self.inbound.clients -= self.is_client
         if self in self.inbound.sending:

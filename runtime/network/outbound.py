@@ -19,6 +19,7 @@ import asyncio
 import random
 import ssl
 from collections import deque
+from collections.abc import Sequence
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import UnknownNode
@@ -160,17 +161,27 @@ class Outbound:
 
     # -- sending
 
+    @property
+    def free_connection(self) -> OutboundConnection | None:
+        """The connection, if it can take the next frame now."""
+        one = self._connection
+        return one if one is not None and not self.queue and one.writable and one.works() else None
+
+    def has_written(self, bodies: Sequence[bytes]) -> None:
+        """Keep frames that have gone to the free connection, until the peer acknowledges them."""
+        self.last_number += len(bodies)
+        self.unacknowledged += bodies
+
     def send(self, body: bytes) -> None:
         """Write a frame at once if possible, or queue it."""
-        self.last_number += 1
-        connection = self._connection
-        if connection is not None and not self.queue and connection.writable and connection.works():
-            self.unacknowledged.append(body)
+        if (connection := self.free_connection) is not None:
+            self.has_written((body,))
             connection.write(body)
             return
+        self.last_number += 1
         self.queue.append(body)
         self.queued_bytes += len(body)
-        if connection is None:
+        if self._connection is None:
             self._dial()
             if self.unreachable:
                 self._trim()

@@ -10,6 +10,7 @@ from functools import partial
 
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.forks import not_inherited
+from bloomish.runtime.network.framing import FramedConnection
 from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.network.reachability import keep_alive
@@ -81,6 +82,8 @@ class Transport:
                 if len(self._handshakes) >= most_unidentified():
                     next(iter(self._handshakes)).cancel()
                 keep_alive(not_inherited(connection))
+                with suppress(OSError):  # asyncio does that only for sockets that it has made
+                    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 settings = tls() if tls else None
                 task = loop.create_task(self._handshake(connection, str(name), settings))
                 self._handshakes[task] = None
@@ -125,6 +128,13 @@ class Transport:
         for connection in tuple(self.inbound.connections):
             if connection.is_foreign:
                 connection.abort()
+
+    def connection_with(self, socket: int) -> FramedConnection | None:
+        """Return the connection that has a socket, if it is past its handshake."""
+        if (welcomed := self.inbound.welcomed.get(socket)) is not None and welcomed.works():
+            return welcomed
+        free = (outbound.free_connection for outbound in self.outbound.values())
+        return next((one for one in free if one is not None and one.socket == socket), None)
 
     def outbound_to(self, peer: str) -> Outbound:
         """Return the queue and connection to a peer.  Create them on first use."""

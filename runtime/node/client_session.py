@@ -53,18 +53,20 @@ class ClientSession:
         self.send_all((body,), at_once=False)
 
     def send_all(self, bodies: Sequence[bytes], at_once: bool = True) -> None:
-        """Send answers, and keep them until the client confirms them."""
+        """Send answers, and keep them."""
+        if self.client is not None and at_once:
+            self.client.send_all(bodies)
+        elif self.client is not None:
+            for body in bodies:
+                self.client.send(body)
+        self.keep(bodies)
+
+    def keep(self, bodies: Sequence[bytes]) -> None:
+        """Keep answers until the client confirms them."""
         if self.name:
             self._unconfirmed += bodies
             self._size += sum(map(len, bodies))
-        if self.client is None:
-            return
-        if at_once:
-            self.client.send_all(bodies)
-        else:
-            for body in bodies:
-                self.client.send(body)
-        if self._size > UNCONFIRMED:
+        if self._size > UNCONFIRMED and self.client is not None:
             self.client.protocol_error("it confirms no answers")
 
     def begin(self, name: str, answers: int) -> None:

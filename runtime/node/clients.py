@@ -138,15 +138,15 @@ class ClientRequests:
         }
         """Collections that have current rows, not only events."""
         self.traffic = traffic
-        self._questions = Questions(program, self._views, traffic.latencies.answer, traffic)
+        self.questions = Questions(program, self._views, traffic.latencies.answer, traffic)
         outputs = (
             c.name for c in program.collections if c.kind == "output" and not self._is_traced
         )
-        self._watchable = frozenset(outputs).difference(self._questions.outputs, observer.outputs)
+        self._watchable = frozenset(outputs).difference(self.questions.outputs, observer.outputs)
         """The outputs whose rows nobody needs but clients that watch them."""
         self._watched_queries = WatchedQueries(program)
         if program.service is not None:
-            stated, timeout_of = program.service.seconds, self._questions.timeout_of
+            stated, timeout_of = program.service.seconds, self.questions.timeout_of
             node.core.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
 
     def hide_unread_outputs(self) -> None:
@@ -155,7 +155,22 @@ class ClientRequests:
 
     def concerned_by(self, done: Series) -> bool:
         """Return whether clients will be told something about these ticks."""
-        return bool(self._inserts or (done.shown and (self._watchers or self._questions)))
+        return bool(self._inserts or (done.shown and (self._watchers or self.questions)))
+
+    def awaited(self) -> tuple[int, list[str], bool] | None:
+        """Return the number of questions, the watched outputs, and whether queries are watched.
+
+        Return None if clients wait for more than that, so that Python must see the next tick.
+        """
+        traffic = self.traffic
+        if self._inserts or self._undecided or traffic.counts_calls or traffic.counts_rows:
+            return None
+        return len(self.questions.asked), [*self._watchers], bool(self._watched_queries)
+
+    def session_of(self, client: ClientConnection) -> ClientSession | None:
+        """Return the session of a connection, unless the client has a newer connection."""
+        session = self._clients[client]
+        return session if session.client is client else None
 
     @property
     def connections(self) -> int:
@@ -205,7 +220,7 @@ class ClientRequests:
     def _forget(self, session: ClientSession) -> None:
         """Forget a client that has not come back."""
         self._sessions.pop(session.name, None)
-        self._questions.give_up(session)
+        self.questions.give_up(session)
 
     def node_stops(self, reason: str) -> None:
         """Tell all clients why the node stops."""
@@ -257,12 +272,12 @@ class ClientRequests:
 
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the questions with which some frames begin.  Return how many bytes they have."""
-        node, session = self._node, self._clients[client]
+        node, session = self._node, self.session_of(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        if session.client is not client or self._core.suspended.views:
+        if session is None or self._core.suspended.views:
             return 0
-        if taken := self._questions.take(self._core.evaluator, session, buffer, span):
+        if taken := self.questions.take(self._core.evaluator, session, buffer, span):
             self._loop.asked()
         return taken
 
@@ -327,20 +342,20 @@ class ClientRequests:
         if self._find(collection).columns[0].name != REQUEST:
             raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
         if self._core.suspended.views:
-            for output in self._questions.answering(collection):
+            for output in self.questions.answering(collection):
                 self._find(output)
         name = f"{session.prefix}.{request}"
         if again:
-            self._questions.ask(name, session, request, collection)
-            self._questions.find_old_answer(self._core.evaluator.contents)
-            if name not in self._questions:
+            self.questions.ask(name, session, request, collection)
+            self.questions.find_old_answer(self._core.evaluator.contents)
+            if name not in self.questions:
                 return
         self._put(collection, [(name, *row[1:])])
-        self._questions.ask(name, session, request, collection)
+        self.questions.ask(name, session, request, collection)
 
     def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
-        self._questions.give_up(self._clients[client], question)
+        self.questions.give_up(self._clients[client], question)
         reply(client, request, None)
 
     def _timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
@@ -515,12 +530,12 @@ class ClientRequests:
             for insert in inserts:
                 reply(insert.session, insert.request, self._outcome(insert, rejected))
             for entry in rejected:
-                name = str(entry.row[0]) if entry.collection in self._questions.inputs else ""
-                if name in self._questions:
+                name = str(entry.row[0]) if entry.collection in self.questions.inputs else ""
+                if name in self.questions:
                     why = [[entry.row, entry.reason]]
-                    self._questions.fail(name, f"the node rejected it: {why}")
+                    self.questions.fail(name, f"the node rejected it: {why}")
             if ticks:
-                self._questions.find_answers(ticks)
+                self.questions.find_answers(ticks)
             for client, request in decided:
                 reply(client, request, None)
 

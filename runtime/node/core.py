@@ -15,15 +15,17 @@ So nothing leaves a node that a crash could make untrue.  `frames` asserts that.
 are *recoverable from peers* may lag behind what others have heard: see `checks/regained.py`.
 
 A driver need not wait in step 3 if it holds back all that would leave meanwhile: see `commits.py`.
+
+The native loop has a copy of the ordinary decisions, in `engine/src/node/core.rs`.  Change both.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from enum import Enum
 from operator import itemgetter
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.checks.ephemeral import command_steps, works_in_steps
@@ -33,7 +35,7 @@ from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
 from bloomish.runtime.node.checksums import Checksums, Sums
 from bloomish.runtime.node.clocks import ClockSteps
-from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames
+from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames, durable_channels
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
 from bloomish.runtime.node.repairs import Repaired, Repairs, agreeing
@@ -83,6 +85,24 @@ class Ready:
     """Nodes that have left the log, and whose messages were dropped."""
     repaired: Repaired | None = None
     """What a repair has changed, if one has ended."""
+    changes: Sequence[Mapping[str, bytes]] = ()
+    """All changes of durable tables, also at a node without a disk."""
+
+
+class Policy(NamedTuple):
+    """What the native core must know about a program.  The fields of `Core` explain it."""
+
+    has_disk: bool
+    commits_series: bool
+    limit: int
+    seconds: float
+    recoverable: Set[str]
+    votes: Set[str]
+    configurations: Set[str]
+    log_channels: Set[str]
+    durable_channels: Set[str]
+    command_steps: Sequence[str]
+    signals: Sequence[str]
 
 
 class Core:
@@ -131,7 +151,7 @@ class Core:
         self._signals = self._snapshots.signals + self.checksums.signals + self._repairs.signals
         """The collections with which the rules ask the runtime for something."""
         self._was_asked = False
-        self._watch = self.stalls.watch if self.stalls else None
+        self.watch = self.stalls.watch if self.stalls else None
         self._trial = trial
         self.has_disk = has_disk
         self._send_early = send_early
@@ -144,6 +164,8 @@ class Core:
         self._has_voted = False
         """Whether a vote has changed.  Then the disk works while the others vote."""
         self._writes: Writes = []
+        self._changes: Writes = []
+        """Those of the current series."""
         self._unsynced = False
         self._sync_is_due = False
         self._held: Frames = []
@@ -178,8 +200,10 @@ class Core:
             agreeing(self.checksums.sums, others, len(self.members))
         )
 
-    def tick(self, now: float, is_seen: Callable[[Series], bool]) -> Ready:
-        """Take a tick, and those that follow it directly.
+    def tick(
+        self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
+    ) -> Ready:
+        """Take a tick, and those that follow it directly, unless the native core has `done` so.
 
         `is_seen` says whether clients will be told something about these ticks.  Raise
         `UnrecoverableTick` if the node cannot go on.
@@ -188,10 +212,13 @@ class Core:
         refused = []
         if delivery.waiting:
             refused = [(sender, receive(frame).refused) for sender, frame in delivery.take()]
-        self._rows_early, recovery = 0, None
-        watching = WATCH.set(self._watch)
+        recovery = None
+        watching = WATCH.set(self.watch)
         try:
-            done = self._whole_series(now) if self.commits_series else self._series(now)
+            if isinstance(done, TickFailed):
+                raise done
+            if done is None:
+                done = self._whole_series(now) if self.commits_series else self._series(now)
         except TickFailed as failure:
             recovery = self._recover(failure, now)
             done = alone(recovery.tick)
@@ -202,12 +229,13 @@ class Core:
             self.stalls.end_search()
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
-        ready = Ready(done, _NO, again, recovery, refused, self._rows_early)
+        ready = Ready(done, _NO, again, recovery, refused, self._rows_early, changes=self._changes)
+        self._rows_early, self._changes = 0, []
         is_asked = any(map(self.evaluator.count, self._signals))
         if is_asked or self._was_asked or self._trial is not None:
             self._was_asked = is_asked
             self._serve(ready, now)
-        if abs(now - self._looked) >= LOOK_EVERY:
+        if self.seconds_until_look(now) <= 0:
             ready.departed = self._look(now)
         if self._unsynced or delivery.unfinished:
             is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
@@ -252,6 +280,64 @@ class Core:
         held, self._early, self._held = self._early + self._held, [], []
         return sorted(held + later, key=itemgetter(0))
 
+    # -- the native core
+
+    def policy(self) -> Policy:
+        """Return what the native core must know about the program."""
+        seconds = WHOLE_SERIES_SECONDS if self.commits_series else SERIES_SECONDS
+        return Policy(
+            self.has_disk,
+            self.commits_series,
+            self._limit,
+            seconds if self._timer else _FOR_EVER,
+            self._recoverable,
+            self._votes,
+            set(self.logs.configurations),
+            self.logs.channels,
+            set(durable_channels(self._program)),
+            self._command_steps,
+            self._signals,
+        )
+
+    @property
+    def is_ordinary(self) -> bool:
+        """Whether the native core can take the next tick."""
+        watch, delivery = self.stalls.watch, self.delivery
+        if watch.faults or watch.has_called or self.suspended.views or self._trial is not None:
+            return False
+        return not (self._was_asked or delivery.waiting or delivery.unfinished)
+
+    def unsaved(self) -> tuple[bool, bool, bool, Writes]:
+        """Return the flags and the writes with which the native core goes on."""
+        return self.must_sync, self._unsynced, self._has_voted, self._writes
+
+    def go_on_after(
+        self,
+        number: int,
+        writes: Writes,
+        saved: int,
+        flags: tuple[bool, bool, bool],
+        waiting: tuple[Frames, Frames, int],
+    ) -> None:
+        """Go on from the native core's last tick.  Its commits hold so many `saved` writes.
+
+        `waiting` has the held frames, the early ones, and the rows that have left early.
+        """
+        self.tick_number = number
+        self.must_sync, self._unsynced, self._has_voted = flags
+        for packed in writes if self.has_disk else ():
+            self._follow(packed)
+        del self._writes[:saved]
+        held, self._early, self._rows_early = waiting
+        self._held = self.delivery.keep(held)
+
+    def has_called(self) -> bool:
+        """Return whether a function or a long join has run since the last call."""
+        has_called = self.stalls.watch.has_called
+        if has_called:
+            self.stalls.watch.end_ticks()
+        return has_called
+
     # -- series of ticks
 
     def _series(self, now: float) -> Series:
@@ -260,11 +346,9 @@ class Core:
         If the first rows that they send need no sync, these leave before that of later ticks.
         """
         seconds = SERIES_SECONDS if self._timer else _FOR_EVER
-        if not self.has_disk:
-            return self.evaluator.series(now, self._limit, seconds)
-        first = self.evaluator.series(now, self._limit, seconds, True)
+        first = self.evaluator.series(now, self._limit, seconds, self.has_disk)
         self._write(first)
-        if not (first.again and first.rows_out) or first.count == self._limit:
+        if not (self.has_disk and first.again and first.rows_out) or first.count == self._limit:
             return first
         if not self.must_sync:
             self._early = self.evaluator.frames()
@@ -354,15 +438,12 @@ class Core:
         self._send_early(frames)
 
     def _write(self, done: Series) -> None:
-        has_called = self.stalls.watch.has_called
-        if has_called:
-            self.stalls.watch.end_ticks()
+        has_called = self.has_called()
+        if done.packed:
+            self._changes.append(done.packed)
         # The first write marks a disk as used, even if it is empty.
         if self.has_disk and (done.packed or not self.tick_number):
-            self._writes.append(done.packed)
-            self.checksums.follow(done.packed)
-            if not done.packed.keys().isdisjoint(self.logs.configurations):
-                self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
+            self._follow(done.packed)
             self._unsynced = True
             if not self._recoverable.issuperset(done.packed):
                 self.must_sync = True
@@ -370,7 +451,17 @@ class Core:
             # A replica that has answered a command must not forget that, and then renounce it.
             self.must_sync |= has_called
 
+    def _follow(self, packed: Mapping[str, bytes]) -> None:
+        self._writes.append(packed)
+        self.checksums.follow(packed)
+        if not packed.keys().isdisjoint(self.logs.configurations):
+            self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
+
     # -- following the logs
+
+    def seconds_until_look(self, now: float) -> float:
+        """Return how soon a tick must look at the logs again."""
+        return LOOK_EVERY - abs(now - self._looked)
 
     def _look(self, now: float) -> list[str]:
         """Look at the logs.  Return the nodes that have left, and drop their messages."""

@@ -8,9 +8,11 @@ another one without any new rows; such ticks follow each other directly and shar
 Nothing is polled: a node without work sleeps.
 
 This is the driver of `core.py` on a real machine.  `rows_arrived` checks a row from the network and
-keeps it for the next tick.  `batch_arrived` starts the tick.  `_step` lets the core run the rules,
+keeps it for the next tick.  `batch_arrived` starts the tick.  `step` lets the core run the rules,
 and then writes, syncs and sends as it says.  The step only moves bytes.  What needs the values of
 rows is behind two interfaces: `Audience` for the clients, and `Observer` for rare events.
+
+If the engine is there, it takes the ordinary steps itself: see `native_loop.py`.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from typing import Protocol
 
-from bloomish.runtime.evaluator import Row, Series, Tick
+from bloomish.runtime.evaluator import Row, Series, Tick, TickFailed
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
 from bloomish.runtime.node.clocks import TrustedClock, uptime
@@ -101,6 +103,13 @@ class Loop:
     def now(self) -> float:
         """Return the time that the rules would read now."""
         return self.clock.read(time.time(), uptime())
+
+    def time_of_tick(self) -> float:
+        """Return the time for the next tick, and tell the rules if the clock has gone back."""
+        steady = uptime()
+        now = self.clock.read(time.time(), steady)
+        self._core.clock_steps.watch(now, steady)
+        return now
 
     @property
     def idle_seconds(self) -> float:
@@ -203,12 +212,15 @@ class Loop:
         self._tick()
 
     def _tick(self) -> None:
-        """Take the tick that is wanted.  The node stops if this cannot be done."""
+        if self.tick_wanted and self._life.begun and self._life.stopped is None:
+            self.tick_wanted = self._has_new_rows = False
+            self.or_stop(self.step)
+
+    def or_stop(self, steps: Callable[[], None]) -> None:
+        """Take steps.  The node stops if this cannot be done."""
         life = self._life
-        if not (self.tick_wanted and life.begun) or life.stopped is not None:
-            return
         try:
-            self._step()
+            steps()
         except UnrecoverableTick as stuck:
             failure = self._observer.explained(stuck.failure)
             life.stop(f"a tick fails even without arrived rows: {failure}")
@@ -217,14 +229,11 @@ class Loop:
         except Exception:
             life.stop(f"a tick ended in a bug of bloomish:\n{traceback.format_exc()}")
 
-    def _step(self) -> None:
-        """Tick, write and sync, answer and send."""
-        self.tick_wanted = self._has_new_rows = False
+    def step(self, ticked: Series | TickFailed | None = None, now: float = 0.0) -> None:
+        """Tick, write and sync, answer and send.  The native loop may have `ticked` at `now`."""
         core, audience, observer = self._core, self.audience, self._observer
-        steady, began = uptime(), time.monotonic()
-        now = self.clock.read(time.time(), steady)
-        core.clock_steps.watch(now, steady)
-        ready = core.tick(now, audience.concerned_by)
+        began, now = time.monotonic(), self.time_of_tick() if ticked is None else now
+        ready = core.tick(now, audience.concerned_by, ticked)
         ended = time.monotonic()
         self._latency.add(ended - began)
         done, counters, is_traced = (
@@ -247,8 +256,8 @@ class Loop:
         tell = audience.after_ticks(done.shown, rejected)
         if tell and not is_traced:
             self._sender.leave(tell)  # clients wait for their answers, and peers mostly do not
-        if done.packed:
-            audience.tables_changed(done.packed)
+        for packed in ready.changes:
+            audience.tables_changed(packed)
         if done.rows_out or ready.rows_early:
             counters.rows_out += done.rows_out + ready.rows_early
             if frames:
@@ -261,9 +270,19 @@ class Loop:
             observer.after_answers(done.shown)
         if ready.again or core.delivery.waiting:
             self.wake()
-        is_news = done.again or done.shown or done.packed or rejected
+        is_news = done.again or done.shown or ready.changes or rejected
         if is_news or (frames and self._says_news(frames, ended)):
             self._last_progress = ended
+
+    def stepped_natively(self, has_news: bool, sent: Frames, unsent: Frames) -> None:
+        """Do what is left of the steps of the native loop."""
+        if unsent:
+            self._sender.send(unsent)
+        if frames := sent + unsent:
+            self._repeats.sent_something()
+        now = time.monotonic()
+        if has_news or (frames and self._says_news(frames, now)):
+            self._last_progress = now
 
     def _says_news(self, frames: Frames, now: float) -> bool:
         """Return whether the node sends more than signs of life.

@@ -1,6 +1,7 @@
 """One running node: puts its parts together, and begins, stops and closes them.
 
-`loop.py` takes rows in and ticks.  `commit_schedule.py` and `commits.py` write to the disk, and
+`loop.py` takes rows in and ticks, and `native_loop.py` lets the engine do that without Python.
+`commit_schedule.py` and `commits.py` write to the disk, and
 `sender.py` and `repeats.py` send to the peers.  `observer.py` logs what is unusual, and
 `recorder.py` writes the trace.  `clients.py` answers the requests of applications, and
 `administration.py` those of operators.  `upkeep.py` keeps the store small.
@@ -81,7 +82,7 @@ class Node:
             sender.send(frames)
 
         def on_synced() -> None:
-            self._commits.disk_has_synced()
+            self.commits.disk_has_synced()
 
         def to_self(body: bytes) -> None:
             self.loop.own_rows_arrived(body)
@@ -105,16 +106,16 @@ class Node:
         commits = Commits(core, store, context.counters, latencies.commit, on_synced)
         sender = Sender(transport, commits, traffic, recorder, to_self)
         self.upkeep = upkeep = Upkeep(self, store, erases=program.service is not None)
-        self._commits = schedule = CommitSchedule(
+        self.commits = schedule = CommitSchedule(
             self, commits, sender, upkeep, context.counters, always_waits=trace is not None
         )
         self._repeats = Repeats(core, transport, sender, recorder, has_standing_sends(program))
-        self._observer = Observer(program, context, core, recorder, repair_files, self._switch)
+        self.observer = Observer(program, context, core, recorder, repair_files, self._switch)
         self.loop = loop = Loop(
-            self, context, core, schedule, sender, self._repeats, self._observer, latencies.tick
+            self, context, core, schedule, sender, self._repeats, self.observer, latencies.tick
         )
         self.clients = clients = ClientRequests(
-            program, values, self, loop, schedule, traffic, self._observer
+            program, values, self, loop, schedule, traffic, self.observer
         )
         self.administration = Administration(
             program, self, loop, clients, upkeep, repair_files, recorder
@@ -136,7 +137,7 @@ class Node:
             if rows is not None:
                 self.core.load(rows, self.loop.now())
         self.clients.hide_unread_outputs()
-        self._observer.event("start")
+        self.observer.event("start")
         for periodic in self._periodics:
             periodic.start()
         self.loop.tick_now()
@@ -157,7 +158,7 @@ class Node:
     def stop(self, reason: str = "") -> None:
         """Take no more ticks.  A reason means that the node has failed."""
         if self.stopped is None:
-            self._commits.before_stop(has_failed=bool(reason))
+            self.commits.before_stop(has_failed=bool(reason))
         if self.stopped is not None:  # also if that commit has failed
             return
         self.stopped = reason
@@ -166,7 +167,7 @@ class Node:
         self._repeats.stop()
         if reason:
             self.log.error("%s", reason)
-        self._observer.event("stop", reason)
+        self.observer.event("stop", reason)
         self.clients.node_stops(reason or f"{self.address} has been stopped")
         self._on_stop(reason)
 
@@ -181,7 +182,7 @@ class Node:
         """
         self.stop()
         await self.transport.close(patience)
-        self._commits.close()
+        self.commits.close()
         self.upkeep.close(keep_store)
-        if self._observer.recorder is not None:
-            self._observer.recorder.file.close()
+        if self.observer.recorder is not None:
+            self.observer.recorder.file.close()

@@ -10,6 +10,7 @@ for one client share a message.
 from __future__ import annotations
 
 import time
+from collections import ChainMap
 from collections.abc import Callable, Container, Sequence
 from functools import partial
 
@@ -71,14 +72,16 @@ class Questions:
             if one.kind == "input" and one.columns and one.columns[0].name == REQUEST
         )
         """The inputs that take questions."""
-        self._asked: Asked = {}
+        self.asked: Asked = {}
+        self.asked_natively: Callable[[], Asked] = dict
+        """Returns the questions that only the native loop knows so far."""
         self._latency, self._traffic = latency, traffic
 
     def __bool__(self) -> bool:
-        return bool(self._asked)
+        return bool(self.asked)
 
     def __contains__(self, name: str) -> bool:
-        return name in self._asked
+        return name in self.asked
 
     def answering(self, question: str) -> list[str]:
         """Return the outputs that rules may pass the name of such a question to."""
@@ -99,12 +102,13 @@ class Questions:
 
     def timeout_of(self, name: str) -> float:
         """Return the time-out of a question; for an unknown name, the longest of any question."""
-        asked = [self._asked[name]] if name in self._asked else self._asked.values()
+        known = ChainMap(self.asked, self.asked_natively())
+        asked = [known[name]] if name in known else known.values()
         return max((session.timeout_of(number) for session, number, _ in asked), default=LONGEST)
 
     def ask(self, name: str, session: ClientSession, number: int, input_: str) -> None:
         """Wait for the answer to a request."""
-        self._asked[name] = (session, number, time.monotonic())
+        self.asked[name] = (session, number, time.monotonic())
         if self._traffic.counts_calls:
             self._traffic.asked(name, input_)
 
@@ -118,7 +122,7 @@ class Questions:
         take = getattr(evaluator, "take_questions", None)
         if take is None:
             return 0
-        taker = (self.inputs, self._asked, session, session.prefix, time.monotonic())
+        taker = (self.inputs, self.asked, session, session.prefix, time.monotonic())
         size, last = take(buffer, span, taker)
         if size:
             session.taken = last
@@ -128,34 +132,35 @@ class Questions:
 
     def give_up(self, session: ClientSession, number: int | None = None) -> None:
         """Forget a question of a session, or all of them."""
-        for name, (one, other, _) in tuple(self._asked.items()):
+        for name, (one, other, _) in tuple(self.asked.items()):
             if one is session and number in (None, other):
                 self.fail(name, "the client has given up")
 
     def fail(self, name: str, reason: str) -> None:
         """Tell the client that there will be no answer."""
-        session, number, since = self._asked.pop(name)
+        session, number, since = self.asked.pop(name)
         self._traffic.unanswered(name, time.monotonic() - since)
         session.send(pack([Kind.REPLY, number, reason, None]))
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:
         """Send the answers that these ticks have output."""
-        for tick in ticks if self._asked else ():
+        for tick in ticks if self.asked else ():
             for output in self.outputs:
                 if output in tick.events:
-                    self._answer(output, tick.events[output])
+                    self.answer(output, tick.events[output])
                 if output in tick.added:
-                    self._answer(output, tick.added[output])
+                    self.answer(output, tick.added[output])
 
     def find_old_answer(self, contents: Callable[[str], Sequence[Row]]) -> None:
         """Send the answers that views already have, after questions were repeated."""
         for output in self._views:
-            self._answer(output, contents(output))
+            self.answer(output, contents(output))
 
-    def _answer(self, output: str, rows: Sequence[Row]) -> None:
+    def answer(self, output: str, rows: Sequence[Row]) -> None:
+        """Send those rows of an output that answer questions."""
         now = time.monotonic()
         by_session: dict[ClientSession, tuple[list[int], list[Row]]] = {}
-        for (session, since), (numbers, answers) in _answered(rows, self._asked).items():
+        for (session, since), (numbers, answers) in _answered(rows, self.asked).items():
             self._latency.add(now - since, len(numbers))
             if self._traffic.counts_calls and output == REPLY:
                 self._traffic.answered(answers, now - since)

@@ -15,7 +15,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -406,12 +406,21 @@ async def _run(
         beginning.cancel()
     working += [*_start_tasks(node, newest), loop.create_task(_adopt_identity(node))]
     working.append(loop.create_task(compare_for_ever(node)))
-    await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+    with _native_steps(node):
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
     for task in (*ends, *working):
         task.cancel()
     await asyncio.gather(*working, return_exceptions=True)
     if watching is not None:
         watching.close()
+
+
+def _native_steps(node: Node) -> AbstractContextManager[None]:
+    if node.evaluator.name != "engine" or not node.begun:
+        return nullcontext()
+    from bloomish.runtime.node.native_loop import native_steps  # needs the engine
+
+    return native_steps(node)
 
 
 def _start_tasks(node: Node, newest: Version) -> list[asyncio.Task[None]]:

@@ -90,20 +90,24 @@ class CommitMarker:
             os.fsync(file.fileno())
         os.replace(fresh, path)
         sync_folder(path.parent)  # for both files: the marker and the store
-        self._file = os.open(path, os.O_WRONLY)
-        self._next_slot = SECTOR
+        self.file = os.open(path, os.O_WRONLY)
+        self.next_slot = SECTOR
         self._synced = time.monotonic()
 
     def write(self, commit: CommitId) -> None:
         """Name a commit that has reached the disk."""
-        os.pwrite(self._file, _slot(commit), self._next_slot)
-        self._next_slot ^= SECTOR
+        os.pwrite(self.file, _slot(commit), self.next_slot)
+        self.has_written()
+
+    def has_written(self) -> None:
+        """Go on to the other slot, and sync the file if that is due."""
+        self.next_slot ^= SECTOR
         now = time.monotonic()
         if now - self._synced >= SYNC_EVERY:
             self._synced = now
-            os.fdatasync(self._file)
+            os.fdatasync(self.file)
 
     def close(self) -> None:
         """Sync and close the file."""
-        os.fdatasync(self._file)
-        os.close(self._file)
+        os.fdatasync(self.file)
+        os.close(self.file)

@@ -69,7 +69,8 @@ class Journal:
         make_private(path)
         self._path = path
         self.file = os.open(path, os.O_RDWR)
-        self._size = os.fstat(self.file).st_size
+        self.allocated = os.fstat(self.file).st_size
+        """The size of the file."""
         self._end = 0
         self.contents: list[bytes] = []
         """The content of each commit in the journal, without its long values."""
@@ -99,12 +100,11 @@ class Journal:
         """Write the next commit.  Then sync `file`, and call `synced`."""
         header = _HEADER.pack(len(content), commit.checksum)
         end = self._end + _HEADER.size + len(content)
-        if end <= self._size and len(content) <= STEP:
+        if end <= self.allocated and len(content) <= STEP:
             _write(self.file, header + content, self._end)
             return
-        room = bytes(-end % STEP if end > self._size else 0)
-        self._size, place = max(self._size, end + len(room)), self._end
-        parts = (header, content, room)
+        room = bytes(-end % STEP if end > self.allocated else 0)
+        parts, place = (header, content, room), self._end
         for part in parts if len(content) > STEP else [b"".join(parts)]:  # a copy or more calls
             _write(self.file, part, place)
             place += len(part)
@@ -119,6 +119,8 @@ class Journal:
             self.long[serial] = Place(first + start, first + end, form), checksum
             light += 0 if form == TUPLE else end - start
         self._end = first + len(content)
+        if self._end > self.allocated:
+            self.allocated = self._end + -self._end % STEP
         weight = len(content) - light + light // LIGHT
         self.room -= _HEADER.size + weight
         self.contents.append(tables)
@@ -136,13 +138,13 @@ class Journal:
         """Start again at the first byte, because SQLite has all changes."""
         self._end, self.room = 0, ROOM
         self.contents.clear()
-        self.long.clear()
+        self.long = {}  # another dictionary, so that the native loop forgets the values, too
         if self.must_erase:
             os.ftruncate(self.file, 0)
-            self._size, self.must_erase = 0, False
-        if self._size > 2 * ROOM:  # after long values, or a very long commit
+            self.allocated, self.must_erase = 0, False
+        if self.allocated > 2 * ROOM:  # after long values, or a very long commit
             os.ftruncate(self.file, STEP)
-            self._size = STEP
+            self.allocated = STEP
 
     def close(self) -> None:
         """Close the file.  Remove it if SQLite has all changes."""

@@ -30,6 +30,7 @@ from contextlib import ExitStack
 from functools import partial
 from hashlib import blake2b
 from pathlib import Path
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json import stored_text
@@ -63,6 +64,20 @@ LOST_COMMITS = (
     "  help: start a replica of a log with an empty data folder, then `bloomish members replace`.  "
     "For any other node, put back a complete copy"
 )
+Commit = tuple[bytes, bytes, float]
+"""A commit of the native loop: its checksum, its content, and how long its sync has taken."""
+
+
+class Lent(NamedTuple):
+    """Where the native loop writes the next commit: see `journal.rs` in the engine."""
+
+    file: int
+    size: int
+    end: int
+    marker: int
+    slot: int
+    number: int
+    checksum: bytes
 
 
 class Store:
@@ -287,13 +302,44 @@ class Store:
         """Wait for the sync of a commit, and then let the commit count."""
         try:
             sync()
-            is_slow = time.monotonic() - began > SLOW_SYNC
-            self._slow_syncs = (self._slow_syncs << 1 | is_slow) & 0xFF
-            weight = self._journal.synced(content)
-            self._last, self._has_unsynced = commit, False  # whether or not the marker can name it
+            weight = self._count(commit, content, time.monotonic() - began)
             self._marker.write(commit)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
+        self._make_room(weight)
+
+    @property
+    def can_lend(self) -> bool:
+        """Whether the native loop may write the next commits.  It syncs on the spot."""
+        return bool(self._last.number) and not (self._pending or self._has_unsynced or self.is_slow)
+
+    def lend(self) -> tuple[Lent, Mapping[int, object]]:
+        """Return where the next commit goes, and the long values that the journal has."""
+        journal, marker = self._journal, self._marker
+        files = journal.file, journal.allocated, journal.size, marker.file, marker.next_slot
+        return Lent(*files, *self._last), journal.long
+
+    def take_back(self, commits: Sequence[Commit], error: int | None) -> None:
+        """Let the commits of the native loop count.  Raise StoreError if the next one has failed."""
+        weight = 0
+        try:
+            for checksum, content, seconds in commits:
+                weight += self._count(CommitId(self._last.number + 1, checksum), content, seconds)
+                self._marker.has_written()
+            if error is not None:
+                self._has_unsynced = True
+                raise OSError(error, os.strerror(error))
+        except OSError as fault:
+            raise store_error(self.path, fault) from fault
+        self._make_room(weight)
+
+    def _count(self, commit: CommitId, content: bytes, seconds: float) -> int:
+        """Let a synced commit count, whether or not the marker can name it.  Return its weight."""
+        self._slow_syncs = (self._slow_syncs << 1 | (seconds > SLOW_SYNC)) & 0xFF
+        self._last, self._has_unsynced = commit, False
+        return self._journal.synced(content)
+
+    def _make_room(self, weight: int) -> None:
         if self._is_rewriting or self._new_tables:
             return
         if self._journal.room <= 0:

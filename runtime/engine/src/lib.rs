@@ -4,12 +4,15 @@
 //! from the layers before its own, and no files import each other in a circle.
 //! `tests/runtime/engine/test_layers.py` checks that.
 //!
-//! Python decides once for each series of ticks what to write and send. The engine does what must be
-//! done for each row. Without it, Python does the same, and writes the same bytes:
+//! The engine also does what a running node must do for each row, and in each ordinary step.
+//! Without it, Python does the same, and writes the same bytes:
 //!
-//! | for each row | here | in Python |
+//! | work | here | in Python |
 //! |---|---|---|
-//! | read a question, pack its answer | `python/questions.rs` | `runtime/node/questions.py` |
+//! | take a step | `node/steps.rs` | `runtime/node/loop.py` |
+//! | decide what may leave before a sync | `node/core.rs` | `runtime/node/core.py` |
+//! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
+//! | read a question, pack its answer | `node/questions.rs`, `answers.rs` | `runtime/node/questions.py` |
 //! | check the simple arguments of a call | `python/questions.rs` | `runtime/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
@@ -82,13 +85,31 @@ mod maintenance {
 mod store {
     pub mod changes;
     pub mod digest;
+    pub mod journal;
     pub mod json;
     pub mod pages;
     pub mod sync;
 }
 
+/// The ordinary steps of a running node. Begin with `steps`, which needs the epoll of Linux.
+mod node {
+    #[cfg(target_os = "linux")]
+    pub mod answers;
+    pub mod core;
+    pub mod frames;
+    #[cfg(target_os = "linux")]
+    pub mod links;
+    pub mod questions;
+    #[cfg(target_os = "linux")]
+    pub mod steps;
+    #[cfg(target_os = "linux")]
+    pub mod system;
+}
+
 /// The evaluator as Python sees it.
 mod python {
+    #[cfg(target_os = "linux")]
+    pub mod native_loop;
     pub mod node;
     pub mod plan;
     pub mod questions;
@@ -101,6 +122,11 @@ use pyo3::prelude::*;
 
 #[pymodule]
 fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    #[cfg(target_os = "linux")]
+    {
+        module.add_class::<python::native_loop::NativeLoop>()?;
+        module.add_class::<node::answers::Asked>()?;
+    }
     module.add_class::<python::node::Node>()?;
     module.add_class::<python::node::State>()?;
     module.add_class::<python::plan::ReadPlan>()?;

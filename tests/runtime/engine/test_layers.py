@@ -7,7 +7,7 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 
 SOURCE = Path(__file__).parents[3] / "runtime" / "engine" / "src"
-LAYERS = ["values", "plan", "relations", "execution", "maintenance", "store", "python"]
+LAYERS = ["values", "plan", "relations", "execution", "maintenance", "store", "node", "python"]
 
 
 def imports() -> dict[tuple[str, str], set[tuple[str, str]]]:

@@ -55,7 +55,7 @@ def test_strings_that_nobody_keeps_are_forgotten() -> None:
         rows = [("node-0", f"a string sent once: {n}") for n in range(start, start + 5_000)]
         node.insert("message", rows)
         node.tick()
-    assert node._engine.interned < 60_000
+    assert node.engine.interned < 60_000
 
 
 def test_overwritten_values_are_forgotten_and_kept_ones_are_not() -> None:
@@ -75,8 +75,8 @@ def test_long_values_are_forgotten_sooner() -> None:
         store.insert("put", [("k", str(n))])  # each tick leaves an old set behind
         passing.tick()
         store.tick()
-    assert passing._engine.interned < 100
-    assert store._engine.interned < 500
+    assert passing.engine.interned < 100
+    assert store.engine.interned < 500
 
 
 def test_a_snapshot_serves_an_equally_made_evaluator() -> None:

@@ -161,7 +161,7 @@ async def test_a_node_that_begins_answers_those_who_still_wait() -> None:
 def is_awaited(node: Node) -> bool:
     """Return whether some client waits for what the next ticks bring."""
     own = node.clients
-    return bool(own._inserts or own._watchers or own._undecided or own._questions)
+    return bool(own._inserts or own._watchers or own._undecided or own.questions)
 
 
 @in_virtual_time

@@ -2,6 +2,7 @@
 //!
 //! A short tick keeps the interpreter lock, because getting it back can take milliseconds. A tick
 //! releases the lock when it has worked for a while without Python, and takes it again for Python.
+//! The native loop releases it from the start.
 
 use pyo3::ffi::{PyEval_RestoreThread, PyEval_SaveThread, PyThreadState};
 use pyo3::prelude::*;
@@ -10,17 +11,18 @@ use std::cell::Cell;
 /// After this many matches or scanned rows without Python, a tick releases the lock.
 const WORK: usize = 1 << 16;
 
-/// The lock of one tick. While this exists, the tick may reach Python only through `py`.
+/// The lock of some ticks. While this exists, they may reach Python only through `py` and `with`.
 pub struct Gil<'py> {
     py: Python<'py>,
     work: Cell<usize>,
     /// The state of this thread, while the lock is released.
     released: Cell<Option<*mut PyThreadState>>,
+    was_used: Cell<bool>,
 }
 
 impl<'py> Gil<'py> {
     pub fn new(py: Python<'py>) -> Gil<'py> {
-        Gil { py, work: Cell::new(0), released: Cell::new(None) }
+        Gil { py, work: Cell::new(0), released: Cell::new(None), was_used: Cell::new(false) }
     }
 
     /// Count work, and release the lock if that is enough.
@@ -31,14 +33,44 @@ impl<'py> Gil<'py> {
     #[inline(always)]
     pub unsafe fn worked(&self, work: usize) {
         self.work.set(self.work.get() + work);
-        if self.work.get() >= WORK && self.released.get().is_none() {
+        if self.work.get() >= WORK {
+            self.release();
+        }
+    }
+
+    /// Release the lock.
+    ///
+    /// # Safety
+    ///
+    /// As for `worked`.
+    #[inline(always)]
+    pub unsafe fn release(&self) {
+        if self.released.get().is_none() {
             self.released.set(Some(PyEval_SaveThread()));
         }
+    }
+
+    /// Do something in Python, and leave the lock as it was. The result must hold no Python object.
+    pub fn with<T>(&self, work: impl FnOnce(Python<'_>) -> T) -> T {
+        let (was_released, was_used) = (self.released.get().is_some(), self.was_used.get());
+        let result = work(self.py());
+        self.was_used.set(was_used);
+        if was_released {
+            // SAFETY: the token has ended with `work`, and the caller had none.
+            unsafe { self.release() };
+        }
+        result
+    }
+
+    /// Return whether `py` was called since the last call of this.
+    pub fn was_used(&self) -> bool {
+        self.was_used.take()
     }
 
     /// Take the lock, if it was released.
     pub fn py(&self) -> Python<'py> {
         self.work.set(0);
+        self.was_used.set(true);
         if let Some(state) = self.released.take() {
             // SAFETY: this thread has saved the state, because a `Gil` cannot leave its thread.
             unsafe { PyEval_RestoreThread(state) };

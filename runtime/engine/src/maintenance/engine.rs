@@ -116,6 +116,17 @@ pub struct Series {
     pub rows_out: usize,
 }
 
+impl Series {
+    /// Add the ticks that have come after these.
+    pub fn follow(&mut self, then: Series) {
+        self.ticks += then.ticks;
+        self.again = then.again;
+        self.shown.extend(then.shown);
+        self.rows_in += then.rows_in;
+        self.rows_out += then.rows_out;
+    }
+}
+
 impl Engine {
     pub fn new(
         plan: Arc<Plan>,
@@ -191,9 +202,9 @@ impl Engine {
     }
 
     /// Run one tick.
-    pub fn tick(&mut self, py: Python<'_>, now: f64) -> Run<Outcome> {
-        let (mut arrivals, gil) = (std::mem::take(&mut self.arrivals), Gil::new(py));
-        let result = self.attempt(&gil, now, &arrivals);
+    pub fn tick(&mut self, gil: &Gil<'_>, now: f64) -> Run<Outcome> {
+        let mut arrivals = std::mem::take(&mut self.arrivals);
+        let result = self.attempt(gil, now, &arrivals);
         if result.is_ok() {
             arrivals.iter_mut().filter(|rows| !rows.is_empty()).for_each(recycle);
         }
@@ -269,7 +280,7 @@ impl Engine {
     /// of a later tick. With `until_sent`, stop after any tick that sends. Stop before a tick that would fail, unless it is the first.
     pub fn run(
         &mut self,
-        py: Python<'_>,
+        gil: &Gil<'_>,
         now: f64,
         limit: usize,
         patience: Duration,
@@ -278,7 +289,7 @@ impl Engine {
         let begun = Instant::now();
         let mut series = Series::default();
         loop {
-            let outcome = match self.tick(py, now) {
+            let outcome = match self.tick(gil, now) {
                 Ok(outcome) => outcome,
                 Err(_) if series.ticks > 0 => return Ok(series),
                 Err(fail) => return Err(fail),
@@ -547,9 +558,10 @@ impl Engine {
     }
 
     /// Free some of the values that nothing refers to. The results of ticks do, until they are shown.
-    pub fn sweep(&mut self) {
+    pub fn sweep(&mut self, gil: &Gil<'_>) {
         if self.interner.wants_sweep() {
             self.mark();
+            gil.with(|_| self.converted.forget_unmarked(&self.interner));
         }
         self.interner.sweep();
     }
@@ -579,7 +591,6 @@ impl Engine {
         }
         self.mark_snapshots();
         self.interner.forget_unmarked();
-        self.converted.forget_unmarked(&self.interner);
         self.packed.forget_unmarked(&self.interner);
     }
 }

@@ -5,22 +5,23 @@
 
 use crate::execution::env::Externals;
 use crate::execution::exec::Fail;
+use crate::execution::gil::Gil;
 use crate::execution::limits::Limits;
-use crate::maintenance::engine::{fault, Engine};
+use crate::maintenance::engine::{fault, Engine, Series};
 use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
+use crate::node::frames::{take_frame, Post, USUAL};
 use crate::plan::program::TABLE;
 use crate::python::plan::ReadPlan;
 use crate::python::questions::Taker;
 use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::relations::select::{Selection, Test};
+use crate::store::journal::{take_changes, Changes};
 use crate::store::pages::Pages;
 use crate::values::convert::{from_python, quick, row_to_python, to_python};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
-use crate::values::references::Packer;
-use crate::values::wire::{self, Frames, Reader, Writer};
-use crate::values::word::{same_words, Mixer, Word};
+use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
@@ -73,9 +74,8 @@ impl Selected {
 
 #[pyclass(subclass)]
 pub struct Node {
-    engine: Engine,
-    address: String,
-    here: Word,
+    pub engine: Engine,
+    pub post: Post,
     /// `conform(collection, rows) -> rows`. It raises `RowRefused`.
     conform: Py<PyAny>,
     /// `odd_frame(node, bytes) -> Received`: the full decoder, for frames that the fast one does
@@ -87,8 +87,6 @@ pub struct Node {
     received_class: Py<PyAny>,
     /// `failed(rule, rows, message) -> TickFailed`.
     failed: Py<PyAny>,
-    /// The send plans, sorted by the channel's name on the network.
-    wires: Vec<usize>,
     /// The relation of each collection. A node looks at some of them after every series.
     named: HashMap<String, usize, Mixer>,
 }
@@ -101,7 +99,7 @@ impl Node {
         arrivals.iter().position(|spec| spec.name == collection)
     }
 
-    fn relation(&self, collection: &str) -> PyResult<usize> {
+    pub fn relation(&self, collection: &str) -> PyResult<usize> {
         let unknown = || PyKeyError::new_err(format!("no collection {collection:?}"));
         self.named.get(collection).copied().ok_or_else(unknown)
     }
@@ -133,6 +131,12 @@ impl Node {
         Ok(dict)
     }
 
+    /// Return rows, each list with the name of its output. An output may come several times.
+    pub fn untold<'py>(&self, py: Python<'py>, shown: &Shown) -> PyResult<Vec<(&str, Rows<'py>)>> {
+        let name = |output: usize| &self.engine.plan.outputs[output].name[..];
+        shown.iter().map(|(output, rows)| Ok((name(*output), self.rows_out(py, rows)?))).collect()
+    }
+
     /// Return the changes of durable tables since the last call.
     fn durable<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
         let dict = PyDict::new(py);
@@ -143,36 +147,43 @@ impl Node {
         Ok(dict)
     }
 
-    /// Return the same changes as bytes, which a store can write unread.
-    fn packed<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
+    /// Return packed changes by table, as a store writes them.
+    pub fn packed<'py>(&self, py: Python<'py>, all: &[Changes]) -> PyResult<Bound<'py, PyDict>> {
         let (dict, mut long) = (PyDict::new(py), HashMap::<u64, Bound<PyBytes>, Mixer>::default());
-        for (table, removed, added) in self.engine.take_durable() {
-            let Engine { plan, interner, packed: tuples, .. } = &mut self.engine;
-            let key = plan.relations[plan.tables[table].relation].key;
-            let (mut pair, mut packer) =
-                (Vec::with_capacity(1 << 10), Packer::new(interner, tuples));
-            wire::put_array(&mut pair, 2);
-            for rows in [removed, added] {
-                wire::put_array(&mut pair, rows.len());
-                for row in rows {
-                    packer.row(&mut pair, &row, key);
-                }
-            }
-            let mut packed = PyBytes::new(py, &pair).into_any();
-            if !packer.referred.is_empty() {
+        for changes in all {
+            let mut packed = PyBytes::new(py, &changes.rows).into_any();
+            if !changes.long.is_empty() {
                 let values = PyDict::new(py);
-                for (serial, value) in packer.referred {
-                    let (form, bytes) = value.content();
-                    let bytes = long.entry(serial).or_insert_with(|| PyBytes::new(py, bytes));
+                for (serial, form, bytes) in &changes.long {
+                    let bytes = long.entry(*serial).or_insert_with(|| PyBytes::new(py, bytes));
                     values.set_item(serial, (form, &*bytes))?;
                 }
                 static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
                 let make = MAKE.import(py, "bloomish.runtime.store.changes", "referring")?;
                 packed = make.call1((packed, values))?;
             }
-            dict.set_item(&plan.tables[table].name, packed)?;
+            dict.set_item(&self.engine.plan.tables[changes.table].name, packed)?;
         }
         Ok(dict)
+    }
+
+    /// Return a `Series` of Python.
+    pub fn done<'py>(
+        &self,
+        py: Python<'py>,
+        series: &Series,
+        changes: &[Changes],
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let shown = series.shown.iter().map(|outcome| self.show(py, outcome, PyDict::new(py)));
+        self.series_class.bind(py).call1((
+            self.engine.number,
+            series.again,
+            series.rows_in,
+            series.rows_out,
+            series.ticks,
+            shown.collect::<PyResult<Vec<_>>>()?,
+            self.packed(py, changes)?,
+        ))
     }
 
     fn show<'py>(
@@ -193,7 +204,7 @@ impl Node {
         ))
     }
 
-    fn failure<'py>(&self, py: Python<'py>, fail: &Fail) -> PyResult<Bound<'py, PyAny>> {
+    pub fn failure<'py>(&self, py: Python<'py>, fail: &Fail) -> PyResult<Bound<'py, PyAny>> {
         let plan = &self.engine.plan;
         let mut rows = Vec::new();
         for (relation, row) in &fail.rows {
@@ -249,91 +260,6 @@ impl Node {
     fn sorted(&self, relation: &Relation, mut ids: Vec<u32>) -> Vec<u32> {
         ids.sort_by(|&a, &b| self.engine.interner.cmp_rows(relation.row(a), relation.row(b)));
         ids
-    }
-
-    /// Return the queue grouped by destination: (destination, send plan, sorted rows).
-    fn runs(&self) -> Vec<(Word, usize, Vec<&[Word]>)> {
-        let Engine { plan, interner, queue, .. } = &self.engine;
-        let mut runs = Vec::new();
-        for &place in self.wires.iter().filter(|&&place| !queue[place].is_empty()) {
-            let arity = plan.relations[plan.sends[place].channel].arity;
-            let mut by_peer: HashMap<Word, Vec<&[Word]>, Mixer> = HashMap::default();
-            for row in queue[place].chunks_exact(arity) {
-                by_peer.entry(row[0]).or_default().push(row);
-            }
-            for (to, mut rows) in by_peer {
-                let order = |a: &&[Word], b: &&[Word]| interner.cmp_rows(&a[1..], &b[1..]);
-                if !rows.is_sorted_by(|a, b| order(a, b).is_lt()) {
-                    rows.sort_unstable_by(order);
-                    rows.dedup_by(|a, b| same_words(a, b));
-                }
-                runs.push((to, place, rows));
-            }
-        }
-        runs.sort_by(|a, b| interner.cmp(a.0, b.0));
-        runs
-    }
-
-    fn clear_queue(&mut self) {
-        self.engine.queue.iter_mut().for_each(recycle);
-    }
-
-    /// Read a frame that is regular throughout. Return the number of rows and the sender, or
-    /// `None`.
-    fn take_frame(&mut self, frame: &[u8]) -> Option<(usize, String)> {
-        if frame.len() > wire::LARGEST {
-            return None;
-        }
-        let plan = Arc::clone(&self.engine.plan);
-        let engine = &mut self.engine;
-        let marks: Vec<usize> = engine.arrivals.iter().map(Vec::len).collect();
-        let mut reader = Reader::new(frame);
-        let mut read = || -> Result<(usize, String), wire::Odd> {
-            if reader.array()? != 3 || reader.int()? != i64::from(wire::VERSION) {
-                return Err(wire::Odd);
-            }
-            let sender = reader.str()?.to_string();
-            let mut count = 0;
-            for _ in 0..reader.map()? {
-                let name = reader.str()?;
-                let place = plan
-                    .arrivals
-                    .iter()
-                    .position(|spec| spec.wire.as_deref() == Some(name))
-                    .ok_or(wire::Odd)?;
-                let types = &plan.relations[plan.arrivals[place].relation].types;
-                let rows = reader.array()?;
-                let mut last_row = vec![None; types.len()];
-                for _ in 0..rows {
-                    if reader.array()? != types.len() {
-                        return Err(wire::Odd);
-                    }
-                    let start = engine.arrivals[place].len();
-                    for (type_, last) in types.iter().zip(&mut last_row) {
-                        let word = reader.unless_repeated(last, |reader| {
-                            let word = reader.value(&mut engine.interner, type_)?;
-                            engine.normal(word, type_).ok_or(wire::Odd)
-                        })?;
-                        engine.arrivals[place].push(word);
-                    }
-                    if engine.arrivals[place][start] != self.here {
-                        return Err(wire::Odd);
-                    }
-                }
-                count += rows;
-            }
-            if !reader.at_end() {
-                return Err(wire::Odd);
-            }
-            Ok((count, sender))
-        };
-        let taken = read().ok();
-        if taken.is_none() {
-            for (rows, mark) in engine.arrivals.iter_mut().zip(marks) {
-                rows.truncate(mark);
-            }
-        }
-        taken
     }
 }
 
@@ -393,22 +319,19 @@ impl Node {
         let (plan, mut interner) = (Arc::clone(&read.plan), read.constants.clone());
         let here = interner.str(&address);
         interner.pin(here);
-        let mut wires: Vec<usize> = (0..plan.sends.len()).collect();
-        wires.sort_by(|&a, &b| plan.sends[a].wire.cmp(&plan.sends[b].wire));
         let externals =
             Externals { functions, merges, misfit, priority, stopwatch, left_out, limits };
+        let engine = Engine::new(plan, Arc::clone(&read.agenda), interner, externals, here);
         Ok(Node {
-            named: plan.contents.iter().cloned().collect(),
-            engine: Engine::new(plan, Arc::clone(&read.agenda), interner, externals, here),
-            address,
-            here,
+            named: engine.plan.contents.iter().cloned().collect(),
+            post: Post::new(&engine, address),
+            engine,
             conform,
             odd_frame,
             tick_class,
             series_class,
             received_class,
             failed,
-            wires,
         })
     }
 
@@ -464,7 +387,7 @@ impl Node {
 
     fn receive<'py>(slf: Bound<'py, Node>, frame: &[u8]) -> PyResult<Bound<'py, PyAny>> {
         let py = slf.py();
-        let taken = slf.borrow_mut().take_frame(frame);
+        let taken = take_frame(&mut slf.borrow_mut().engine, frame);
         match taken {
             Some((rows, sender)) => {
                 let class = slf.borrow().received_class.clone_ref(py);
@@ -479,8 +402,11 @@ impl Node {
 
     #[pyo3(signature = (now = 0.0))]
     fn tick<'py>(&mut self, py: Python<'py>, now: f64) -> PyResult<Bound<'py, PyAny>> {
-        self.engine.sweep();
-        match self.engine.tick(py, now) {
+        let gil = Gil::new(py);
+        self.engine.sweep(&gil);
+        let result = self.engine.tick(&gil, now);
+        drop(gil);
+        match result {
             Ok(outcome) => {
                 let durable = self.durable(py)?;
                 self.show(py, &outcome, durable)
@@ -499,23 +425,14 @@ impl Node {
         until_sent: bool,
     ) -> PyResult<Bound<'py, PyAny>> {
         let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
-        self.engine.sweep();
-        match self.engine.run(py, now, limit, patience, until_sent) {
+        let gil = Gil::new(py);
+        self.engine.sweep(&gil);
+        let result = self.engine.run(&gil, now, limit, patience, until_sent);
+        drop(gil);
+        match result {
             Ok(series) => {
-                let mut shown = Vec::with_capacity(series.shown.len());
-                for outcome in &series.shown {
-                    shown.push(self.show(py, outcome, PyDict::new(py))?);
-                }
-                let packed = self.packed(py)?;
-                self.series_class.bind(py).call1((
-                    self.engine.number,
-                    series.again,
-                    series.rows_in,
-                    series.rows_out,
-                    series.ticks,
-                    shown,
-                    packed,
-                ))
+                let changes = take_changes(&mut self.engine);
+                self.done(py, &series, &changes)
             }
             Err(fail) => Err(PyErr::from_value(self.failure(py, &fail)?)),
         }
@@ -559,36 +476,19 @@ impl Node {
         Ok(())
     }
 
-    #[pyo3(signature = (limit = 1 << 20))]
+    #[pyo3(signature = (limit = USUAL))]
     fn frames<'py>(
         &mut self,
         py: Python<'py>,
         limit: usize,
     ) -> PyResult<Vec<(Bound<'py, PyAny>, Bound<'py, PyBytes>)>> {
         let mut found = Vec::new();
-        if self.engine.queue.iter().all(|queue| queue.is_empty()) {
-            return Ok(found);
+        for (peer, parts) in self.post.frames(&mut self.engine, limit) {
+            let frame = PyBytes::new_with_writer(py, parts.iter().map(Vec::len).sum(), |out| {
+                Ok(parts.iter().try_for_each(|part| out.write_all(part))?)
+            })?;
+            found.push((to_python(py, &self.engine.interner, peer)?, frame));
         }
-        let mut writer = Writer::new(&self.engine.interner);
-        for peer in self.runs().chunk_by(|a, b| a.0 == b.0) {
-            let mut frames = Frames::new(&self.address, limit);
-            for (_, place, rows) in peer {
-                let wire = &self.engine.plan.sends[*place].wire;
-                for (nth, row) in rows.iter().enumerate() {
-                    frames.row(wire, nth == 0, writer.row(row));
-                }
-            }
-            frames.flush();
-            let name = to_python(py, &self.engine.interner, peer[0].0)?;
-            for parts in frames.done {
-                let frame =
-                    PyBytes::new_with_writer(py, parts.iter().map(Vec::len).sum(), |out| {
-                        Ok(parts.iter().try_for_each(|part| out.write_all(part))?)
-                    })?;
-                found.push((name.clone(), frame));
-            }
-        }
-        self.clear_queue();
         Ok(found)
     }
 
@@ -598,7 +498,7 @@ impl Node {
         py: Python<'py>,
     ) -> PyResult<Vec<(Bound<'py, PyAny>, String, Bound<'py, PyTuple>)>> {
         let mut found = Vec::new();
-        for (peer, place, rows) in self.runs() {
+        for (peer, place, rows) in self.post.runs(&self.engine) {
             let peer = to_python(py, &self.engine.interner, peer)?;
             for row in rows {
                 let row = row_to_python(py, &self.engine.interner, row)?;
@@ -606,7 +506,7 @@ impl Node {
                 found.push((peer.clone(), wire, row));
             }
         }
-        self.clear_queue();
+        self.engine.queue.iter_mut().for_each(recycle);
         Ok(found)
     }
 

@@ -73,8 +73,12 @@ pub fn digest(salt: &[u8], rows: &Bound<'_, PyList>) -> PyResult<u64> {
 /// Return the checksum of a commit, which has the size of the last one.
 #[pyfunction]
 pub fn checksum<'py>(py: Python<'py>, last: &[u8], content: &[u8]) -> Bound<'py, PyBytes> {
+    PyBytes::new(py, &chained(last, content))
+}
+
+pub fn chained(last: &[u8], content: &[u8]) -> Vec<u8> {
     let mut state = Params::new().hash_length(last.len()).to_state();
-    PyBytes::new(py, state.update(last).update(content).finalize().as_bytes())
+    state.update(last).update(content).finalize().as_bytes().to_vec()
 }
 
 pub fn put_value(text: &mut Vec<u8>, value: &Bound<'_, PyAny>) -> PyResult<()> {

@@ -1,9 +1,8 @@
 //! Syncs files in a thread that needs no interpreter lock: see `runtime/store/syncer.py`.
 
+use crate::store::journal::borrowed;
 use pyo3::prelude::*;
-use std::fs::File;
 use std::io::{Read, Write};
-use std::mem::ManuallyDrop;
 use std::os::fd::{FromRawFd, RawFd};
 use std::os::unix::net::UnixStream;
 
@@ -15,8 +14,7 @@ pub fn start_syncing(socket: RawFd) -> PyResult<()> {
     std::thread::Builder::new().name("sync".into()).spawn(move || {
         let mut number = [0; 4];
         while socket.read_exact(&mut number).is_ok() {
-            // SAFETY: the store keeps the file open until it has the answer, and we never close it.
-            let file = ManuallyDrop::new(unsafe { File::from_raw_fd(i32::from_ne_bytes(number)) });
+            let file = borrowed(i32::from_ne_bytes(number));
             let fault = file.sync_data().err().map(|one| one.raw_os_error().unwrap_or(libc::EIO));
             if socket.write_all(&fault.unwrap_or(0).to_ne_bytes()).is_err() {
                 return;

@@ -436,6 +436,12 @@ impl Interner {
 }
 
 impl Interner {
+    /// Return a copy of a string; `None` for any other value.
+    pub fn string(&self, word: Word) -> Option<String> {
+        let Value::Str(text) = self.value(word) else { return None };
+        Some(String::from_utf8_lossy(text.bytes(&mut [0; 9])).into_owned())
+    }
+
     #[inline(always)]
     pub fn value(&self, word: Word) -> Value<'_> {
         match word & TAG {

@@ -61,6 +61,14 @@ impl Long<'_> {
             Long::Tuple(packed) => (2, packed),
         }
     }
+
+    /// Return its bytes, so that they outlive the interner's.
+    pub fn shared(&self) -> Arc<[u8]> {
+        match self {
+            Long::Tuple(packed) => Arc::clone(packed),
+            _ => Arc::from(self.content().1),
+        }
+    }
 }
 
 /// Writes rows so that the reader can tell sets from tuples.

@@ -1,0 +1,143 @@
+//! Keeps the questions of one run, and sends their answers: see `runtime/node/questions.py`.
+
+use crate::maintenance::engine::Engine;
+use crate::maintenance::state::{Rows, Shown};
+use crate::node::frames::USUAL;
+use crate::node::links::Links;
+use crate::node::system::monotonic;
+use crate::values::wire::{put_array, put_int, put_row, put_str};
+use pyo3::prelude::*;
+use std::collections::HashMap;
+use std::os::fd::RawFd;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// How these messages begin: `[8, number, nil, [output, row]]` and `[12, output, numbers, rows]`.
+const REPLY: &[u8] = b"\x94\x08";
+const NO_ERROR: &[u8] = b"\xc0\x92";
+const ANSWERS: &[u8] = b"\x94\x0c";
+
+/// The socket of the client, the number of the request, and when it came.
+pub type Question = (RawFd, i64, f64);
+
+/// The questions that the current run has read and not answered, by name.
+///
+/// Python reads them during a tick, too, when it needs the time-out of a call.
+#[pyclass(frozen)]
+#[derive(Default)]
+pub struct Asked(Mutex<HashMap<String, Question>>);
+
+#[pymethods]
+impl Asked {
+    #[new]
+    fn new() -> Asked {
+        Asked::default()
+    }
+
+    fn copy(&self) -> HashMap<String, Question> {
+        self.lock().clone()
+    }
+
+    fn take(&self) -> HashMap<String, Question> {
+        std::mem::take(&mut self.lock())
+    }
+}
+
+impl Asked {
+    pub fn lock(&self) -> MutexGuard<'_, HashMap<String, Question>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub struct Answers<'a> {
+    pub asked: &'a Asked,
+    /// How many questions Python has from before this run.
+    pub older: usize,
+    /// For how many seconds questions have waited, and how many of them.
+    pub waits: Vec<(f64, usize)>,
+    /// Rows whose clients only Python can tell.
+    pub untold: Shown,
+}
+
+impl Answers<'_> {
+    pub fn are_awaited(&self) -> bool {
+        self.older > 0 || !self.asked.lock().is_empty()
+    }
+
+    /// Send those rows of an output that answer questions.
+    pub fn send(&mut self, engine: &Engine, links: &mut Links, output: usize, rows: &Rows) {
+        let name_of = |row: &[u64]| engine.interner.string(row[0]).unwrap_or_default();
+        let packed = rows.iter().map(|row| {
+            let mut bytes = Vec::with_capacity(128);
+            put_row(&mut bytes, &engine.interner, row);
+            (row, name_of(row), bytes)
+        });
+        let (usual, long): (Vec<_>, Vec<_>) = packed.partition(|one| one.2.len() <= USUAL);
+        let mut untold: Rows = long.into_iter().map(|one| one.0.clone()).collect();
+        let questions = self.take(links, &usual.iter().map(|one| &one.1[..]).collect::<Vec<_>>());
+        let (mut by_client, now) = (Vec::<(RawFd, Vec<_>)>::new(), monotonic());
+        for ((row, _, bytes), question) in usual.into_iter().zip(questions) {
+            let Some((socket, number, since)) = question else { continue };
+            if socket < 0 {
+                untold.push(row.clone());
+                continue;
+            }
+            match self.waits.last_mut() {
+                Some((seconds, count)) if *seconds == now - since => *count += 1,
+                _ => self.waits.push((now - since, 1)),
+            }
+            match by_client.iter_mut().rfind(|one| one.0 == socket) {
+                Some((_, answers)) => answers.push((number, bytes)),
+                None => by_client.push((socket, vec![(number, bytes)])),
+            }
+        }
+        for (socket, answers) in by_client {
+            let in_one = links.get(socket).is_some_and(|link| link.reads_batches);
+            links.write(socket, messages(&engine.plan.outputs[output].name, &answers, in_one));
+        }
+        if !untold.is_empty() {
+            self.untold.push((output, untold));
+            links.need_python = true;
+        }
+    }
+
+    /// Take the questions with these names. One with a negative socket stays with Python.
+    fn take(&mut self, links: &mut Links, names: &[&str]) -> Vec<Option<Question>> {
+        let mut asked = self.asked.lock();
+        let mut found: Vec<_> = names.iter().map(|&name| asked.remove(name)).collect();
+        drop(asked);
+        if self.older > 0 && found.contains(&None) {
+            let older = links.ask(|lender| lender.call_method1("take_older", (names,))?.extract());
+            for (one, other) in
+                found.iter_mut().zip::<Vec<Option<Question>>>(older.unwrap_or_default())
+            {
+                self.older -= usize::from(other.is_some_and(|(socket, ..)| socket >= 0));
+                *one = one.or(other);
+            }
+        }
+        found
+    }
+}
+
+/// Return the messages for one client: a single one if that is allowed and short.
+fn messages(output: &str, answers: &[(i64, Vec<u8>)], in_one: bool) -> Vec<Vec<u8>> {
+    if in_one && answers.len() > 1 {
+        let mut body = ANSWERS.to_vec();
+        put_str(&mut body, output.as_bytes());
+        put_array(&mut body, answers.len());
+        answers.iter().for_each(|(number, _)| put_int(&mut body, *number));
+        put_array(&mut body, answers.len());
+        answers.iter().for_each(|(_, row)| body.extend_from_slice(row));
+        if body.len() <= USUAL {
+            return vec![body];
+        }
+    }
+    let reply = |(number, row): &(i64, Vec<u8>)| {
+        let mut body = REPLY.to_vec();
+        put_int(&mut body, *number);
+        body.extend(NO_ERROR);
+        put_str(&mut body, output.as_bytes());
+        body.extend_from_slice(row);
+        body
+    };
+    answers.iter().map(reply).collect()
+}

@@ -1,0 +1,191 @@
+//! Decides how many ticks share a commit, and what may leave before the sync.
+//!
+//! `runtime/node/core.py` defines that policy, and explains it. This file repeats its ordinary
+//! part, function by function. `tests/runtime/nodes/test_native_core.py` requires equal decisions.
+
+use crate::execution::exec::Run;
+use crate::execution::gil::Gil;
+use crate::maintenance::engine::{Engine, Series};
+use crate::node::frames::{Post, USUAL};
+use crate::store::journal::{take_changes, Changes};
+use crate::values::word::Word;
+use std::mem::take;
+use std::time::{Duration, Instant};
+
+/// Frames, each with its destination.
+pub type Frames = Vec<(Word, Vec<u8>)>;
+
+/// What the core knows about a program.
+pub struct Policy {
+    pub has_disk: bool,
+    pub commits_series: bool,
+    /// How many ticks a series may have, and how long it may take.
+    pub limit: usize,
+    pub patience: Duration,
+    /// For each table plan: is it recoverable, does it hold votes, does it name the members?
+    pub recoverable: Vec<bool>,
+    pub votes: Vec<bool>,
+    pub configurations: Vec<bool>,
+    /// For each send plan: does its channel belong to a log, and is it durable?
+    pub of_logs: Vec<bool>,
+    pub durable: Vec<bool>,
+    /// Relations.
+    pub command_steps: Vec<usize>,
+    pub signals: Vec<usize>,
+}
+
+/// What the core needs from its driver during a series.
+pub trait Driver {
+    fn send(&mut self, engine: &mut Engine, frames: Frames);
+    /// Return whether a function or a long join has run since the last call.
+    fn has_called(&mut self) -> bool;
+}
+
+/// The state of the core. Python hands it over, and takes it back.
+#[derive(Default)]
+pub struct State {
+    pub must_sync: bool,
+    pub unsynced: bool,
+    pub has_voted: bool,
+    /// The changes of each run of ticks, in order.
+    pub writes: Vec<Vec<Changes>>,
+    pub held: Frames,
+    pub early: Frames,
+    pub rows_early: usize,
+    /// Whether Python must finish the current series.
+    pub is_unusual: bool,
+}
+
+pub struct Core<'a, D> {
+    pub policy: &'a Policy,
+    pub state: &'a mut State,
+    pub engine: &'a mut Engine,
+    pub post: &'a Post,
+    pub gil: &'a Gil<'a>,
+    pub driver: &'a mut D,
+    pub now: f64,
+}
+
+impl<D: Driver> Core<'_, D> {
+    /// Take a tick, and those that follow it directly.
+    pub fn tick(&mut self) -> Run<Series> {
+        self.engine.sweep(self.gil);
+        let done = if self.policy.commits_series { self.whole_series()? } else { self.series()? };
+        self.state.is_unusual |= self.has_rows(&self.policy.signals);
+        Ok(done)
+    }
+
+    /// Return whether the disk must have the writes before anything else leaves the node.
+    pub fn is_urgent(&self, done: &Series, is_seen: bool) -> bool {
+        let State { unsynced, has_voted, must_sync, .. } = *self.state;
+        unsynced && (has_voted || must_sync && (done.rows_out > 0 || is_seen))
+    }
+
+    /// Return the frames of a series that have not left early.
+    pub fn frames(&mut self) -> Frames {
+        let mut frames = take(&mut self.state.early);
+        frames.append(&mut self.state.held);
+        frames.append(&mut self.queued());
+        frames.sort_by(|a, b| self.engine.interner.cmp(a.0, b.0));
+        frames
+    }
+
+    fn series(&mut self) -> Run<Series> {
+        let Policy { has_disk, limit, patience, .. } = *self.policy;
+        let (mut done, has_written) = self.run(limit, patience, has_disk)?;
+        if !(has_disk && done.again && done.rows_out > 0) || done.ticks == limit {
+            return Ok(done);
+        }
+        if !self.state.must_sync {
+            self.state.early = self.queued();
+            if self.policy.votes.contains(&true) && !has_written {
+                self.leave_early(&mut done);
+            }
+        }
+        if let Ok((more, _)) = self.run(limit - done.ticks, patience, false) {
+            if !self.state.early.is_empty() && self.state.must_sync {
+                self.leave_early(&mut done);
+            }
+            done.follow(more);
+        }
+        Ok(done)
+    }
+
+    fn leave_early(&mut self, done: &mut Series) {
+        self.release_early();
+        self.state.rows_early = take(&mut done.rows_out);
+    }
+
+    fn whole_series(&mut self) -> Run<Series> {
+        let Policy { limit, patience, .. } = *self.policy;
+        let end = Instant::now() + patience;
+        let (mut done, has_written) = self.run(limit, patience, true)?;
+        self.keep(has_written);
+        while done.again && done.ticks < 2 * limit {
+            let mut ticks = limit.saturating_sub(done.ticks);
+            let left = end.saturating_duration_since(Instant::now());
+            if ticks == 0 || left.is_zero() {
+                if !self.has_rows(&self.policy.command_steps) {
+                    break;
+                }
+                ticks = 1;
+            }
+            let Ok((more, has_written)) = self.run(ticks, left, false) else { break };
+            self.keep(has_written);
+            done.follow(more);
+        }
+        Ok(done)
+    }
+
+    fn keep(&mut self, has_written: bool) {
+        let is_used = self.engine.queue.iter().map(|rows| !rows.is_empty());
+        let (mut are_of_logs, mut are_durable) = (true, false);
+        for (send, _) in is_used.enumerate().filter(|&(_, is_used)| is_used) {
+            are_of_logs &= self.policy.of_logs[send];
+            are_durable |= self.policy.durable[send];
+        }
+        let (mut frames, state) = (self.queued(), &mut *self.state);
+        state.is_unusual |= are_durable;
+        match are_of_logs && state.held.is_empty() && !state.must_sync {
+            true => state.early.append(&mut frames),
+            false => state.held.append(&mut frames),
+        }
+        if !state.early.is_empty() && (state.must_sync || !has_written) {
+            self.release_early();
+        }
+    }
+
+    fn release_early(&mut self) {
+        self.driver.send(self.engine, take(&mut self.state.early));
+    }
+
+    /// Take some ticks, and note their writes. Also return whether they have any.
+    fn run(&mut self, limit: usize, patience: Duration, until_sent: bool) -> Run<(Series, bool)> {
+        let done = self.engine.run(self.gil, self.now, limit, patience, until_sent)?;
+        let (changes, has_called) = (take_changes(self.engine), self.driver.has_called());
+        if changes.is_empty() {
+            return Ok((done, false));
+        }
+        let (policy, state) = (self.policy, &mut *self.state);
+        if policy.has_disk {
+            state.unsynced = true;
+            state.must_sync |= has_called;
+            for one in &changes {
+                state.must_sync |= !policy.recoverable[one.table];
+                state.has_voted |= policy.votes[one.table];
+                state.is_unusual |= policy.configurations[one.table];
+            }
+        }
+        state.writes.push(changes);
+        Ok((done, true))
+    }
+
+    fn queued(&mut self) -> Frames {
+        let frames = self.post.frames(self.engine, USUAL);
+        frames.into_iter().map(|(to, parts)| (to, parts.concat())).collect()
+    }
+
+    fn has_rows(&self, relations: &[usize]) -> bool {
+        relations.iter().any(|&place| self.engine.relations[place].live() > 0)
+    }
+}

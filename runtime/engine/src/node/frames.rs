@@ -1,0 +1,129 @@
+//! Takes the rows of a frame into the next tick, and makes frames of the rows that leave.
+
+use crate::maintenance::engine::Engine;
+use crate::maintenance::state::recycle;
+use crate::values::wire::{self, Frames, Odd, Reader, Writer};
+use crate::values::word::{same_words, Mixer, Word};
+use hashbrown::HashMap;
+use std::sync::Arc;
+
+/// A frame has more bytes only if a single row needs them.
+pub const USUAL: usize = 1 << 20;
+
+/// The name of a node, and the order in which its frames list their channels.
+pub struct Post {
+    pub address: String,
+    /// The send plans, sorted by the channel's name on the network.
+    wires: Vec<usize>,
+}
+
+impl Post {
+    pub fn new(engine: &Engine, address: String) -> Post {
+        let sends = &engine.plan.sends;
+        let mut wires: Vec<usize> = (0..sends.len()).collect();
+        wires.sort_by(|&a, &b| sends[a].wire.cmp(&sends[b].wire));
+        Post { address, wires }
+    }
+
+    /// Return the queue grouped by destination: (destination, send plan, sorted rows).
+    pub fn runs<'e>(&self, engine: &'e Engine) -> Vec<(Word, usize, Vec<&'e [Word]>)> {
+        let Engine { plan, interner, queue, .. } = engine;
+        let mut runs = Vec::new();
+        for &place in self.wires.iter().filter(|&&place| !queue[place].is_empty()) {
+            let arity = plan.relations[plan.sends[place].channel].arity;
+            let mut by_peer: HashMap<Word, Vec<&[Word]>, Mixer> = HashMap::default();
+            for row in queue[place].chunks_exact(arity) {
+                by_peer.entry(row[0]).or_default().push(row);
+            }
+            for (to, mut rows) in by_peer {
+                let order = |a: &&[Word], b: &&[Word]| interner.cmp_rows(&a[1..], &b[1..]);
+                if !rows.is_sorted_by(|a, b| order(a, b).is_lt()) {
+                    rows.sort_unstable_by(order);
+                    rows.dedup_by(|a, b| same_words(a, b));
+                }
+                runs.push((to, place, rows));
+            }
+        }
+        runs.sort_by(|a, b| interner.cmp(a.0, b.0));
+        runs
+    }
+
+    /// Empty the queue. Return its frames, each with its destination and in parts.
+    pub fn frames(&self, engine: &mut Engine, limit: usize) -> Vec<(Word, Vec<Vec<u8>>)> {
+        let mut found = Vec::new();
+        if engine.queue.iter().all(|queue| queue.is_empty()) {
+            return found;
+        }
+        let mut writer = Writer::new(&engine.interner);
+        for peer in self.runs(engine).chunk_by(|a, b| a.0 == b.0) {
+            let mut frames = Frames::new(&self.address, limit);
+            for (_, place, rows) in peer {
+                let wire = &engine.plan.sends[*place].wire;
+                for (nth, row) in rows.iter().enumerate() {
+                    frames.row(wire, nth == 0, writer.row(row));
+                }
+            }
+            frames.flush();
+            found.extend(frames.done.into_iter().map(|parts| (peer[0].0, parts)));
+        }
+        engine.queue.iter_mut().for_each(recycle);
+        found
+    }
+}
+
+/// Read a frame that is regular throughout. Return the number of rows and the sender, or `None`.
+pub fn take_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Option<(usize, &'f str)> {
+    if frame.len() > wire::LARGEST {
+        return None;
+    }
+    let marks: Vec<usize> = engine.arrivals.iter().map(Vec::len).collect();
+    let taken = read_frame(engine, frame).ok();
+    if taken.is_none() {
+        for (rows, mark) in engine.arrivals.iter_mut().zip(marks) {
+            rows.truncate(mark);
+        }
+    }
+    taken
+}
+
+fn read_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Result<(usize, &'f str), Odd> {
+    let plan = Arc::clone(&engine.plan);
+    let mut reader = Reader::new(frame);
+    if reader.array()? != 3 || reader.int()? != i64::from(wire::VERSION) {
+        return Err(Odd);
+    }
+    let sender = reader.str()?;
+    let mut count = 0;
+    for _ in 0..reader.map()? {
+        let name = Some(reader.str()?);
+        let place =
+            plan.arrivals.iter().position(|spec| spec.wire.as_deref() == name).ok_or(Odd)?;
+        let types = &plan.relations[plan.arrivals[place].relation].types;
+        let rows = reader.array()?;
+        let mut last_row = vec![None; types.len()];
+        for _ in 0..rows {
+            if reader.array()? != types.len() {
+                return Err(Odd);
+            }
+            let start = engine.arrivals[place].len();
+            for (type_, last) in types.iter().zip(&mut last_row) {
+                let word = reader.unless_repeated(last, |reader| {
+                    let word = reader.value(&mut engine.interner, type_)?;
+                    engine.normal(word, type_).ok_or(Odd)
+                })?;
+                engine.arrivals[place].push(word);
+            }
+            if engine.arrivals[place][start] != engine.here {
+                return Err(Odd);
+            }
+        }
+        count += rows;
+    }
+    reader.at_end().then_some((count, sender)).ok_or(Odd)
+}
+
+/// Return the body of the first frame and what follows it, if that frame is complete.
+pub fn first_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk()?;
+    rest.split_at_checked(u32::from_be_bytes(*length) as usize)
+}

@@ -1,0 +1,135 @@
+//! Reads and writes the connections that Python has lent: see `runtime/node/lender.py`.
+
+use crate::execution::gil::Gil;
+use crate::values::word::Mixer;
+use hashbrown::HashMap;
+use pyo3::prelude::*;
+use pyo3::types::PyBytes;
+use std::os::fd::RawFd;
+
+/// One read takes at most so many bytes. Python reads frames that are longer.
+pub const READ: usize = 1 << 18;
+
+/// One connection, and what has happened on it.
+#[derive(Default)]
+pub struct Link {
+    is_encrypted: bool,
+    /// From a peer: how its frames of rows begin.
+    pub rows_prefix: Option<Vec<u8>>,
+    /// From a client: what the names of its questions begin with.
+    pub session: Option<String>,
+    pub reads_batches: bool,
+    pub is_used: bool,
+    pub frames_in: usize,
+    pub bytes_in: usize,
+    /// The number of the last question.
+    pub last_question: Option<i64>,
+    pub sent: Vec<Vec<u8>>,
+    /// Bytes that the kernel has not taken, and bytes that were read and not handled.
+    pub unwritten: Vec<u8>,
+    pub unread: Vec<u8>,
+}
+
+/// The connections of one run. An error of the lender ends the node.
+pub struct Links<'a> {
+    gil: &'a Gil<'a>,
+    lender: &'a Py<PyAny>,
+    /// By socket; `None` if Python keeps the connection.
+    pub sockets: HashMap<RawFd, Option<Link>, Mixer>,
+    pub peers: Vec<(String, Option<RawFd>)>,
+    /// Whether some connection needs Python now.
+    pub need_python: bool,
+    pub error: Option<String>,
+}
+
+impl<'a> Links<'a> {
+    pub fn new(gil: &'a Gil<'a>, lender: &'a Py<PyAny>) -> Links<'a> {
+        let (sockets, peers) = Default::default();
+        Links { gil, lender, sockets, peers, need_python: false, error: None }
+    }
+
+    /// Call the lender. The result must hold no Python object.
+    pub fn ask<T>(&mut self, call: impl FnOnce(&Bound<'_, PyAny>) -> PyResult<T>) -> Option<T> {
+        let result = self.gil.with(|py| call(self.lender.bind(py)).map_err(|one| one.to_string()));
+        self.need_python |= result.is_err();
+        result.map_err(|error| self.error = Some(error)).ok()
+    }
+
+    /// Return the connection of a socket, if Python lends it.
+    pub fn get(&mut self, socket: RawFd) -> Option<&mut Link> {
+        if !self.sockets.contains_key(&socket) {
+            let lent = self.ask(|lender| lender.call_method1("lend", (socket,))?.extract());
+            let link = lent.flatten().map(|(is_encrypted, rows_prefix, session, reads_batches)| {
+                Link { is_encrypted, rows_prefix, session, reads_batches, ..Link::default() }
+            });
+            self.sockets.insert(socket, link);
+        }
+        self.sockets.get_mut(&socket)?.as_mut()
+    }
+
+    /// Return the socket to a peer, if Python lends it.
+    pub fn to(&mut self, peer: &str) -> Option<RawFd> {
+        if let Some((_, socket)) = self.peers.iter().find(|(name, _)| name == peer) {
+            return *socket;
+        }
+        let socket = self.ask(|lender| lender.call_method1("socket_to", (peer,))?.extract());
+        let socket = socket.flatten().filter(|&socket| self.get(socket).is_some());
+        self.peers.push((peer.to_string(), socket));
+        socket
+    }
+
+    /// Read what has arrived from a peer or a client. If that fails, Python will find out why.
+    pub fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<&mut Link> {
+        let link = self.get(socket)?;
+        if link.rows_prefix.is_none() && link.session.is_none() {
+            return None;
+        }
+        // SAFETY: the kernel writes at most `room.len()` bytes.
+        let size = unsafe { libc::recv(socket, room.as_mut_ptr().cast(), room.len(), 0) };
+        let bytes = &room[..usize::try_from(size).ok().filter(|&size| size > 0)?];
+        link.is_used = true;
+        if link.is_encrypted {
+            let (plain, has_ended): (Vec<u8>, bool) = self.ask(|lender| {
+                lender
+                    .call_method1("decrypt", (socket, PyBytes::new(lender.py(), bytes)))?
+                    .extract()
+            })?;
+            self.need_python |= has_ended;
+            self.get(socket)?.unread.extend(plain);
+        } else {
+            link.unread.extend_from_slice(bytes);
+        }
+        self.get(socket)
+    }
+
+    /// Write frames to a connection that is lent.
+    pub fn write(&mut self, socket: RawFd, bodies: Vec<Vec<u8>>) -> Option<()> {
+        let mut bytes = Vec::with_capacity(bodies.iter().map(|body| 4 + body.len()).sum());
+        for body in &bodies {
+            bytes.extend((body.len() as u32).to_be_bytes());
+            bytes.extend_from_slice(body);
+        }
+        let link = self.get(socket)?;
+        link.is_used = true;
+        link.sent.extend(bodies);
+        if link.is_encrypted {
+            bytes = self.ask(|lender| {
+                let plain = PyBytes::new(lender.py(), &bytes);
+                lender.call_method1("encrypt", (socket, plain))?.extract()
+            })?;
+        }
+        let unwritten = &mut self.get(socket)?.unwritten;
+        let written = if unwritten.is_empty() { send(socket, &bytes) } else { 0 };
+        unwritten.extend_from_slice(&bytes[written..]);
+        self.need_python |= written < bytes.len() || bytes.is_empty();
+        Some(())
+    }
+}
+
+/// Return how many bytes a socket has taken. After an error, Python tries again, and reports it.
+fn send(socket: RawFd, bytes: &[u8]) -> usize {
+    // SAFETY: the kernel reads at most `bytes.len()` bytes.
+    let size =
+        unsafe { libc::send(socket, bytes.as_ptr().cast(), bytes.len(), libc::MSG_NOSIGNAL) };
+    usize::try_from(size).unwrap_or(0)
+}

@@ -1,0 +1,137 @@
+//! Reads the questions of clients, many at a time.
+//!
+//! `runtime/node/questions.py` says what these are. It handles any request that is not regular.
+
+use crate::maintenance::engine::Engine;
+use crate::node::frames::first_frame;
+use crate::values::lattice::{conform, NoCallbacks};
+use crate::values::wire::{Odd, Reader};
+use crate::values::word::Word;
+use std::fmt::Write;
+use std::ops::Range;
+
+/// A request is `[7, number, "ask", question]`, or has several questions: `"ask_all", [..]`.
+/// A question is `[input, row, false]`.
+const REQUEST: &[u8] = b"\x94\x07";
+const QUESTION: &[u8] = b"\x93";
+const FIRST_TIME: &[u8] = b"\xc2";
+
+/// Put questions into the next tick, up to the first frame that has anything irregular.
+///
+/// `is_input` says whether an input takes questions. `taken` gets the name and the number of each
+/// question. Return how many bytes the frames had.
+pub fn take_questions(
+    engine: &mut Engine,
+    frames: &[u8],
+    session: &str,
+    is_input: impl Fn(&str) -> bool,
+    mut taken: impl FnMut(&str, i64),
+) -> usize {
+    let (mut read, mut rest) = (Questions::default(), frames);
+    while let Some((body, after)) = first_frame(rest) {
+        let Ok(numbers) = read.request(engine, &is_input, session, body) else {
+            break;
+        };
+        let (mut start, mut words) = (0, &read.words[..]);
+        for (number, &(place, width, end)) in numbers.zip(&read.found) {
+            taken(&read.names[start..end], number);
+            engine.arrivals[place].extend_from_slice(&words[..width]);
+            (start, words) = (end, &words[width..]);
+        }
+        rest = after;
+    }
+    frames.len() - rest.len()
+}
+
+/// Reads requests, and keeps the questions of the last one.
+#[derive(Default)]
+struct Questions<'b> {
+    /// For each: its arrival, its number of `words`, and where its name ends in `names`.
+    found: Vec<(usize, usize, usize)>,
+    words: Vec<Word>,
+    names: String,
+    /// The input of the last question, and its arrival.
+    input: Option<(&'b str, usize)>,
+    /// The last value in each of its columns. The token of a session seldom changes.
+    last: Vec<Option<(&'b [u8], Word)>>,
+}
+
+impl<'b> Questions<'b> {
+    /// Read a request, and return the numbers of its questions.
+    fn request(
+        &mut self,
+        engine: &mut Engine,
+        is_input: &impl Fn(&str) -> bool,
+        prefix: &str,
+        body: &'b [u8],
+    ) -> Result<Range<i64>, Odd> {
+        self.found.clear();
+        self.words.clear();
+        self.names.clear();
+        let mut reader = Reader::new(body);
+        reader.expect(REQUEST)?;
+        let first = reader.int()?;
+        let count = match reader.str()? {
+            "ask" => 1,
+            "ask_all" => reader.array()?,
+            _ => return Err(Odd),
+        };
+        let numbers = first..first.checked_add(count as i64).ok_or(Odd)?;
+        for number in numbers.clone() {
+            reader.expect(QUESTION)?;
+            let place = self.arrival(engine, is_input, reader.str()?).ok_or(Odd)?;
+            let start = self.names.len();
+            let _ = write!(self.names, "{prefix}.{number}");
+            let name = engine.interner.str(&self.names[start..]);
+            let width = self.row(&mut reader, engine, place, name)?;
+            reader.expect(FIRST_TIME)?;
+            self.found.push((place, width, self.names.len()));
+        }
+        (count > 0 && reader.at_end()).then_some(numbers).ok_or(Odd)
+    }
+
+    /// Return the arrival of an input, if that takes questions.
+    fn arrival(
+        &mut self,
+        engine: &Engine,
+        is_input: &impl Fn(&str) -> bool,
+        input: &'b str,
+    ) -> Option<usize> {
+        if self.input.is_none_or(|(known, _)| known != input) {
+            is_input(input).then_some(())?;
+            let place = engine.plan.arrivals.iter().position(|spec| spec.name == input)?;
+            self.input = Some((input, place));
+            self.last.clear();
+        }
+        self.input.map(|(_, place)| place)
+    }
+
+    /// Read a row, which gets `name` in its first column. Return its number of columns.
+    fn row(
+        &mut self,
+        reader: &mut Reader<'b>,
+        engine: &mut Engine,
+        place: usize,
+        name: Word,
+    ) -> Result<usize, Odd> {
+        let Engine { plan, interner, externals, .. } = engine;
+        let types = &plan.relations[plan.arrivals[place].relation].types;
+        let (first, others) = types.split_first().ok_or(Odd)?;
+        if reader.array()? != types.len() {
+            return Err(Odd);
+        }
+        reader.str()?;
+        self.words.push(conform(interner, &mut NoCallbacks, name, first).map_err(|_| Odd)?);
+        self.last.resize(others.len(), None);
+        for (type_, last) in others.iter().zip(&mut self.last) {
+            self.words.push(reader.unless_repeated(last, |reader| {
+                let word = reader.value(interner, type_)?;
+                if interner.depth(word) >= externals.limits.depth {
+                    return Err(Odd);
+                }
+                conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
+            })?);
+        }
+        Ok(types.len())
+    }
+}

@@ -1,0 +1,248 @@
+//! The native loop: it waits, reads, ticks, commits, answers and sends, without the interpreter.
+//!
+//! `runtime/node/native_loop.py` starts a *run* of such steps, and takes note of what it has done.
+
+use crate::execution::exec::Fail;
+use crate::execution::gil::Gil;
+use crate::maintenance::engine::{Engine, Series};
+use crate::node::answers::Answers;
+use crate::node::core::{Core, Driver, Frames, Policy, State};
+use crate::node::frames::{first_frame, take_frame, Post};
+use crate::node::links::{Links, READ};
+use crate::node::questions::take_questions;
+use crate::node::system::{monotonic, uptime, wait};
+use crate::store::journal::{join, Commit, Journal};
+use crate::values::wire::LARGEST;
+use crate::values::word::Mixer;
+use hashbrown::HashSet;
+use pyo3::prelude::*;
+use std::os::fd::RawFd;
+
+/// When a run must end, in seconds from its start, and what its rules read as the time.
+#[derive(FromPyObject)]
+pub struct Times {
+    /// The next timer of the event loop.
+    timeout: f64,
+    /// After this time, the next tick is Python's.
+    look: f64,
+    /// This time counts from the first read.
+    linger: f64,
+    now: f64,
+    clock_runs: bool,
+}
+
+/// Why Python must finish a step.
+pub enum Unfinished {
+    Failed(Box<Fail>),
+    Unusual(Series),
+}
+
+/// The way out of a node.
+pub struct Outlet<'a> {
+    pub gil: &'a Gil<'a>,
+    pub links: Links<'a>,
+    /// Frames that may leave, and whose connections Python has.
+    pub unsent: Vec<(String, Vec<u8>)>,
+    pub wants_tick: bool,
+}
+
+impl Driver for Outlet<'_> {
+    fn send(&mut self, engine: &mut Engine, frames: Frames) {
+        for (to, body) in frames {
+            let peer = engine.interner.string(to).unwrap_or_default();
+            if to == engine.here {
+                if take_frame(engine, &body).is_some() {
+                    self.wants_tick = true;
+                    continue;
+                }
+                self.links.need_python = true;
+            } else if let Some(socket) = self.links.to(&peer).filter(|_| body.len() <= LARGEST) {
+                self.links.write(socket, vec![body]);
+                continue;
+            }
+            self.unsent.push((peer, body));
+        }
+    }
+
+    fn has_called(&mut self) -> bool {
+        if !self.gil.was_used() {
+            return false;
+        }
+        let has_called = self.links.ask(|lender| lender.call_method0("has_called")?.extract());
+        // SAFETY: the ticks are over, and a run has Python objects only within `Gil::with`.
+        unsafe { self.gil.release() };
+        has_called.unwrap_or(true)
+    }
+}
+
+/// What the steps of a run have done.
+#[derive(Default)]
+pub struct Done {
+    pub ticks: usize,
+    pub rows_in: usize,
+    pub rows_out: usize,
+    /// How long each series has taken.
+    pub seconds: Vec<f64>,
+    pub commits: Vec<Commit>,
+    /// How many of the core's writes these commits hold.
+    pub saved: usize,
+    /// The number of the error with which a commit has failed.
+    pub fault: Option<i32>,
+    pub has_news: bool,
+    /// The last step, with its time, if Python must finish it.
+    pub unfinished: Option<(Unfinished, f64)>,
+}
+
+pub struct Steps<'a> {
+    pub engine: &'a mut Engine,
+    pub post: &'a Post,
+    pub policy: &'a Policy,
+    /// The inputs that take questions, and the outputs whose rows are nothing but answers.
+    pub inputs: &'a [String],
+    pub answering: Vec<usize>,
+    /// Whether Python must learn of each write at once, because clients watch queries.
+    pub writes_are_watched: bool,
+    pub state: State,
+    pub journal: Option<Journal>,
+    /// The serial numbers of the long values that the journal has.
+    pub known: &'a mut HashSet<u64, Mixer>,
+    pub outlet: Outlet<'a>,
+    pub answers: Answers<'a>,
+    pub done: Done,
+}
+
+impl Steps<'_> {
+    /// Take steps until Python has work. `room` takes the bytes of one read.
+    pub fn run(&mut self, poller: RawFd, times: &Times, room: &mut [u8]) {
+        let (began, mut end) = (uptime(), times.timeout);
+        loop {
+            let patience = if self.outlet.wants_tick { 0.0 } else { end - (uptime() - began) };
+            let (sockets, mut has_other_work) = wait(poller, patience);
+            let passed = uptime() - began;
+            if passed >= times.look {
+                return;
+            }
+            end = end.min(passed + times.linger);
+            for socket in sockets {
+                has_other_work |= self.read(socket, room).is_none();
+            }
+            if self.outlet.wants_tick && !self.outlet.links.need_python {
+                self.step(times.now + if times.clock_runs { uptime() - began } else { 0.0 });
+            }
+            if has_other_work || self.outlet.links.need_python || uptime() - began >= end {
+                return;
+            }
+        }
+    }
+
+    /// Put what has arrived on a socket into the next tick. Return `None` if Python must read it.
+    fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<()> {
+        let link = self.outlet.links.read(socket, room)?;
+        let mut rest = &link.unread[..];
+        if let Some(session) = &link.session {
+            let (mut asked, now) = (self.answers.asked.lock(), monotonic());
+            let is_input = |name: &str| self.inputs.iter().any(|one| one == name);
+            let size = take_questions(self.engine, rest, session, is_input, |name, number| {
+                asked.insert(name.to_string(), (socket, number, now));
+                link.last_question = Some(number);
+            });
+            rest = &rest[size..];
+            self.outlet.wants_tick |= size > 0;
+            self.done.has_news |= size > 0;
+        } else if let Some(prefix) = &link.rows_prefix {
+            while let Some((body, after)) =
+                first_frame(rest).filter(|one| one.0.starts_with(prefix))
+            {
+                let Some((rows, _)) = take_frame(self.engine, body) else { break };
+                self.outlet.wants_tick |= rows > 0;
+                (link.frames_in, link.bytes_in) = (link.frames_in + 1, link.bytes_in + body.len());
+                rest = after;
+            }
+        }
+        let is_long =
+            rest.first_chunk().is_some_and(|size| u32::from_be_bytes(*size) > READ as u32);
+        let needs_python = is_long || first_frame(rest).is_some();
+        link.unread.drain(..link.unread.len() - rest.len());
+        self.outlet.links.need_python |= needs_python;
+        Some(())
+    }
+
+    /// Tick, write and sync, answer and send: as `Loop._step` does in Python.
+    fn step(&mut self, now: f64) {
+        self.outlet.wants_tick = false;
+        let (began, written) = (monotonic(), self.state.writes.len());
+        let series = match self.core(now).tick() {
+            Ok(series) if !self.state.is_unusual && self.only_answers(&series) => series,
+            other => {
+                let why = other.map_or_else(Unfinished::Failed, Unfinished::Unusual);
+                self.done.unfinished = Some((why, now));
+                self.outlet.links.need_python = true;
+                return;
+            }
+        };
+        self.count(&series, monotonic() - began);
+        let is_seen = !series.shown.is_empty() && self.answers.are_awaited();
+        if self.core(now).is_urgent(&series, is_seen) && !self.commit() {
+            self.outlet.links.need_python = true;
+            return;
+        }
+        if is_seen {
+            self.answer(&series);
+        }
+        let frames = self.core(now).frames();
+        self.outlet.send(self.engine, frames);
+        self.outlet.wants_tick |= series.again;
+        if self.state.writes.len() > written {
+            self.done.has_news = true;
+            self.outlet.links.need_python |= self.writes_are_watched;
+        }
+    }
+
+    fn only_answers(&self, series: &Series) -> bool {
+        let all = series.shown.iter().flat_map(|tick| [&tick.events, &tick.added, &tick.removed]);
+        all.flatten().all(|(output, _)| self.answering.contains(output))
+    }
+
+    fn count(&mut self, series: &Series, seconds: f64) {
+        let done = &mut self.done;
+        done.ticks += series.ticks;
+        done.rows_in += series.rows_in;
+        done.rows_out += series.rows_out + std::mem::take(&mut self.state.rows_early);
+        done.seconds.push(seconds);
+        done.has_news |= series.again || !series.shown.is_empty();
+    }
+
+    /// Commit all writes so far. Return whether the disk has them.
+    fn commit(&mut self) -> bool {
+        let (state, done) = (&mut self.state, &mut self.done);
+        let journal = self.journal.as_mut().expect("only a node with a disk has unsynced writes");
+        let content = join(self.engine, state.writes[done.saved..].iter().flatten(), self.known);
+        match journal.commit(content) {
+            Ok(commit) => {
+                done.commits.push(commit);
+                done.saved = state.writes.len();
+                (state.unsynced, state.must_sync, state.has_voted) = (false, false, false);
+            }
+            Err(fault) => done.fault = Some(fault.raw_os_error().unwrap_or(libc::EIO)),
+        }
+        done.fault.is_none()
+    }
+
+    fn answer(&mut self, series: &Series) {
+        for tick in &series.shown {
+            for &output in &self.answering {
+                let found = tick.events.iter().chain(&tick.added).filter(|one| one.0 == output);
+                for (_, rows) in found {
+                    self.answers.send(self.engine, &mut self.outlet.links, output, rows);
+                }
+            }
+        }
+    }
+}
+
+impl<'a> Steps<'a> {
+    fn core(&mut self, now: f64) -> Core<'_, Outlet<'a>> {
+        let Steps { policy, state, engine, post, outlet, .. } = self;
+        Core { policy, state, engine, post, gil: outlet.gil, driver: outlet, now }
+    }
+}

@@ -1,0 +1,246 @@
+//! Takes the state of a node from Python, lets `node/steps.rs` run, and reports what it has done.
+
+use crate::execution::gil::Gil;
+use crate::maintenance::engine::Engine;
+use crate::node::answers::{Answers, Asked};
+use crate::node::core::{Frames, Policy, State};
+use crate::node::links::{Link, Links, READ};
+use crate::node::steps::{Done, Outlet, Steps, Times, Unfinished};
+use crate::python::node::Node;
+use crate::store::journal::{Changes, Journal};
+use crate::values::word::Mixer;
+use hashbrown::HashSet;
+use pyo3::exceptions::{PyKeyError, PyRuntimeError};
+use pyo3::intern;
+use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyDict};
+use std::os::fd::RawFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+type Names = std::collections::HashSet<String>;
+
+/// `Policy` of `runtime/node/core.py`.
+#[derive(FromPyObject)]
+struct GivenPolicy {
+    has_disk: bool,
+    commits_series: bool,
+    limit: usize,
+    seconds: f64,
+    recoverable: Names,
+    votes: Names,
+    configurations: Names,
+    log_channels: Names,
+    durable_channels: Names,
+    command_steps: Vec<String>,
+    signals: Vec<String>,
+}
+
+/// `Unsaved` of the same file.
+#[derive(FromPyObject)]
+struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
+
+/// What the clients wait for: the number of their questions, the outputs that they watch, and
+/// whether they watch queries.
+#[derive(FromPyObject)]
+struct Awaited(usize, Vec<String>, bool);
+
+#[pyclass]
+pub struct NativeLoop {
+    node: Py<Node>,
+    asked: Py<Asked>,
+    policy: Policy,
+    inputs: Vec<String>,
+    answering: Vec<usize>,
+    /// The long values of the journal: as Python has them, and their serial numbers.
+    long: Option<Py<PyDict>>,
+    known: HashSet<u64, Mixer>,
+    /// The sockets and the peers of the last run. The next one borrows them while it has the lock.
+    sockets: Vec<RawFd>,
+    peers: Vec<String>,
+    room: Vec<u8>,
+}
+
+#[pymethods]
+impl NativeLoop {
+    #[new]
+    fn new(
+        node: Bound<'_, Node>,
+        asked: Py<Asked>,
+        given: GivenPolicy,
+        inputs: Vec<String>,
+        answering: Vec<String>,
+    ) -> PyResult<NativeLoop> {
+        let evaluator = node.borrow();
+        let plan = &evaluator.engine.plan;
+        let tables =
+            |names: &Names| plan.tables.iter().map(|one| names.contains(&one.name)).collect();
+        let sends =
+            |names: &Names| plan.sends.iter().map(|one| names.contains(&one.wire)).collect();
+        let relations = |names: &[String]| -> PyResult<Vec<usize>> {
+            names.iter().map(|name| evaluator.relation(name)).collect()
+        };
+        let output = |name: &String| plan.outputs.iter().position(|one| one.name == *name);
+        let policy = Policy {
+            has_disk: given.has_disk,
+            commits_series: given.commits_series,
+            limit: given.limit,
+            patience: Duration::from_secs_f64(given.seconds),
+            recoverable: tables(&given.recoverable),
+            votes: tables(&given.votes),
+            configurations: tables(&given.configurations),
+            of_logs: sends(&given.log_channels),
+            durable: sends(&given.durable_channels),
+            command_steps: relations(&given.command_steps)?,
+            signals: relations(&given.signals)?,
+        };
+        Ok(NativeLoop {
+            node: node.clone().unbind(),
+            asked,
+            policy,
+            inputs,
+            answering: answering.iter().filter_map(output).collect(),
+            long: None,
+            known: HashSet::default(),
+            sockets: Vec::new(),
+            peers: Vec::new(),
+            room: vec![0; READ],
+        })
+    }
+
+    /// Take steps. Return the fields of a `Run`, or `None` if no socket was read.
+    fn run<'py>(
+        &mut self,
+        lender: &Bound<'py, PyAny>,
+        times: (RawFd, Times),
+        unsaved: Unsaved<'py>,
+        journal: Option<(Journal, Bound<'py, PyDict>)>,
+        awaited: Awaited,
+    ) -> PyResult<Option<Bound<'py, PyDict>>> {
+        let py = lender.py();
+        let (journal, long) = journal.unzip();
+        long.map(|long| self.follow(long)).transpose()?;
+        let mut node = self.node.bind(py).try_borrow_mut()?;
+        let Unsaved(must_sync, unsynced, has_voted, writes) = unsaved;
+        let writes = writes.iter().map(|packed| changes_of(&node.engine, packed));
+        let writes: Vec<_> = writes.collect::<PyResult<_>>()?;
+        let inherited = writes.len();
+        let Awaited(older, watched, writes_are_watched) = awaited;
+        let is_free = |&at: &usize| !watched.contains(&node.engine.plan.outputs[at].name);
+        let answering = self.answering.iter().copied().filter(is_free).collect();
+        let (Node { engine, post, .. }, gil) = (&mut *node, Gil::new(py));
+        let mut links = Links::new(&gil, lender.as_unbound());
+        self.sockets.iter().for_each(|&socket| _ = links.get(socket));
+        self.peers.iter().for_each(|peer| _ = links.to(peer));
+        let mut steps = Steps {
+            engine,
+            post,
+            policy: &self.policy,
+            inputs: &self.inputs,
+            answering,
+            writes_are_watched,
+            state: State { must_sync, unsynced, has_voted, writes, ..State::default() },
+            journal,
+            known: &mut self.known,
+            outlet: Outlet { gil: &gil, links, unsent: Vec::new(), wants_tick: false },
+            answers: Answers { asked: self.asked.get(), older, waits: vec![], untold: vec![] },
+            done: Done::default(),
+        };
+        // SAFETY: a run has Python objects only within `Gil::with`, and within a tick.
+        unsafe { gil.release() };
+        steps.run(times.0, &times.1, &mut self.room);
+        gil.py();
+        let Steps { state, outlet, answers: Answers { waits, untold, .. }, done, .. } = steps;
+        let Outlet { links: Links { sockets, peers, error, .. }, unsent, wants_tick, .. } = outlet;
+        if let Some(error) = error {
+            return Err(PyRuntimeError::new_err(error));
+        }
+        let used = sockets.into_iter().filter_map(|(at, link)| Some((at, link?)));
+        let used: Vec<_> = used.filter(|(_, link)| link.is_used).collect();
+        if used.is_empty() {
+            return Ok(None);
+        }
+        self.sockets = used.iter().map(|one| one.0).collect();
+        let is_used = |socket: Option<RawFd>| socket.is_some_and(|at| self.sockets.contains(&at));
+        self.peers = peers.into_iter().filter(|one| is_used(one.1)).map(|one| one.0).collect();
+        let run = report(py, &node, done)?;
+        let writes = state.writes[inherited..].iter().map(|changes| node.packed(py, changes));
+        run.set_item("writes", writes.collect::<PyResult<Vec<_>>>()?)?;
+        run.set_item("flags", (state.must_sync, state.unsynced, state.has_voted))?;
+        let (held, early) = (named(&node.engine, state.held), named(&node.engine, state.early));
+        run.set_item("waiting", (held, early, state.rows_early))?;
+        run.set_item("used", used.into_iter().map(use_of).collect::<Vec<_>>())?;
+        run.set_item("unsent", unsent)?;
+        run.set_item("wants_tick", wants_tick)?;
+        run.set_item("waits", waits)?;
+        run.set_item("untold", node.untold(py, &untold)?)?;
+        Ok(Some(run))
+    }
+}
+
+impl NativeLoop {
+    /// Learn which long values Python has written. An emptied journal has another dictionary.
+    fn follow(&mut self, long: Bound<'_, PyDict>) -> PyResult<()> {
+        if !self.long.as_ref().is_some_and(|same| same.is(&long)) {
+            self.known.clear();
+        }
+        if long.len() > self.known.len() {
+            let newest = long.call_method0(intern!(long.py(), "__reversed__"))?;
+            for serial in newest.try_iter()?.take(long.len() - self.known.len()) {
+                self.known.insert(serial?.extract()?);
+            }
+        }
+        self.long = Some(long.unbind());
+        Ok(())
+    }
+}
+
+fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, PyDict>> {
+    let run = PyDict::new(py);
+    run.set_item("number", node.engine.number)?;
+    run.set_item("counts", (done.ticks, done.rows_in, done.rows_out))?;
+    run.set_item("seconds", done.seconds)?;
+    run.set_item("commits", done.commits)?;
+    run.set_item("saved", done.saved)?;
+    run.set_item("fault", done.fault)?;
+    run.set_item("has_news", done.has_news)?;
+    let unfinished = match done.unfinished {
+        Some((Unfinished::Failed(fail), now)) => Some((node.failure(py, &fail)?, now)),
+        Some((Unfinished::Unusual(series), now)) => Some((node.done(py, &series, &[])?, now)),
+        None => None,
+    };
+    run.set_item("unfinished", unfinished)?;
+    Ok(run)
+}
+
+/// Return the fields of a `Use` of `runtime/node/lender.py`.
+#[allow(clippy::type_complexity)]
+fn use_of(
+    (socket, link): (RawFd, Link),
+) -> (RawFd, (usize, usize), Option<i64>, Vec<Vec<u8>>, Vec<u8>, Vec<u8>) {
+    let Link { frames_in, bytes_in, last_question, sent, unwritten, unread, .. } = link;
+    (socket, (frames_in, bytes_in), last_question, sent, unwritten, unread)
+}
+
+fn named(engine: &Engine, frames: Frames) -> Vec<(Option<String>, Vec<u8>)> {
+    frames.into_iter().map(|(to, body)| (engine.interner.string(to), body)).collect()
+}
+
+/// Return what `Node::packed` has made this of.
+fn changes_of(engine: &Engine, packed: &Bound<'_, PyDict>) -> PyResult<Vec<Changes>> {
+    let mut found = Vec::new();
+    for (name, rows) in packed {
+        let name: &str = name.extract()?;
+        let table = engine.plan.tables.iter().position(|one| one.name == name);
+        let table = table.ok_or_else(|| PyKeyError::new_err(name.to_string()))?;
+        let mut long = Vec::new();
+        if !rows.is_exact_instance_of::<PyBytes>() {
+            for (serial, value) in rows.getattr("long")?.cast_into::<PyDict>()? {
+                let (form, bytes): (u8, Bound<PyBytes>) = value.extract()?;
+                long.push((serial.extract()?, form, Arc::from(bytes.as_bytes())));
+            }
+        }
+        found.push(Changes { table, rows: rows.cast::<PyBytes>()?.as_bytes().to_vec(), long });
+    }
+    Ok(found)
+}

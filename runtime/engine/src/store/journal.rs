@@ -1,0 +1,135 @@
+//! Packs the changes of durable tables, and commits them to a journal.
+//!
+//! `changes.py`, `journal.py` and `commit_marker.py` in `runtime/store` define the bytes, and write
+//! the same ones.
+
+use crate::maintenance::engine::Engine;
+use crate::store::digest::chained;
+use crate::values::references::Packer;
+use crate::values::wire::{put_array, put_str};
+use crate::values::word::Mixer;
+use hashbrown::HashSet;
+use std::fs::File;
+use std::io;
+use std::mem::ManuallyDrop;
+use std::os::fd::{FromRawFd, RawFd};
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::time::Instant;
+
+const DEFINES: u8 = 0xC1;
+/// A journal grows by so many bytes.
+const STEP: u64 = 1 << 16;
+const MAGIC: &[u8] = b"bloomsh1";
+const SECTOR: u64 = 512;
+const CHECKSUM_BYTES: usize = 16;
+
+/// The removed and the added rows of one table, packed.
+pub struct Changes {
+    pub table: usize,
+    pub rows: Vec<u8>,
+    /// The long values that the rows refer to: the serial number, the form and the bytes of each.
+    pub long: Vec<(u64, u8, Arc<[u8]>)>,
+}
+
+/// Return the changes of durable tables since the last call.
+pub fn take_changes(engine: &mut Engine) -> Vec<Changes> {
+    let mut found: Vec<Changes> = Vec::new();
+    for (table, removed, added) in engine.take_durable() {
+        let Engine { plan, interner, packed: tuples, .. } = engine;
+        let key = plan.relations[plan.tables[table].relation].key;
+        let (mut rows, mut packer) = (Vec::with_capacity(1 << 10), Packer::new(interner, tuples));
+        put_array(&mut rows, 2);
+        for some in [removed, added] {
+            put_array(&mut rows, some.len());
+            for row in some {
+                packer.row(&mut rows, &row, key);
+            }
+        }
+        let long = packer.referred.into_iter().map(|(serial, value)| {
+            let known = found.iter().find_map(|one| {
+                one.long.binary_search_by_key(&serial, |long| long.0).ok().map(|at| &one.long[at])
+            });
+            known.cloned().unwrap_or_else(|| (serial, value.content().0, value.shared()))
+        });
+        let long = long.collect();
+        found.push(Changes { table, rows, long });
+    }
+    found
+}
+
+/// Return the content of a commit: the long values that are not `known` yet, and the tables.
+pub fn join<'c>(
+    engine: &Engine,
+    changes: impl Iterator<Item = &'c Changes> + Clone,
+    known: &mut HashSet<u64, Mixer>,
+) -> Vec<u8> {
+    let mut content = Vec::with_capacity(1 << 12);
+    for (serial, form, bytes) in changes.clone().flat_map(|one| &one.long) {
+        if known.insert(*serial) {
+            content.push(DEFINES);
+            content.extend(serial.to_le_bytes());
+            content.push(*form);
+            content.extend((bytes.len() as u32).to_le_bytes());
+            content.extend_from_slice(bytes);
+        }
+    }
+    for one in changes {
+        put_str(&mut content, engine.plan.tables[one.table].name.as_bytes());
+        content.extend_from_slice(&one.rows);
+    }
+    content
+}
+
+/// A commit that the disk has: its checksum, its content, and how many seconds the sync has taken.
+pub type Commit = (Vec<u8>, Vec<u8>, f64);
+
+/// The journal and the commit marker of a store, which keeps both files open meanwhile.
+#[derive(pyo3::FromPyObject)]
+pub struct Journal {
+    file: RawFd,
+    size: u64,
+    end: u64,
+    marker: RawFd,
+    slot: u64,
+    /// The last commit.
+    number: u64,
+    checksum: Vec<u8>,
+}
+
+impl Journal {
+    /// Write a commit, sync it, and let the marker name it. After an error, nothing may follow.
+    pub fn commit(&mut self, content: Vec<u8>) -> io::Result<Commit> {
+        let checksum = chained(&self.checksum, &content);
+        let length = u32::try_from(content.len()).map_err(io::Error::other)?;
+        let mut record = [&length.to_le_bytes(), &checksum[..], &content].concat();
+        let end = self.end + record.len() as u64;
+        if end > self.size {
+            self.size = end.next_multiple_of(STEP);
+            record.resize((self.size - self.end) as usize, 0);
+        }
+        let file = borrowed(self.file);
+        file.write_all_at(&record, self.end)?;
+        let began = Instant::now();
+        file.sync_data()?;
+        let seconds = began.elapsed().as_secs_f64();
+        (self.end, self.number, self.checksum) = (end, self.number + 1, checksum.clone());
+        self.mark()?;
+        Ok((checksum, content, seconds))
+    }
+
+    fn mark(&mut self) -> io::Result<()> {
+        let mut slot = [MAGIC, &self.number.to_le_bytes(), &self.checksum].concat();
+        let sum = blake2b_simd::Params::new().hash_length(CHECKSUM_BYTES).hash(&slot);
+        slot.extend(sum.as_bytes());
+        borrowed(self.marker).write_all_at(&slot, self.slot)?;
+        self.slot ^= SECTOR;
+        Ok(())
+    }
+}
+
+/// Return a file that somebody else keeps open.
+pub fn borrowed(file: RawFd) -> ManuallyDrop<File> {
+    // SAFETY: the owner waits until the work on the file is done, and this never closes it.
+    ManuallyDrop::new(unsafe { File::from_raw_fd(file) })
+}

@@ -1,0 +1,41 @@
+"""Encrypts and decrypts for a TLS connection of asyncio, while the native loop has its socket."""
+
+from __future__ import annotations
+
+import ssl
+from typing import Any
+
+RECORD = 1 << 14
+"""The most bytes that one record holds."""
+
+
+class Records:
+    """The records of one connection.  `protocol` is asyncio's, which has no public name."""
+
+    def __init__(self, protocol: Any) -> None:
+        self._tls: ssl.SSLObject = protocol._sslobj
+        self._incoming: ssl.MemoryBIO = protocol._incoming
+        self._outgoing: ssl.MemoryBIO = protocol._outgoing
+
+    def decrypt(self, data: bytes) -> tuple[bytes, bool]:
+        """Return the content of all complete records, and whether the connection has ended."""
+        self._incoming.write(data)
+        parts = []
+        try:
+            while self._incoming.pending or self._tls.pending():
+                parts.append(self._tls.read(RECORD))
+                if not parts[-1]:
+                    return b"".join(parts), True
+        except ssl.SSLError as fault:
+            return b"".join(parts), not isinstance(fault, ssl.SSLWantReadError)
+        return b"".join(parts), False
+
+    def encrypt(self, data: bytes) -> bytes:
+        """Return the records of some data; nothing if the connection has failed."""
+        try:
+            done = self._tls.write(data)
+            while done < len(data):
+                done += self._tls.write(memoryview(data)[done:])
+        except ssl.SSLError:
+            return b""
+        return self._outgoing.read()
