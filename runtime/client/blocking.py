@@ -15,7 +15,7 @@ import asyncio
 import inspect
 import os
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import lru_cache
@@ -191,14 +191,17 @@ def _has_coroutines(kind: type) -> bool:
 class BackgroundLoop:
     """An event loop that runs in a thread.  A fork has no such thread, so it starts its own."""
 
-    def __init__(self) -> None:
+    def __init__(
+        self, make_loop: Callable[[], asyncio.AbstractEventLoop] = asyncio.new_event_loop
+    ) -> None:
+        self._make_loop = make_loop
         self._inherited: list[object] = []
         """The loops of parent processes.  Collecting one would disturb the parent's sockets."""
         self._forking = threading.Lock()
         self._begin()
 
     def _begin(self) -> None:
-        self.loop = asyncio.new_event_loop()
+        self.loop = self._make_loop()
         self._thread = threading.Thread(target=self._run, name="bloomish", daemon=True)
         self._thread.start()
         self.process = os.getpid()

@@ -4,15 +4,28 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Coroutine
+from typing import Any, TypeVar
 
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.network.transport import Transport
 
+T = TypeVar("T")
 
-async def local_connection(transport: Transport, receiver: Receiver) -> NodeConnection:
-    """Connect to the node that has this transport, over a pair of sockets."""
+
+async def in_loop(loop: asyncio.AbstractEventLoop | None, work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine in the loop of another thread, or without one in this loop."""
+    if loop is None:
+        return await work
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop))
+
+
+async def local_connection(
+    transport: Transport, receiver: Receiver, loop: asyncio.AbstractEventLoop | None = None
+) -> NodeConnection:
+    """Connect to a node over a pair of sockets.  It may run in the `loop` of another thread."""
     ours, theirs = socket.socketpair()
-    await transport.accept_local(theirs)
+    await in_loop(loop, transport.accept_local(theirs))
     _, connection = await asyncio.get_running_loop().create_connection(
         lambda: NodeConnection("", "", False, receiver), sock=ours
     )

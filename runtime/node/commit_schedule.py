@@ -16,6 +16,8 @@ from bloomish.runtime.store.store import Commit
 
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
+NATIVE_COMMIT_DELAY = 0.05
+"""The same for those of the native loop.  Each timer interrupts that loop."""
 
 
 class CommitSchedule:
@@ -32,7 +34,8 @@ class CommitSchedule:
     ) -> None:
         self._life, self._commits, self._sender, self._upkeep = life, commits, sender, upkeep
         self._counters, self._always_waits = counters, always_waits
-        self._is_scheduled = False
+        self._scheduled: dict[float, bool] = {}
+        """The delay of each timer, and whether later changes want one like it."""
 
     def now(self, wait: bool) -> None:
         """Commit, or raise StoreError.  Without `wait`, a slow disk works in the background."""
@@ -49,7 +52,7 @@ class CommitSchedule:
             self._commits.made_natively(commits, fault)
             self._upkeep.committed()
         if has_more:
-            self.soon()
+            self.soon(NATIVE_COMMIT_DELAY)
 
     def now_or_stop(self, wait: bool = True) -> None:
         """Commit all ticks so far, or stop the node."""
@@ -68,19 +71,21 @@ class CommitSchedule:
             self.now_or_stop()
         return self._life.stopped is None
 
-    def soon(self) -> None:
+    def soon(self, delay: float = 0.0) -> None:
         """Let the pending changes share the next commit, because nobody has seen their results."""
-        if not self._is_scheduled:
-            self._is_scheduled = True
-            asyncio.get_running_loop().call_later(COMMIT_DELAY, self._due, self._counters.commits)
+        delay = max(delay, COMMIT_DELAY)
+        if delay not in self._scheduled:
+            begun = self._counters.commits + self._commits.is_syncing
+            asyncio.get_running_loop().call_later(delay, self._due, delay, begun)
+        self._scheduled[delay] = delay in self._scheduled
 
-    def _due(self, commits_before: int) -> None:
-        self._is_scheduled = False
-        if self._counters.commits != commits_before:
-            # An urgent commit has taken the old changes along.  The next one may take the others.
-            self.soon()
-        else:
+    def _due(self, delay: float, commits_before: int) -> None:
+        has_later_changes = self._scheduled.pop(delay)
+        if self._counters.commits <= commits_before:
             self.now_or_stop(wait=self._life.stopped is not None)
+        elif has_later_changes:
+            # An urgent commit has taken the old changes along.  The next one may take the others.
+            self.soon(delay)
 
     def disk_has_synced(self) -> None:
         """Go on after a sync of the other thread."""

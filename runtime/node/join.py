@@ -3,8 +3,9 @@
     async with join("cluster.toml", name="replica-0", data="state/") as node:
         await node.insert("want", [(1, "key", "value")])
 
-It is the same node that `bloomish node` runs.  It shares the event loop of the program.  So each of
-its ticks delays the program a little, and whatever blocks the program delays the node.
+It is the same node that `bloomish node` runs.  It has a thread of its own, and its ordinary steps
+need no interpreter lock.  So the node and the program hardly delay each other.  The `async` tasks
+of a service run in the event loop of the program.
 
 After a fork, the node stays in the first process, and the others become its clients.
 """
@@ -19,6 +20,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.blocking import BackgroundLoop
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.dialing import Dialer
@@ -29,6 +31,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import parse_host_port
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.event_loop import EventLoop
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.start import NodeOptions, keep_running
@@ -47,9 +50,32 @@ class JoinedNode(RemoteNode):
         self._told_to_stop = asyncio.Event()
         self._node: Node | None = None
         self._starts = asyncio.Event()
-        self._running = asyncio.create_task(
-            keep_running(file, name, options, listener, self._told_to_stop, self._started)
-        )
+        self._thread = BackgroundLoop(EventLoop)
+        self._running = asyncio.create_task(self._run(options))
+
+    async def _run(self, options: NodeOptions) -> str:
+        """Run the node until it stops, or until the event loop of the program ends."""
+        loop = asyncio.get_running_loop()
+
+        def starts(node: Node) -> None:
+            loop.call_soon_threadsafe(self._started, node)
+
+        options, told = replace(options, task_loop=loop), self._told_to_stop
+        node = keep_running(self._file, self._name, options, self._listener, told, starts)
+        running = asyncio.wrap_future(self._thread.start(node))
+        try:
+            return await asyncio.shield(running)
+        except asyncio.CancelledError:
+            await self._stop(running)
+            raise
+
+    async def _stop(self, running: asyncio.Future[str]) -> None:
+        if not self._thread.loop.is_closed():
+            self._thread.loop.call_soon_threadsafe(self._told_to_stop.set)
+        await asyncio.wait({running})
+        if not self._thread.loop.is_closed():
+            self._thread.stop()
+        self._listener.close()
 
     def _started(self, node: Node) -> None:
         if self._node is None:
@@ -72,7 +98,7 @@ class JoinedNode(RemoteNode):
         if self._running.done():
             raise NodeUnavailable(f"the node has stopped: {self._running.result()}")
         assert self._node is not None and isinstance(self._node.transport, Transport)
-        return await local_connection(self._node.transport, receiver)
+        return await local_connection(self._node.transport, receiver, self._thread.loop)
 
     async def open(self) -> None:
         """Start the node.  If others must start first, return at once: the requests wait for them.
@@ -94,11 +120,8 @@ class JoinedNode(RemoteNode):
     async def close(self) -> None:
         """Stop the node.  A fork only closes its connection."""
         await super().close()
-        if self._process != os.getpid():
-            return
-        self._told_to_stop.set()
-        await asyncio.wait({self._running})
-        self._listener.close()
+        if self._process == os.getpid():
+            await self._stop(self._running)
 
 
 class join(Opening[JoinedNode]):

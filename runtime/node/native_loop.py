@@ -31,7 +31,7 @@ from bloomish.runtime.node.event_loop import EventLoop
 from bloomish.runtime.node.lender import Lender, Use
 from bloomish.runtime.node.node import Node
 
-LINGER = 0.01
+LINGER = 0.025
 """For how many seconds a run goes on after its first read.  Timers may be set so much later."""
 
 

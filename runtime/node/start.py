@@ -85,6 +85,8 @@ class NodeOptions:
     """The log may show rows."""
     http: HostPort | None = None
     """Where to answer /health, /ready and /metrics."""
+    task_loop: asyncio.AbstractEventLoop | None = None
+    """Where the tasks of a service run, if not in the node's own event loop."""
 
 
 Loaded = tuple[dict[str, tuple[str, ...]], Version]
@@ -404,7 +406,7 @@ async def _run(
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()
-    working += [*_start_tasks(node, newest), loop.create_task(_adopt_identity(node))]
+    working += [*_start_tasks(node, newest, options.task_loop), loop.create_task(_adopt_identity(node))]
     working.append(loop.create_task(compare_for_ever(node)))
     with _native_steps(node):
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
@@ -423,13 +425,19 @@ def _native_steps(node: Node) -> AbstractContextManager[None]:
     return native_steps(node)
 
 
-def _start_tasks(node: Node, newest: Version) -> list[asyncio.Task[None]]:
+def _start_tasks(
+    node: Node, newest: Version, loop: asyncio.AbstractEventLoop | None
+) -> list[asyncio.Task[None]]:
     """Begin to run the tasks of a service, if it has any."""
     service = node.program.service
     if service is None or all(one.kind != "task" for one in service.operations):
         return []
-    from bloomish.runtime.service.tasks import run_tasks  # takes long to import, and few need it
+    # These take long to import, and few need them.
+    from bloomish.runtime.client.local import in_loop, local_connection
+    from bloomish.runtime.service.tasks import run_tasks
 
     assert isinstance(node.transport, Transport)
     functions, running = newest.externals.functions, node.administration.running_tasks
-    return [asyncio.create_task(run_tasks(node.transport, service, functions, running, node.log))]
+    dial = partial(local_connection, node.transport, loop=loop and asyncio.get_running_loop())
+    tasks = run_tasks(dial, service, functions, running, node.log)
+    return [asyncio.create_task(in_loop(loop, tasks))]

@@ -21,8 +21,7 @@ from bloomish.ir.service import RUN, SERVING, part, result_input
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.client.local import local_connection
-from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.client.session import Dial
 from bloomish.runtime.service.answers import Refused
 from bloomish.runtime.service.caller import LONGEST
 from bloomish.runtime.service.tokens import NEW
@@ -51,17 +50,17 @@ class _Outcome(NamedTuple):
 
 
 async def run_tasks(
-    transport: Transport,
+    dial: Dial,
     service: ir.Service,
     functions: Mapping[str, Callable[..., Any]],
     running: Counter[str],
     log: logging.Logger,
 ) -> None:
-    """Run the tasks of the node that has this transport, until this is cancelled.
+    """Run the tasks of the node that `dial` connects to, until this is cancelled.
 
     `running` counts the functions of each task that have begun, and have not ended.
     """
-    node = RemoteNode(partial(local_connection, transport), LONGEST)
+    node = RemoteNode(dial, LONGEST)
     tasks = (one for one in service.operations if one.kind == "task")
     runner = _Runner(node, {one.name: _Task(one, functions, running) for one in tasks}, log)
     try:
