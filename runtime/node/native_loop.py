@@ -33,6 +33,8 @@ from bloomish.runtime.node.node import Node
 
 LINGER = 0.025
 """For how many seconds a run goes on after its first read.  Timers may be set so much later."""
+LONGEST_REST = 255
+"""After runs that had to leave everything to Python, it waits by itself up to so many times."""
 
 
 class Times(NamedTuple):
@@ -101,6 +103,7 @@ class NativeLoop:
         assert isinstance(node.evaluator, NativeEvaluator) and isinstance(node.transport, Transport)
         self._node, self._questions = node, node.clients.questions
         self._lender = Lender(node.transport, node.clients, node.core)
+        self._rest = self._next_rest = 0
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
         answering = [one for one in self._questions.outputs if one not in node.observer.outputs]
@@ -110,6 +113,9 @@ class NativeLoop:
 
     def wait(self, poller: int, timeout: float | None) -> bool:
         """Let the engine run until Python has work.  Return False if Python must take the steps."""
+        if self._rest:
+            self._rest -= 1
+            return False
         node = self._node
         core, store = node.core, node.upkeep.store
         if node.stopped is not None or node.loop.tick_wanted or not core.is_ordinary:
@@ -133,7 +139,10 @@ class NativeLoop:
         finally:
             WATCH.reset(watching)
         if done is not None:
-            self._take_note(Run(**done))
+            run = Run(**done)
+            self._rest = 0 if run.seconds else self._next_rest
+            self._next_rest = 0 if run.seconds else min(2 * self._rest + 1, LONGEST_REST)
+            self._take_note(run)
 
     def _take_note(self, run: Run) -> None:
         node, used = self._node, [*map(Use._make, run.used)]

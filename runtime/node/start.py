@@ -406,7 +406,10 @@ async def _run(
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()
-    working += [*_start_tasks(node, newest, options.task_loop), loop.create_task(_adopt_identity(node))]
+    working += [
+        *_start_tasks(node, newest, options.task_loop),
+        loop.create_task(_adopt_identity(node)),
+    ]
     working.append(loop.create_task(compare_for_ever(node)))
     with _native_steps(node):
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)

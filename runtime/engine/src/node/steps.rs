@@ -198,9 +198,10 @@ impl Steps<'_> {
         }
     }
 
+    /// Does the series show nothing but answers? A hidden output shows no rows.
     fn only_answers(&self, series: &Series) -> bool {
         let all = series.shown.iter().flat_map(|tick| [&tick.events, &tick.added, &tick.removed]);
-        all.flatten().all(|(output, _)| self.answering.contains(output))
+        all.flatten().all(|(output, rows)| rows.is_empty() || self.answering.contains(output))
     }
 
     fn count(&mut self, series: &Series, seconds: f64) {

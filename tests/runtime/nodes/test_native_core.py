@@ -1,0 +1,278 @@
+"""The native core and that of Python get the same events, and must decide the same.
+
+Each replica exists twice.  Python takes all steps of one twin.  The native loop takes those of the
+other whenever it may.  Both must send the same bytes after the same commits, and write the same.
+"""
+
+import select
+import socket
+from collections import Counter
+from copy import copy
+from dataclasses import replace
+from functools import cache
+from random import Random
+
+import pytest
+
+from bloomish import _engine
+from bloomish.runtime.machine_faults import WATCH
+from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, Kind, framed, pack
+from bloomish.runtime.node.client_session import ClientSession
+from bloomish.runtime.node.core import Core, Sync
+from bloomish.runtime.node.durable_delivery import TABLES
+from bloomish.runtime.node.latencies import Latencies
+from bloomish.runtime.node.native_loop import Run, Times
+from bloomish.runtime.node.questions import Questions
+from bloomish.runtime.node.sessions import insert_start
+from bloomish.runtime.node.traffic import Traffic
+from bloomish.runtime.store.changes import LongValues, unpack_changes
+from bloomish.runtime.store.commit_marker import CommitId, read_marker
+from bloomish.runtime.store.journal import read_journal
+from bloomish.runtime.store.store import Store
+from tests.operations import troubles
+from tests.operations.machines import Software
+from tests.operations.workloads import WORKLOADS
+
+CLIENT, PEERS = "the client", "any peer"
+
+
+class Twin:
+    """A replica whose steps Python takes.  It is also the connection of its client."""
+
+    reads_batches = True
+
+    def __init__(self, software, name, folder):
+        self.name, self.evaluator, program = name, software.evaluator(name), software.program
+        self.store, self.left = None, []
+        """What has left: where to, the bytes, and after how many commits."""
+        if folder is not None:
+            folder.mkdir(exist_ok=True)
+            values = software.version.values
+            self.store = Store(folder / f"{name}.sqlite", name, program, values, TABLES)
+            self.first_commit = CommitId(*self.store.lend()[0][-2:])
+        self.core = Core(
+            program, self.evaluator, software.founders, "stream", has_disk=folder is not None,
+            send_early=self.send, suspended=replace(software.suspended, views={}),
+        )  # fmt: skip
+        latencies = Latencies()
+        self.questions = Questions(program, (), latencies.answer, Traffic(program, latencies))
+        outputs = {one.name for one in program.collections if one.kind == "output"}
+        self.evaluator.hide(outputs - {*self.questions.outputs, "counter.total"})  # one is watched
+        self.session = ClientSession(self)
+        self.session.prefix = "session"
+        insert_start(program, self.evaluator, 1.0, "disk")
+        for which in ("runs", "offers"):
+            self.evaluator.insert(software.log + which, [("1",)])
+
+    def leaves(self, to, data):
+        marked = self.store and read_marker(self.store.marker_path).number
+        self.left.append((to, data, marked))
+
+    def send_all(self, bodies):
+        self.leaves(CLIENT, b"".join(map(framed, bodies)))
+
+    def send(self, frames):
+        for to, body in frames:
+            if to == self.name:
+                self.arrives(self.name, body)
+            else:
+                self.leaves(to, framed(body))
+
+    def arrives(self, sender, body):
+        if body.startswith(START_OF_DURABLE):
+            self.send(self.core.durable_arrived(sender, body))
+        else:
+            assert not self.evaluator.receive(body).refused
+
+    def step(self, now, frames=(), requests=b""):
+        for frame in frames:
+            self.arrives(*frame)
+        span = 0, len(requests)
+        assert (
+            self.questions.take(self.evaluator, self.session, bytearray(requests), span) == span[1]
+        )
+        return self.finish(now, None)
+
+    def finish(self, now, done):
+        ready = self.core.tick(now, lambda done: bool(done.shown and self.questions), done)
+        if ready.sync is Sync.NOW or self.core.delivery.unfinished:
+            self.commit()
+        frames = self.core.frames(ready)
+        self.questions.find_answers(ready.done.shown)
+        self.send(frames)
+
+    def commit(self):
+        for packed in self.core.writes(syncing=True):
+            self.store.apply(packed)
+        if self.store is not None:
+            self.store.commit()
+        self.send(self.core.synced())
+
+    def commits(self):
+        """Return the changes of each commit, as a start would read them."""
+        long, path = LongValues(), self.store.path.with_suffix(".1.journal")
+        found = [*read_journal(path, self.first_commit)]
+        assert found[-1][0] == read_marker(self.store.marker_path)
+        return [unpack_changes(long.take(content), long.find) for _, content in found]
+
+
+class NativeTwin(Twin):
+    """A replica that lends sockets to the native loop.  It sees each write as if it used TLS."""
+
+    def __init__(self, software, name, folder, seen):
+        super().__init__(software, name, folder)
+        self.seen, self.poller, self.asked = seen, select.epoll(), _engine.Asked()
+        self.pairs = {one: socket.socketpair() for one in (CLIENT, PEERS, *software.founders)}
+        self.names = {ours.fileno(): one for one, (ours, _) in self.pairs.items()}
+        for one in (CLIENT, PEERS):
+            self.poller.register(self.pairs[one][0], select.EPOLLIN)
+        self.has_called, inputs = self.core.has_called, [*self.questions.inputs]
+        self.native = _engine.NativeLoop(
+            self.evaluator.engine, self.asked, self.core.policy(), inputs, [*self.questions.outputs]
+        )
+
+    def lend(self, number):
+        name = self.names[number]
+        return (
+            True,
+            START_OF_ROWS if name == PEERS else None,
+            "session" if name == CLIENT else None,
+            True,
+        )
+
+    def socket_to(self, peer):
+        return self.pairs[peer][0].fileno()
+
+    def decrypt(self, number, data):
+        return data, False
+
+    def encrypt(self, number, data):
+        self.leaves(self.names[number], data)
+        return b"."
+
+    def take_older(self, names):
+        found = (self.questions.asked.pop(name, None) for name in names)
+        return [one and (self.socket_to(CLIENT), *one[1:]) for one in found]
+
+    def step(self, now, frames=(), requests=b""):
+        core, store = self.core, self.store
+        if not ((frames or requests) and core.is_ordinary and core.seconds_until_look(now) > 0):
+            return super().step(now, frames, requests)
+        for name, data in (PEERS, b"".join(framed(b) for _, b in frames)), (CLIENT, requests):
+            self.pairs[name][1].sendall(data)
+        times = self.poller.fileno(), Times(0.0, 60.0, 0.0, now, clock_runs=False)
+        awaited = len(self.questions.asked), [], False
+        watching = WATCH.set(core.watch)
+        run = Run(**self.native.run(self, times, core.unsaved(), store and store.lend(), awaited))
+        WATCH.reset(watching)
+        for name, (_, number, since) in self.asked.take().items():
+            self.questions.asked[name] = self.session, number, since
+        core.go_on_after(run.number, run.writes, run.saved, run.flags, run.waiting)
+        if run.commits:
+            store.take_back(run.commits, run.fault)
+        for to, _, _, sent, *_ in run.used:
+            assert not sent or self.pairs[self.names[to]][1].recv(1000)
+        assert not (run.unsent or run.untold)
+        self.seen["native commit"] += len(run.commits)
+        self.seen["native answer"] += len(run.waits)
+        self.seen[type(run.unfinished[0]).__name__ if run.unfinished else "native step"] += 1
+        if run.unfinished:
+            self.finish(now, run.unfinished[0])
+
+    def close(self):
+        for one in (self.poller, *(end for pair in self.pairs.values() for end in pair)):
+            one.close()
+
+
+@cache
+def both_softwares(workload):
+    one = Software(WORKLOADS[workload]().version)
+    other = copy(one)
+    other._evaluators = {}
+    return one, other
+
+
+def run_twins(workload, seed, folder, steps=500):
+    """Let three pairs of twins work under random delays and losses.  Return what has happened."""
+    chance, seen, (one, other) = Random(seed), Counter(), both_softwares(workload)
+    work, flying, now = WORKLOADS[workload](), [], 1.0
+    pairs = {
+        name: (
+            Twin(one, name, folder and folder / "python"),
+            NativeTwin(other, name, folder and folder / "native", seen),
+        )
+        for name in one.founders
+    }
+
+    def request(number):
+        word = f"word {number}" + "!" * chance.choice([0, 0, 0, 5000])  # a journal refers to it
+        write = chance.choice(work.writes)
+        name, row = write.input, write.row(word)
+        if work.hostile and chance.random() < 0.2:
+            name, row = work.hostile(chance, word)
+        if name not in pairs[one.founders[0]][0].questions.inputs:
+            return b""
+        return framed(pack([Kind.REQUEST, number, "ask", [name, row, False]]))
+
+    def fails_at_times(word):
+        if word.startswith("word") and word.rstrip("!").endswith("7"):
+            raise ValueError(word)
+
+    troubles.CALLS[:] = [fails_at_times]
+    for number in range(steps):
+        name = one.founders[number] if number < 3 else chance.choice(one.founders)
+        now += chance.random() * 0.01
+        mine = [frame for frame in flying if frame[0] == name and chance.random() < 0.8]
+        flying = [frame for frame in flying if frame not in mine]
+        frames = [(sender, body) for _, sender, body in mine if chance.random() < 0.97]
+        count = chance.choice([0, 0, 0, 1, 4]) if number > 30 else 0
+        requests = b"".join(request(10 * number + nth) for nth in range(count))
+        beats, commits, repeats = (chance.random() < share for share in (0.15, 0.05, 0.05))
+        for twin in pairs[name]:
+            for periodic in one.periodics if beats else ():
+                twin.evaluator.insert(periodic.name, [(number,)])
+            if durable := [one for one in frames if one[1].startswith(START_OF_DURABLE)]:
+                Twin.step(twin, now, durable)
+            twin.step(now, [one for one in frames if one not in durable], requests)
+            if commits or repeats:
+                twin.commit()
+            if repeats and twin.evaluator.resend():
+                twin.send(twin.evaluator.frames())
+        python, native = pairs[name]
+        assert native.left == python.left, f"step {number}"
+        assert native.core.unsaved()[:3] == python.core.unsaved()[:3], f"step {number}"
+        flying += [(to, name, data[4:]) for to, data, _ in python.left if to != CLIENT]
+        python.left, native.left = [], []
+    troubles.CALLS.clear()
+    for python, native in pairs.values():
+        assert native.questions.asked.keys() == python.questions.asked.keys()
+        native.close()
+        if folder is not None:
+            assert native.commits() == python.commits()
+            for twin in (python, native):
+                twin.store.close()
+    return seen
+
+
+@pytest.fixture(autouse=True)
+def quick_disk(monkeypatch):
+    monkeypatch.setattr("bloomish.runtime.store.store.SLOW_SYNC", 1e6)
+
+
+@pytest.mark.slow(quick=["service_with_function", "shared_state"])
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_both_cores_decide_the_same(workload, tmp_path):
+    seen = run_twins(workload, 1, tmp_path)
+    assert min(seen["native step"], seen["native commit"], seen["native answer"]) > 10, seen
+
+
+@pytest.mark.slow
+def test_both_cores_decide_the_same_without_a_disk():
+    assert run_twins("service", 1, None)["native answer"] > 10
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_both_cores_decide_the_same_with_many_seeds(workload, many_seeds, tmp_path_factory):
+    for seed in many_seeds[:20]:
+        assert run_twins(workload, seed, tmp_path_factory.mktemp("twins"))["native step"]

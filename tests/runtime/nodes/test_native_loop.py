@@ -1,0 +1,171 @@
+"""The native loop on real sockets: what it hands back to Python, and what it needs of Python."""
+
+import asyncio
+import ctypes
+import select
+import socket
+import sys
+import time
+from contextlib import asynccontextmanager
+from random import Random
+
+import pytest
+
+from bloomish import NodeUnavailable, Program, connect, input, join, output, variables
+from bloomish.runtime.network.certificates import add_certificates
+from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.store.store import Store
+from tests.runtime.nodes.replicas import free_port
+from tests.runtime.nodes.support import HERE, async_test
+
+request, text = variables("request text")
+
+
+class Echo(Program):
+    say = input(request=str, text=str)
+    said = output(request=str, text=str)
+
+    said(request, text + text) <= say(request, text)
+
+
+@asynccontextmanager
+async def joined(folder, program, **options):
+    """Run one node.  Yield it with its port."""
+    port, cluster = free_port(), folder / "cluster.toml"
+    cluster.write_text(f'program = "{program}"\n[nodes]\nnode-0 = "127.0.0.1:{port}"\n')
+    async with join(cluster, name="node-0", data=folder, **options) as node:
+        yield node, port
+
+
+def cluster_of(folder, source):
+    (folder / "app.py").write_text(f"from bloomish import Cluster\n{source}\n")
+    return "app.py:cluster"
+
+
+def echo(folder):
+    return cluster_of(folder, f"from {__name__} import Echo\ncluster = Cluster(node=Echo)")
+
+
+def desk(folder):
+    source = "from tests.runtime.nodes.desk import Desk\ncluster = Cluster(node=Desk)"
+    return cluster_of(folder, source)
+
+
+async def native_ticks(node):
+    return (await node.status())["counters"]["native_ticks"]
+
+
+@pytest.mark.parametrize("tls", [False, True])
+@async_test
+async def test_questions_of_any_size_get_their_answers_among_other_requests(tmp_path, tls):
+    add_certificates(tmp_path, ["node-0", "client"])
+    folder, chance = tmp_path if tls else None, Random(1)
+
+    async def call(client):
+        for _ in range(40):
+            size = chance.choice([0, 9, 9, 9, 9, 20_000, 200_000, 700_000])
+            text = chance.randbytes(size // 2).hex()
+            assert (await client.ask("say", text)).text == text + text
+            if chance.random() < 0.1:
+                assert await client.contents("say") is not None
+
+    async with (
+        joined(tmp_path, echo(tmp_path), tls=folder) as (node, port),
+        connect(f"127.0.0.1:{port}", tls=folder) as one,
+        connect(f"127.0.0.1:{port}", tls=folder) as other,
+    ):
+        await call(one)
+        await asyncio.gather(*map(call, (one, one, one, other, other)))
+        assert await native_ticks(node) > 20
+
+
+class Plain:
+    """A client without an event loop."""
+
+    def __init__(self, port):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=30)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.file = self.socket.makefile("rb")
+        self.socket.sendall(framed(hello("", "", "", 1)))
+        assert self.receive()[0] == Kind.WELCOME
+
+    def receive(self):
+        return unpack(self.file.read(*LENGTH.unpack(self.file.read(4))))
+
+    def close(self):
+        self.file.close()
+        self.socket.close()
+
+
+def question(number, name, *values):
+    return framed(pack([Kind.REQUEST, number, "ask", [name, ["", *values], False]]))
+
+
+@async_test
+async def test_a_client_that_sends_in_pieces_and_reads_late_gets_all_answers_in_order(tmp_path):
+    texts, chance = [str(number) * 3000 for number in range(400)], Random(2)
+    data = b"".join(question(number, "say", text) for number, text in enumerate(texts))
+
+    def write(client):
+        place = 0
+        while place < len(data):
+            place += client.socket.send(data[place : place + chance.choice([1, 3, 900, 90_000])])
+            time.sleep(0.001)
+
+    async with joined(tmp_path, echo(tmp_path)) as (node, port):
+        client = Plain(port)
+        writing = asyncio.ensure_future(asyncio.to_thread(write, client))
+        await asyncio.wait({writing}, timeout=0.3)  # the node may stop reading before the end
+        answers = await asyncio.to_thread(lambda: [client.receive() for _ in texts])
+        await writing
+        client.close()
+        assert {number: row[1] for _, number, _, (_, row) in answers} == {
+            number: text + text for number, text in enumerate(texts)
+        }
+        assert await native_ticks(node) > 0
+
+
+@async_test
+async def test_a_node_commits_and_answers_while_another_thread_holds_the_interpreter(tmp_path):
+    locked = ctypes.PyDLL(None)  # its functions keep the lock
+    interval = sys.getswitchinterval()
+
+    def is_answered(client, number):
+        data, file = question(number, "draw"), client.socket.fileno()
+        awaited = (ctypes.c_int * 2)(file, select.POLLIN)
+        sys.setswitchinterval(60)
+        try:
+            locked.write(file, data, len(data))
+            return locked.poll(awaited, 1, 200) == 1
+        finally:
+            sys.setswitchinterval(interval)
+
+    async with joined(tmp_path, desk(tmp_path)) as (_, port):
+        client = Plain(port)
+        for number in range(1, 100):  # Python has a turn from time to time
+            await asyncio.sleep(0.002)
+            without_python = is_answered(client, number)
+            assert client.receive()[3][1][1] == number
+            if without_python:
+                break
+        client.close()
+    assert without_python
+
+
+@async_test
+async def test_a_commit_that_fails_stops_the_node_before_anybody_hears_of_it(tmp_path, monkeypatch):
+    lend, drawn = Store.lend, []
+    with open(HERE / "desk.py", "rb") as read_only:
+
+        def broken(store):
+            lent, long = lend(store)
+            return lent._replace(file=read_only.fileno()), long
+
+        async with joined(tmp_path, desk(tmp_path)) as (node, _):
+            monkeypatch.setattr(Store, "lend", broken)
+            with pytest.raises(NodeUnavailable, match="cannot commit a tick.*Bad file"):
+                for _ in range(1000):
+                    drawn.append((await node.ask("draw", timeout=1)).number)
+    monkeypatch.undo()
+    async with joined(tmp_path, desk(tmp_path)) as (node, _):
+        assert (await node.ask("draw")).number == len(drawn) + 1
