@@ -49,7 +49,6 @@ class ClientConnection(Protocol):
     """The connection of a client, as the code that answers its requests sees it."""
 
     open: bool
-    socket: int
     initial_bytes: int
     """Size of the contents sent at the client's request.  They do not count as its backlog."""
     reads_batches: bool

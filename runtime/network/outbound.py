@@ -65,8 +65,7 @@ class OutboundConnection(FramedConnection):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Check the peer's certificate and send HELLO."""
         super().connection_made(transport)
-        # uvloop writes at once only above this limit.  Otherwise a frame waits for the end of the
-        # turn, and so for the commit that should run while the peer works on the frame.
+        # Frames that the kernel does not take wait in the queue, whose size is known and bounded.
         self.transport.set_write_buffer_limits(high=1)
         give_up_early(self.transport.get_extra_info("socket"))
         context, peer = self.outbound.context, self.outbound.peer

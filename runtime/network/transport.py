@@ -107,9 +107,6 @@ class Transport:
                 ssl=tls,
                 ssl_handshake_timeout=self.context.limits.handshake if tls else None,
             )
-        except asyncio.CancelledError:
-            protocol.connection_lost(None)  # uvloop closes the transport, and tells nobody
-            raise
         except OSError as fault:
             self.context.counters.connections_refused += 1
             self.context.warn("tls", f"refused the connection from {name}: {fault}")

@@ -105,17 +105,25 @@ class JoinedNode(RemoteNode):
 
         Web servers ignore Ctrl-C until the start of their application is over.
         """
-        await super().open()
+        try:
+            await super().open()
+            await self._until_ready()
+        except NodeUnavailable:
+            if self._node is None or not self._node.stopped:
+                raise
+        if self._running.done() or (self._node is not None and self._node.stopped):
+            raise BloomishError(f"the node has stopped: {await asyncio.shield(self._running)}")
+
+    async def _until_ready(self) -> None:
         assert self._node is not None
         if self._node.founding is not None and not self._node.founding.begun:
             return
         ready = asyncio.ensure_future(self.status())
+        ready.add_done_callback(lambda done: done.cancelled() or done.exception())
         try:
             await asyncio.wait({ready, self._running}, return_when=asyncio.FIRST_COMPLETED)
         finally:
             ready.cancel()
-        if self._running.done():
-            raise BloomishError(f"the node has stopped: {self._running.result()}")
 
     async def close(self) -> None:
         """Stop the node.  A fork only closes its connection."""

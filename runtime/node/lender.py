@@ -91,7 +91,7 @@ class Lender:
                 found.append(None)
                 continue
             session, number, since = asked[name]
-            socket = -1 if session.client is None else session.client.socket
+            socket = session.client.socket if isinstance(session.client, FramedConnection) else -1
             if socket not in self._sessions:
                 self.lend(socket)
             if self._sessions.get(socket) is session:

@@ -320,7 +320,7 @@ class Store:
         return Lent(*files, *self._last), journal.long
 
     def take_back(self, commits: Sequence[Commit], error: int | None) -> None:
-        """Let the commits of the native loop count.  Raise StoreError if the next one has failed."""
+        """Let the commits of the native loop count.  Raise StoreError if one has failed."""
         weight = 0
         try:
             for checksum, content, seconds in commits:

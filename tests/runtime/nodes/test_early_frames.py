@@ -1,6 +1,6 @@
 """Which frames of a replica leave before its sync."""
 
-from bloomish import Address, channel, compile, input, variables
+from bloomish import Address, Program, channel, compile, input, scratch, table, variables
 from bloomish.programs.log.paxos import Log
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE
@@ -31,3 +31,24 @@ def test_a_durable_channel_beside_a_log_waits_for_the_disk() -> None:
         frames = core.frames(ready)
     assert ready.sync is Sync.NOW and not early
     assert [body.startswith(START_OF_DURABLE) for _, body in frames if b"hello" in body] == [True]
+
+
+class InSteps(Program):
+    write = input(to=Address, text=str)
+    letter = channel(to=Address, text=str)
+    step = scratch(text=str)
+    first = table(text=str, durable=True)
+    second = table(text=str, durable=True)
+
+    first(text) <= write(node, text)
+    letter(node, text) <~ write(node, text)  # fmt: skip
+    step(text) <+ write(node, text)  # fmt: skip
+    second(text) <= step(text)
+
+
+def test_watched_queries_learn_of_the_writes_after_a_tick_that_has_sent_rows() -> None:
+    made = compile(InSteps)
+    evaluator = make_evaluator(made.program, made.externals, node="a")
+    core = Core(made.program, evaluator, ["a", "b"], "1", has_disk=True, send_early=id)
+    evaluator.insert("write", [("b", "hello")])
+    assert [[*packed] for packed in core.tick(0.0, bool).changes] == [["first"], ["second"]]

@@ -70,6 +70,12 @@ async def share_a_log(tmp_path: Path) -> None:
         with pytest.raises(NodeUnavailable, match="closed"):
             await first.status()
         again = await stack.enter_async_context(join(cluster, name="node-0", data=tmp_path))
+        slot = (await third.status())["logs"][0]["slot"]
+
+        async def has_caught_up() -> bool:  # a snapshot would bring the write without its event
+            return (await again.status())["logs"][0]["slot"] >= slot
+
+        await until(has_caught_up)
         written = await again.watch("write_ok")
         await again.insert("write", [("me", 3, "key", "new")])
         assert await written.take(1) == [("me", 3)]
@@ -108,9 +114,10 @@ async def test_a_node_that_changes_its_version_keeps_its_clients(tmp_path: Path)
         old = client._node
         assert old is not None
         old.next_version = "new"
-        old.stop()
+        client._thread.loop.call_soon_threadsafe(old.stop)
+        while client._node is old:
+            await asyncio.sleep(0.01)
         assert (await client.ask("draw", repeatable=True)).number == 2
-        assert client._node is not old
 
 
 @pytest.mark.slow

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import uvloop
 
 from bloomish import Address, Program, _, channel, connect, input, table, variables
 from bloomish.lattices.values import Values
@@ -217,7 +216,6 @@ def note(number: int, text: str = "x") -> bytes:
 
 def cut_off(connection: FramedConnection) -> None:
     """Make all further writes to a connection fail."""
-    # uvloop does not let others shut down its sockets.
     number = connection.transport.get_extra_info("socket").fileno()
     with socket.socket(fileno=os.dup(number)) as same:
         same.shutdown(socket.SHUT_WR)
@@ -438,7 +436,6 @@ async def test_nobody_waits_for_a_peer_that_hangs_and_owes_acknowledgements(
 
 
 def test_a_connection_that_is_accepted_while_the_node_closes_is_forgotten(monkeypatch) -> None:
-    """When a handshake is cancelled, uvloop closes its transport without `connection_lost`."""
     made, seen = InboundConnection.connection_made, []
 
     async def closing() -> None:
@@ -459,4 +456,4 @@ def test_a_connection_that_is_accepted_while_the_node_closes_is_forgotten(monkey
         await sender.close()
         await receiver.close()
 
-    async_test(closing, uvloop.run, patience=5)()
+    async_test(closing, patience=5)()
