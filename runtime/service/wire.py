@@ -30,6 +30,7 @@ if _ENGINE := engine_built():
 
 DECIDE = f"{SERVING}.decide"
 _SIMPLE = frozenset({str, int, float, bool, bytes})
+_COMPOUND = (tuple, set, frozenset, dict)
 _CLASSES: dict[ir.Type, type] = {ir.Plain(one.__name__): one for one in _SIMPLE}
 _ROW = itemgetter(1)
 OWN_COLUMNS = 3
@@ -213,16 +214,16 @@ def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
 
     Raise Misfit if it has more levels.
     """
-    value = bare(value)
-    if not isinstance(value, (tuple, set, frozenset, dict)):
-        return value
+    if type(value) not in _COMPOUND:
+        value = bare(value)
+        if not isinstance(value, _COMPOUND):
+            return value
     if levels == 0:
         raise Misfit(
             f"it is nested deeper than {limits.ARGUMENT} levels\n  help: pass it as JSON text"
         )
-    items = [
-        _plain(one, levels - 1) for one in (value.items() if isinstance(value, dict) else value)
-    ]
+    parts = value.items() if isinstance(value, dict) else value
+    items = [one if type(one) in _SIMPLE else _plain(one, levels - 1) for one in parts]
     return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))
 
 
