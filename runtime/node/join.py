@@ -34,7 +34,7 @@ from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.event_loop import EventLoop
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.start import NodeOptions, keep_running
+from bloomish.runtime.node.start import NodeOptions, keep_running, node_program
 
 
 class JoinedNode(RemoteNode):
@@ -60,8 +60,10 @@ class JoinedNode(RemoteNode):
         def starts(node: Node) -> None:
             loop.call_soon_threadsafe(self._started, node)
 
+        # In this thread, because the user's file may set signal handlers, or be imported right now.
+        program = node_program(self._file, self._name, options.data)
         options, told = replace(options, task_loop=loop), self._told_to_stop
-        node = keep_running(self._file, self._name, options, self._listener, told, starts)
+        node = keep_running(self._file, self._name, options, self._listener, told, starts, program)
         running = asyncio.wrap_future(self._thread.start(node))
         try:
             return await asyncio.shield(running)
@@ -70,9 +72,13 @@ class JoinedNode(RemoteNode):
             raise
 
     async def _stop(self, running: asyncio.Future[str]) -> None:
+        """Stop the node.  Its thread and its address are freed even if this is cancelled."""
         if not self._thread.loop.is_closed():
             self._thread.loop.call_soon_threadsafe(self._told_to_stop.set)
+        running.add_done_callback(self._free)
         await asyncio.wait({running})
+
+    def _free(self, _: object) -> None:
         if not self._thread.loop.is_closed():
             self._thread.stop()
         self._listener.close()
@@ -127,9 +133,11 @@ class JoinedNode(RemoteNode):
 
     async def close(self) -> None:
         """Stop the node.  A fork only closes its connection."""
-        await super().close()
-        if self._process == os.getpid():
-            await self._stop(self._running)
+        try:
+            await super().close()
+        finally:
+            if self._process == os.getpid():
+                await self._stop(self._running)
 
 
 class join(Opening[JoinedNode]):

@@ -346,14 +346,15 @@ async def keep_running(
     listener: socket.socket,
     told_to_stop: asyncio.Event,
     starts: Callable[[Node], None],
+    program: tuple[Roles, Version] | None = None,
 ) -> str:
     """Run a node until it stops, and return why: "" if it was told to.
 
     If the log demands another version of the program, the node starts again with it.  Each time,
-    `starts` gets the node before it begins.
+    `starts` gets the node before it begins.  The caller may have loaded the `program` already.
     """
     # Load once, because somebody may replace the files.
-    declared, newest = node_program(file, name, options.data)
+    declared, newest = program or node_program(file, name, options.data)
     loaded = dict(declared.rosters), newest
     logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
     handover, stopped = Handover(), asyncio.Event()

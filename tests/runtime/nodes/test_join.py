@@ -172,6 +172,30 @@ async def test_a_replica_does_not_wait_for_the_others_and_its_errors_name_them(
 
 
 @async_test
+async def test_the_file_of_a_node_is_loaded_in_the_thread_of_the_program(tmp_path: Path) -> None:
+    (tmp_path / "app.py").write_text(
+        "import signal\n"
+        "signal.signal(signal.SIGUSR2, signal.getsignal(signal.SIGUSR2))\n"
+        "from tests.runtime.nodes.desk import Desk\n"
+    )
+    cluster = cluster_file(tmp_path, "app.py:Desk", "desk-0")
+    async with join(cluster, name="desk-0", in_memory=True) as node:
+        assert (await node.ask("draw")).number == 1
+
+
+@async_test
+async def test_a_close_that_is_cancelled_still_frees_the_address(tmp_path: Path) -> None:
+    cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
+    node = await join(cluster, name="desk-0", data=tmp_path)
+    closing = asyncio.ensure_future(node.close())
+    await asyncio.sleep(0)
+    closing.cancel()
+    await asyncio.wait({node._running}, timeout=10)
+    async with join(cluster, name="desk-0", data=tmp_path) as again:
+        assert (await again.ask("draw")).number == 1
+
+
+@async_test
 async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
     with pytest.raises(BloomishError, match="no folder to keep them in"):
