@@ -368,7 +368,12 @@ class FramedConnection(asyncio.BufferedProtocol):
             if len(data) > len(self._buffer) - BUFFER // 2:
                 self._replace_buffer(len(data) + BUFFER)
             self._view[: len(data)] = data
-            self.buffer_updated(len(data))
+            try:
+                self.buffer_updated(len(data))
+            except Exception as fault:  # as in asyncio, only this connection ends
+                message = "a message ended in a bug of bloomish"
+                self._loop.call_exception_handler({"message": message, "exception": fault})
+                self.abort()
 
     # -- reading, called by asyncio
 

@@ -148,9 +148,9 @@ class NativeLoop:
         node, used = self._node, [*map(Use._make, run.used)]
         self._questions.asked |= self._lender.with_sessions(self._asked.take())
         node.core.go_on_after(run.number, run.writes, run.saved, run.flags, run.waiting)
-        node.commits.made_natively(run.commits, run.fault, has_more=run.flags[1])
-        for use in used:
+        for use in used:  # first, or the last word after a failed commit could cut into a frame
             self._lender.take_back(use)
+        node.commits.made_natively(run.commits, run.fault, has_more=run.flags[1])
         self._count(run)
         for packed in run.writes:
             node.clients.tables_changed(packed)

@@ -14,6 +14,7 @@ import pytest
 from bloomish import NodeUnavailable, Program, connect, input, join, output, variables
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.node.administration import Administration
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE, async_test
@@ -169,3 +170,20 @@ async def test_a_commit_that_fails_stops_the_node_before_anybody_hears_of_it(tmp
     monkeypatch.undo()
     async with joined(tmp_path, desk(tmp_path)) as (node, _):
         assert (await node.ask("draw")).number == len(drawn) + 1
+
+
+@async_test
+async def test_a_request_that_ends_in_a_bug_closes_only_its_connection(
+    tmp_path, monkeypatch, caplog
+):
+    monkeypatch.setattr(Administration, "_origin", lambda *_: 1 / 0)
+    async with joined(tmp_path, echo(tmp_path)) as (node, port):
+        for _ in range(5):  # Python reads some of them itself
+            client = Plain(port)
+            client.socket.sendall(question(1, "say", "a"))
+            client.receive()
+            client.socket.sendall(framed(pack([Kind.REQUEST, 2, "origin", []])))
+            assert client.file.read() == b""
+            client.close()
+        assert (await node.ask("say", "a")).text == "aa"
+    assert "ZeroDivisionError" in caplog.text
