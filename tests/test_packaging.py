@@ -98,8 +98,13 @@ def run(*command: str | Path, cwd: Path, **env: str) -> str:
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> None:
-    """Build and install as a release does, but do not optimise the engine: that takes minutes."""
-    quickly = {"CARGO_PROFILE_RELEASE_OPT_LEVEL": "0", "CARGO_PROFILE_RELEASE_LTO": "off"}
+    """Build and install as a release does.
+
+    Cargo gets what it has built for the clone.  It takes that only if the archive has every source.
+    """
+    compiled = tmp_path / "target"
+    if (ROOT / "runtime/engine/target/release").exists():
+        shutil.copytree(ROOT / "runtime/engine/target/release", compiled / "release")
     dist = tmp_path / "dist"
     build = ("-m", "build", "--no-isolation", "--outdir", str(dist))
     run(sys.executable, *build, "--sdist", str(ROOT), cwd=tmp_path)
@@ -110,7 +115,7 @@ def test_sdist_to_wheel_to_an_installation_outside_the_clone(tmp_path: Path) -> 
         assert not any("/target/" in name for name in names)
     unpack(sdist, tmp_path / "source")
     (source,) = (tmp_path / "source").iterdir()
-    run(sys.executable, *build, "--wheel", str(source), cwd=tmp_path, **quickly)
+    run(sys.executable, *build, "--wheel", source, cwd=tmp_path, CARGO_TARGET_DIR=str(compiled))
     (wheel,) = dist.glob("*.whl")
     assert "-cp311-abi3-" in wheel.name
     with zipfile.ZipFile(wheel) as archive:
