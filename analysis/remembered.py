@@ -14,7 +14,7 @@ import pickle
 import stat
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
+from functools import cache, lru_cache
 from hashlib import blake2b
 from pathlib import Path
 from tempfile import NamedTemporaryFile
@@ -39,6 +39,8 @@ logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
 KEPT = 200
 """How many files of each kind stay.  Those that were not used for longest are forgotten."""
+_IN_MEMORY = 8
+"""How many files of each kind stay decoded.  Nodes in one process then share their program."""
 _CHECKSUM_BYTES = 16
 _NO_SOURCE = ("__pycache__", "engine")
 """Folders without Python source."""
@@ -82,7 +84,7 @@ def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
 
 
 def remembered_object(question: str, find_out: Callable[[], T]) -> T:
-    """Return the answer to a question, which is any object that pickle can write."""
+    """Return the answer to a question, which pickle can write, and which nobody may change."""
     file = _file_named(question, suffix=".pickle")
     return _once(file, find_out, _object, _pickled) if _is_private(file.parent) else find_out()
 
@@ -138,6 +140,7 @@ def _pickled(value: object) -> bytes:
     return _checksum(data) + data
 
 
+@lru_cache(_IN_MEMORY)
 def _object(content: bytes) -> Any:
     """Return what `_pickled` wrote, or None if the file is damaged."""
     checksum, data = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
@@ -153,10 +156,13 @@ def planned_text(planned: Planned) -> str:
     return f"{json.dumps(planned[1])}\n{to_json(planned[0].deployment)}"
 
 
+_deployment_in = lru_cache(_IN_MEMORY)(from_json)
+
+
 def planned_in(text: str) -> Planned | None:
     """Return the deployment in a text, or None if its functions are missing."""
     warnings, _, text = text.partition("\n")
-    deployment = from_json(text)
+    deployment = _deployment_in(text)
     assert isinstance(deployment, ir.Deployment)
     externals: dict[str, Externals] = {}
     for role in deployment.roles:
