@@ -37,10 +37,13 @@ os.environ["PYTEST_ADDOPTS"] = f"{os.environ.get('PYTEST_ADDOPTS', '')} -p no:sc
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Begin with an empty cache, so that a change of bloomish is never hidden by an old result."""
+    """Begin with an empty cache, so that a change of bloomish is never hidden by an old result.
+
+    Runs that follow each other without a change can share the folder BLOOMISH_TEST_CACHE.
+    """
     if not hasattr(config, "workerinput"):
         cache = tempfile.TemporaryDirectory(prefix="bloomish-tests-")
-        os.environ["XDG_CACHE_HOME"] = cache.name
+        os.environ["XDG_CACHE_HOME"] = os.environ.pop("BLOOMISH_TEST_CACHE", cache.name)
         config.add_cleanup(cache.cleanup)
     gc.set_threshold(200_000, 20, 100)
 
