@@ -88,12 +88,13 @@ def until(browser: Any, selector: str, text: str, seconds: int = 60) -> None:
     )
 
 
-@pytest.mark.slow
 def test_a_system_of_the_book_stands_beside_its_program(browser: Any, site: str) -> None:
     browser.get(f"{site}/programs/book/index.html")
     browser.find_element("link text", "Lamport clock").click()
     until(browser, "h1", "Lamport")
     assert "class" in browser.find_element("css selector", ".beside .code").text
+    link = browser.find_element("link text", "Play with it").get_property("href")
+    assert link == f"{site}/playground.html#lamport_clock"
     assert not errors(browser)
 
 
@@ -169,6 +170,7 @@ def drag(browser: Any, message: Any, right: int, down: int) -> None:
 def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str) -> None:
     """The first picture is there at once; then the simulator runs in the browser."""
     browser.get(f"{site}/index.html")
+    until(browser, "#service .waited", "refused: taken")
     until(browser, ".conclusion", "differ")
     button = "#hello section:nth-child({}) li button"
     browser.find_element("css selector", button.format(2)).click()
@@ -182,10 +184,29 @@ def test_visitors_delay_a_word_and_see_the_rooms_differ(browser: Any, site: str)
     assert not errors(browser)
 
 
-@pytest.mark.slow
+def processor_times(browser: Any) -> dict[int, float]:
+    """Return how many seconds each process of the browser has computed."""
+    processes = psutil.Process(browser.service.process.pid).children(recursive=True)
+    return {one.pid: sum(one.cpu_times()[:2]) for one in processes}
+
+
+def test_the_playground_is_ready_soon_on_a_warm_load(browser: Any, site: str) -> None:
+    """On an idle machine, this takes less than 5 seconds.
+
+    Processor time hardly depends on what else the machine does.  Most of it is Pyodide's own start.
+    """
+    is_warm = browser.current_url.startswith((f"{site}/index.html", f"{site}/playground.html"))
+    for _ in range(1 if is_warm else 2):
+        browser.get("about:blank")
+        before = processor_times(browser)
+        browser.get(f"{site}/playground.html")
+        until(browser, "#play[data-ready]", "", seconds=120)
+        after = processor_times(browser)
+    taken = sum(time - before.get(process, 0) for process, time in after.items())
+    assert 0 < taken < 20
+
+
 def test_visitors_change_a_service_and_its_calls(browser: Any, site: str) -> None:
-    browser.get(f"{site}/index.html")
-    until(browser, "#service .waited", "refused: taken")
     browser.get(f"{site}/playground.html#cinema")
     until(browser, "#service li", "review is free")
     write(browser, "calls", '0.5 replica-0 review("good")\n0.6 replica-1 buy("B7", "di")')
@@ -199,8 +220,7 @@ def test_visitors_change_a_service_and_its_calls(browser: Any, site: str) -> Non
 def test_visitors_break_a_system_of_the_book_and_see_the_rule_to_blame(
     browser: Any, site: str
 ) -> None:
-    browser.get(f"{site}/programs/book/chapter5/or_set/index.html")
-    browser.find_element("link text", "Play with it").click()
+    browser.get(f"{site}/playground.html#or_set")
     until(browser, ".conclusion", "as told")
     press(browser, "with one rule changed")
     until(browser, ".conclusion.odd", "shows nothing", seconds=120)
@@ -297,25 +317,3 @@ def test_the_program_stands_beside_the_run_with_colours_and_names(browser: Any, 
     browser.switch_to.frame(diagram)
     until(browser, ".columns", "i, t, text")
     browser.switch_to.default_content()
-
-
-def processor_times(browser: Any) -> dict[int, float]:
-    """Return how many seconds each process of the browser has computed."""
-    processes = psutil.Process(browser.service.process.pid).children(recursive=True)
-    return {one.pid: sum(one.cpu_times()[:2]) for one in processes}
-
-
-def test_the_playground_is_ready_soon_on_a_warm_load(browser: Any, site: str) -> None:
-    """On an idle machine, this takes less than 5 seconds.
-
-    Processor time hardly depends on what else the machine does.  Most of it is Pyodide's own start.
-    """
-    is_warm = browser.current_url.startswith(f"{site}/playground.html")
-    for _ in range(1 if is_warm else 2):
-        browser.get("about:blank")
-        before = processor_times(browser)
-        browser.get(f"{site}/playground.html")
-        until(browser, "#play[data-ready]", "", seconds=120)
-        after = processor_times(browser)
-    taken = sum(time - before.get(process, 0) for process, time in after.items())
-    assert 0 < taken < 20

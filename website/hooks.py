@@ -5,6 +5,7 @@ Pages keep their paths, so links between them work both on the site and in a clo
 
 from __future__ import annotations
 
+import gc
 import json
 import re
 from collections.abc import Iterator, Sequence
@@ -39,6 +40,7 @@ GROUPS = {
 
 def on_config(config: MkDocsConfig) -> None:
     """Lay out the navigation: the playground, the book by chapter, the documentation by purpose."""
+    gc.set_threshold(50_000)  # most of what the build makes stays, so collecting is in vain
     config.nav = [
         {"Home": "index.md"},
         {"Playground": "playground.md"},
