@@ -171,7 +171,7 @@ def test_the_fields_of_a_protocol_buffer() -> None:
     assert fields[2] == 5 and etcd.numbers(bytes(fields[1])) == {3: 300}
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("forgetful", [True, False])
 def test_cold_starts_reveal_who_forgets(forgetful: bool) -> None:
     system = System("a file", "tests.keys_in_a_file", settings={"forgetful": forgetful})

@@ -11,8 +11,7 @@ from benchmarks import coordination
 LOG, SEAL, LATTICE = coordination.VARIANTS
 
 
-@pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("variant", "answered"),
     [(LOG, (0, 10, 0)), (SEAL, (0, 0, 0)), (LATTICE, (10, 10, 0))],

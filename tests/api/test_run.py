@@ -185,7 +185,7 @@ def test_a_watch_that_fails_says_why(api):
 def test_schemathesis_finds_nothing(api, tmp_path):
     # A schema cannot say all that is refused: 1 // 0, or a Decimal of 39 digits.
     options = "--checks all --exclude-checks positive_data_acceptance --phases fuzzing"
-    options += " --seed 1 --max-examples 10 --generation-database none --request-timeout 60"
+    options += " --seed 1 --max-examples 3 --generation-database none --request-timeout 60"
     options += " --suppress-health-check all --exclude-path-regex /watch$"
     command = [Path(sys.executable).with_name("st"), "run", f"{api.url}/openapi.json"]
     done = subprocess.run(

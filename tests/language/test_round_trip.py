@@ -74,7 +74,15 @@ def _others() -> dict[str, str]:
 OTHERS = _others()
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=["replicated_log_quorum", "sum_of_parts"])
+@pytest.mark.sample(
+    "replicated_log_quorum",
+    "sum_of_parts",
+    "two_phase_commit",
+    "maximum_twice",
+    "replicated_log",
+    "bully_election",
+)
 @pytest.mark.parametrize("path", DEDALUS, ids=lambda path: path.stem)
 def test_printed_dedalus_says_the_same(path: Path, tmp_path: Path) -> None:
     assert says_the_same(path, tmp_path).notation == "dedalus"

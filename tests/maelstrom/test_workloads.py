@@ -62,8 +62,8 @@ def test_every_workload_has_a_solution() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("pn-counter", "lin-kv")
 @pytest.mark.parametrize("name", WORKLOADS)
-@pytest.mark.sample("pn-counter", "lin-kv", "kafka", "txn-list-append")
 def test_workload(name: str) -> None:
     workload, solution = WORKLOADS[name], SOLUTIONS[name]
     done = run(solution.compiled, workload.clients, Settings(varying=True))
@@ -130,12 +130,11 @@ def test_a_program_that_does_not_answer_is_wrong() -> None:
 # ------------------------------------------------ the broadcast challenge, with its targets
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("program", "most_messages", "median", "longest"),
     [("broadcast", 30, 0.4, 0.6), ("broadcast_batched", 20, 1.0, 2.0)],
 )
-@pytest.mark.sample("broadcast-30-0.4-0.6")
 def test_broadcast_to_25_nodes(
     program: str, most_messages: float, median: float, longest: float
 ) -> None:

@@ -280,6 +280,7 @@ class Operator:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("0-0")
 @pytest.mark.parametrize(("seed", "groups"), [(0, 0), (5, 2)])
 def test_every_payment_is_there_once_after_upgrades(tmp_path, seed, groups):
     happened = Operator(seed, tmp_path, groups).run(upgrades=2)
@@ -298,7 +299,7 @@ def test_a_machine_with_only_the_new_version_replaces_a_founder_in_the_first_epo
     assert Operator(10011, tmp_path, groups=0).run(upgrades=1)["replace"]
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_all_groups_try_a_wider_type(tmp_path):
     assert Operator(2, tmp_path, groups=2).run(1, ["widen"])["trial of a wider type"]
 

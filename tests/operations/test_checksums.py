@@ -217,7 +217,7 @@ async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, c
         await until(partial(shows, (200, 0), (200, 0), (200, 0)))
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @async_test
 async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, monkeypatch):
     compare_every(0.2, monkeypatch)

@@ -72,7 +72,7 @@ def test_every_ticket_is_sold_once_in_a_campaign(many_seeds: range) -> None:
     campaign(play, many_seeds[:30])
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_rights_that_outlive_their_member_are_found() -> None:
     def planted(rule: ir.Rule) -> ir.Rule:
         kept = (one for one in rule.body if getattr(one, "collection", "") != "serving.member")

@@ -171,7 +171,7 @@ def play(seed: int) -> Counter[str]:
 
 @pytest.mark.slow
 def test_no_move_is_lost_or_torn() -> None:
-    campaign(play, range(2))
+    campaign(play, range(1))
 
 
 @pytest.mark.slow

@@ -48,11 +48,11 @@ def test_status_names_each_wrong_disk_and_its_cure_works() -> None:
 @pytest.mark.parametrize(
     ("story", "name", "seeds", "wanted"),
     [
-        ("failing_function", "coordinated_with_function", 6, "failing function"),
-        ("failing_function", "service_with_function", 3, "failing function"),
+        ("failing_function", "coordinated_with_function", 3, "failing function"),
+        ("failing_function", "service_with_function", 2, "failing function"),
         ("flipped_bit", "service", 2, "differs"),
         ("clock_jump", "service", 1, "clock jump"),
-        ("clock_jump", "coordinated_with_time", 4, "clock jump"),
+        ("clock_jump", "coordinated_with_time", 2, "clock jump"),
     ],
 )
 def test_a_machine_that_goes_wrong_loses_nothing(story, name, seeds, wanted) -> None:

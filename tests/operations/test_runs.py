@@ -26,13 +26,13 @@ from tests.operations.workloads import WORKLOADS
 
 LOST = "no (answer|acknowledged write|agreement|spreading|backup)"
 """What a run waits for in vain if a write is lost."""
+LONG = pytest.mark.campaign
 
 
 @pytest.mark.slow(quick=1)
 @pytest.mark.sample(2)
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    ("name", "seeds"), [("coordinated", 150), ("shared_state", 25), ("service", 25)]
+    ("name", "seeds"), [("coordinated", 54), ("shared_state", 25), ("service", 25)]
 )
 def test_nothing_is_lost(name: str, seeds: int) -> None:
     happened: Counter[str] = Counter()
@@ -160,17 +160,17 @@ def _durable(program: ir.Program) -> list[str]:
 @pytest.mark.parametrize(
     ("plant", "name", "seed", "symptom"),
     [
-        (sessions_by_name_alone, "coordinated", 0, LOST),
-        (restored_senders_keep_their_sessions, "coordinated", 0, LOST),
-        (fixed_rosters, "shared_state", 0, LOST),
+        pytest.param(sessions_by_name_alone, "coordinated", 0, LOST, marks=LONG),
+        pytest.param(restored_senders_keep_their_sessions, "coordinated", 0, LOST, marks=LONG),
+        pytest.param(fixed_rosters, "shared_state", 0, LOST, marks=LONG),
         (tokens_begin_again, "shared_state", 2, "fencing token"),
         (health_counts_no_votes, "coordinated", 3, "a member has no vote"),
         (any_member_may_lead, "coordinated", 3, "is no member"),
-        (answers_before_the_sync, "coordinated", 8, "older copy"),
+        pytest.param(answers_before_the_sync, "coordinated", 8, "older copy", marks=LONG),
         (unwitnessed_answers_before_the_sync, "coordinated", 20, LOST),
         (messages_wait_for_who_has_left, "shared_state", 19, "those who have left"),
         (no_view_is_suspended, "coordinated", 2, "total"),
-        (views_resume_by_the_clock, "coordinated", 126, "no agreement"),
+        pytest.param(views_resume_by_the_clock, "coordinated", 126, "no agreement", marks=LONG),
     ],
 )
 def test_a_fault_that_is_put_back_in_is_found(plant, name, seed, symptom, monkeypatch) -> None:

@@ -8,11 +8,6 @@ import gzip
 from bloomish.analysis.load import load_coordinated
 from bloomish.analysis.shipped_plan import FILE, SPEC, shipped_text
 
-
-def text():
-    target = load_coordinated(SPEC.text, SPEC)
-    return shipped_text((target.cluster, target.warnings))
-
-
 if __name__ == "__main__":
-    FILE.write_bytes(gzip.compress(text(), mtime=0))
+    target = load_coordinated(SPEC.text, SPEC)
+    FILE.write_bytes(gzip.compress(shipped_text((target.cluster, target.warnings)), mtime=0))

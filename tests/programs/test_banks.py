@@ -78,7 +78,7 @@ def balances(run: World, variant: str) -> dict[tuple[str, str], int]:
 
 
 @pytest.mark.slow
-@pytest.mark.sample(4)
+@pytest.mark.sample("each_bank", "two_roles")
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_the_flag_is_gone(variant: str, tmp_path: Path) -> None:
     made = coordinate(f"{BANKS}:{variant}")

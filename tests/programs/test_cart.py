@@ -110,8 +110,7 @@ def test_the_recorded_acts_are_what_the_script_makes() -> None:
     assert lines == [[str(value) for value in line] for line in record_cart_actions.record()]
 
 
-@pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize("cart", CARTS, ids=lambda cart: cart.name)
 def test_six_processes(cart: demo.Cart) -> None:
     """Replay the first recorded actions on real processes. Each replica gets its own order."""

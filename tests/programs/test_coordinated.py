@@ -37,7 +37,7 @@ every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one
 
 
 @pytest.mark.slow
-@pytest.mark.sample(4)
+@pytest.mark.sample("register", "user_names")
 @every
 def test_the_plan(application: Application) -> None:
     assert plan_of(application.target) == file_of(application.target).read_text()
@@ -184,7 +184,7 @@ def test_nothing_goes_wrong_in_the_story(application: Application) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.sample(3)
+@pytest.mark.sample("promotion")
 @every
 def test_exploration(application: Application) -> None:
     """In every schedule, replicas agree, and equal logs have equal outcomes.
@@ -206,9 +206,8 @@ def test_exploration(application: Application) -> None:
             assert len({outcome.rows(node, name) for node in replicas}) == 1
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.sample("word_count")
 @pytest.mark.parametrize("name", ["bank", "concatenation", "garbage", "promotion", "word_count"])
-@pytest.mark.sample("bank", "word_count")
 def test_replicas_agree_on_processes(name: str) -> None:
     """The demo and the tests of `bloomish torture` run the other applications on processes."""
     application = named(name)

@@ -587,7 +587,7 @@ def test_replicas_change_under_all_faults(made: Callable[[SimulatedCluster], Cam
     made(world(f"multipaxos:{WORLDS[made]}")).holds(seeds)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize(("made", "bug"), BUGS_OF_CHANGES, ids=["several", "amnesia", "versions"])
 def test_a_planted_bug_of_changes_is_found(
     made: Callable[[SimulatedCluster], Campaign], bug: Bug, tmp_path: Path
@@ -602,7 +602,7 @@ def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("bug", READING_BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_of_reads_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(reading(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None

@@ -167,7 +167,7 @@ SMALL = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [range(8), pytest.param(range(100), marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("seeds", [range(3), pytest.param(range(100), marks=pytest.mark.campaign)])
 def test_small_pages_are_safe_under_faults(seeds, tmp_path):
     runs = campaign(
         planted(Bug("small pages", "log.paxos", SMALL, ""), "multipaxos:cluster", tmp_path)

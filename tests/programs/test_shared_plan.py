@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from bloomish.analysis.shipped_plan import FILE
-from tests.programs import shared_plan
+from bloomish import coordinate
+from bloomish.analysis.shipped_plan import FILE, SPEC, shipped_text
 
 START = """
 import os, sys
@@ -23,8 +23,17 @@ assert not {"z3", "bloomish.analysis.coordinate"} & {*sys.modules}
 
 @pytest.mark.slow
 def test_the_shipped_plan_is_what_coordinate_finds():
-    is_current = gzip.decompress(FILE.read_bytes()) == shared_plan.text()
+    """One log serves four structures.  The others do without."""
+    made = coordinate(SPEC.text)
+    is_current = gzip.decompress(FILE.read_bytes()) == shipped_text((made.deployed, ()))
     assert is_current, "run: python -m tests.programs.shared_plan"
+    (log,) = made.plan.insertions
+    ordered = {"map", "lock", "queue", "limiter"}
+    assert {"map.Map.calls.change", "limiter.Limiter.want"} <= {*log.together}
+    assert {entry.partition(".")[0] for entry in log.entries} == ordered
+    flagged = [one for one in made.before.verdicts if one.word == "needs coordination"]
+    assert {one.collection.partition(".")[0] for one in flagged} == ordered
+    assert {made.after.verdict(one.collection).word for one in flagged} <= {"ordered", "protocol"}
 
 
 def test_a_first_start_needs_no_prover_and_knows_the_source_files(tmp_path):

@@ -330,7 +330,7 @@ def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("transactions:cluster"), transfers, FaultRates(loss=0.4)).holds(range(3))
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     campaign = Campaign(planted(bug, "transactions:cluster", tmp_path), transfers, RATES)

@@ -19,7 +19,7 @@ every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one
 
 
 @pytest.mark.slow
-@pytest.mark.sample(3)
+@pytest.mark.sample("promotion")
 @every
 def test_the_verdicts(application: Application) -> None:
     report = check(application.target)
@@ -29,6 +29,7 @@ def test_the_verdicts(application: Application) -> None:
 
 
 @pytest.mark.slow(quick=["bank"])
+@pytest.mark.sample("bank", "register")
 @every
 def test_the_command_says_so(application: Application, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["check", application.target]) == 1

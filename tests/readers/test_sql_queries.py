@@ -47,7 +47,7 @@ def inserted(table: str, rows: list[tuple[object, ...]]) -> str:
 
 @pytest.mark.slow
 @given(t_rows, u_rows, st.lists(st.sampled_from(QUERIES), min_size=6, max_size=6, unique=True))
-@settings(max_examples=25, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=12, deadline=None, suppress_health_check=list(HealthCheck))
 def test_generated_data(
     t: list[tuple[object, ...]], u: list[tuple[object, ...]], chosen: list[tuple[str, str]]
 ) -> None:

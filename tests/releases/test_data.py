@@ -78,6 +78,16 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
             await asyncio.wait_for(running.finish(found), 40)
 
 
+def is_telling(release, name, end):
+    """Choose four scenarios of each release, and the first and the last record of each other one.
+
+    A store that was killed has all that a stopped one has, and a journal.
+    """
+    first = next(one for one in RELEASES if SCENARIOS[name].since <= one.name)
+    is_chosen = release in (first, RELEASES[-1]) or name in ("one_desk", "transfers", "kiosk")
+    return name == "tables" or (end == "killed" and is_chosen)
+
+
 @pytest.mark.slow(quick=["0.5.0-tables-killed", "0.5.0-kiosk-killed"])
 @pytest.mark.parametrize(
     ("release", "name", "end"),
@@ -87,8 +97,7 @@ async def open_and_write(scenario, folder, acknowledged, sent, target=None):
             name,
             end,
             id=f"{release.name}-{name}-{end}",
-            # A store that was killed has all that a stopped one has, and a journal.
-            marks=[pytest.mark.campaign] * (end == "stopped" and name != "tables"),
+            marks=[] if is_telling(release, name, end) else [pytest.mark.campaign],
         )
         for release in RELEASES
         for name, scenario in SCENARIOS.items()

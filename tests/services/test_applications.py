@@ -79,7 +79,7 @@ def test_a_seat_is_sold_once_and_an_expired_hold_goes_to_whoever_waits(tmp_path)
     asyncio.run(story())
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_the_last_item_is_sold_once_and_reviews_need_no_majority(tmp_path):
     async def story():
         async with running("shop", tmp_path) as shop:
@@ -171,7 +171,7 @@ def test_the_next_leader_calls_the_webhook_with_the_same_key(tmp_path, webhook):
     assert first[1] == {"job": job, "result": "blue"} and others and others == [first] * len(others)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_torture_judges_a_service():
     arguments = ["bloomish.programs.services.tickets", "--for", "4", "--patience", "5"]
     arguments += ["--schedule", "partition tickets-0|tickets-1,tickets-2 1-2", "--format", "json"]

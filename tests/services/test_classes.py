@@ -65,7 +65,8 @@ def test_many_writers_of_one_counter_take_a_question_each(monkeypatch):
     assert free == {"restock", "tip"} and len(asked) < 4 * len(prover.calls)
 
 
-@pytest.mark.slow(quick=["Bank", "Shop", "Sums", "Feed"])
+@pytest.mark.slow(quick=["Bank", "Shop", "Feed", "Sums"])
+@pytest.mark.sample("Bank", "Shop", "Feed", "Sums", "Auction", "Tickets", "Orders")
 @pytest.mark.parametrize("name", [name for name in KNOWN if name in vars(classified)])
 def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
     monkeypatch.setattr(proving, "MANY", 1)

@@ -46,6 +46,7 @@ class SplitBoxes(Boxes):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("Boxes")
 @pytest.mark.parametrize("service", [Boxes, SplitBoxes])
 def test_the_deepest_argument_survives_faults_and_a_deeper_one_is_not_sent(service):
     @simulate(Cluster(box=service * 3), seeds=2)

@@ -175,11 +175,7 @@ TRAPS = {
 
 
 @pytest.mark.slow
-@pytest.mark.sample(
-    "rights time out",
-    "rights are spent while they are given back",
-    "sold out while a replica holds the rest",
-)
+@pytest.mark.sample("sold out while a replica holds the rest")
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     # The rights alone would show most traps.  Here the answers must show them.

@@ -145,8 +145,7 @@ TRAPS = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.sample("reads ignore locks")
+@pytest.mark.campaign
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)

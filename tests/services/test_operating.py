@@ -39,7 +39,7 @@ def cluster_file(path: Path, program: object, *names: str) -> Path:
     return path
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.timeout(300)
 @partial(async_test, patience=280)
 async def test_a_backup_of_groups_under_load_has_no_half_transfer(tmp_path, capsys) -> None:

@@ -209,7 +209,7 @@ TRAPS = {
 
 
 @pytest.mark.slow
-@pytest.mark.sample(5)
+@pytest.mark.sample("a snapshot swallows a command", "a latest query asks nobody")
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)

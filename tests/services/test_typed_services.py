@@ -63,6 +63,7 @@ def agrees_with_one_machine(seed, kind):
 
 
 @pytest.mark.slow(quick=["0", "1", "2", "3"])
+@pytest.mark.sample("0", "1", "2", "3", "5", "9")
 @pytest.mark.parametrize("seed", range(12))
 def test_a_service_agrees_with_one_machine(seed):
     agrees_with_one_machine(seed, "")
@@ -75,6 +76,7 @@ def test_a_query_with_pages_needs_no_rule():
 
 
 @pytest.mark.slow(quick=["10"])
+@pytest.mark.sample("10", "0")
 @pytest.mark.parametrize("seed", [0, 1, 10])
 def test_a_partitioned_service_agrees_with_one_machine(seed):
     agrees_with_one_machine(seed, "groups")
@@ -87,13 +89,14 @@ def test_writes_of_columns_agree_with_one_machine(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(3)
+@pytest.mark.sample("1", "8")
 @pytest.mark.parametrize("seed", range(10))
 def test_composed_lattices_agree_with_one_machine(seed):
     agrees_with_one_machine(seed, "lattices")
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["1"])
+@pytest.mark.sample("1", "0")
 @pytest.mark.parametrize("seed", range(3))
 def test_callers_pages_and_stale_tables_agree_with_one_machine(seed):
     agrees_with_one_machine(seed, "callers")

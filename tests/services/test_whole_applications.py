@@ -19,8 +19,7 @@ APPLICATIONS = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.sample("Fleet")
+@pytest.mark.campaign
 @pytest.mark.parametrize("name", APPLICATIONS)
 def test_safe_operations_are_free(name):
     cls = APPLICATIONS[name]

@@ -159,7 +159,7 @@ TOTALS = {
 }  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_word_count_on_processes_says_exact_totals_once(tmp_path: Path) -> None:
     path = tmp_path / "lines.csv"
     path.write_text(LINES)

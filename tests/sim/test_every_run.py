@@ -62,6 +62,7 @@ def compare(program: ir.Program, bounds: FaultBounds, samples: int) -> None:
 
 
 @pytest.mark.slow(quick=13)
+@pytest.mark.sample(*map(str, range(65)))
 @pytest.mark.parametrize("seed", range(150))
 def test_random_programs(seed: int) -> None:
     nodes = ("a", "b", "c")[: 2 + seed % 2]

@@ -309,7 +309,7 @@ def test_a_simulated_run_can_be_filtered(browser: Any, tmp_path: Path) -> None:
     assert " 0 of " in counts(browser)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_25_nodes_and_ten_thousand_messages(browser: Any, tmp_path: Path) -> None:
     nodes = tuple(f"node-{number}" for number in range(25))
     same = [Replicas("said", nodes, True)]

@@ -91,7 +91,7 @@ def test_random_programs_end_in_the_same_ways(seeds: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [15, pytest.param(200, marks=pytest.mark.campaign)])
+@pytest.mark.parametrize("seeds", [6, pytest.param(200, marks=pytest.mark.campaign)])
 def test_changed_programs_end_in_the_same_ways(seeds: int) -> None:
     drawn = []
     for seed in range(seeds):

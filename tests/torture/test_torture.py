@@ -162,7 +162,7 @@ def killed_server(kind: str, folder: Path) -> TortureSettings:
     return replace(what, schedule=planned, keys=40)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_what_a_node_says_is_written_outlives_it(tmp_path: Path) -> None:
     outcome = run(killed_server("durable", tmp_path))
     assert outcome.status == 0, told(outcome)
@@ -213,9 +213,8 @@ def application(name: str, coordinate: bool, folder: Path) -> TortureSettings:
     return settings(str(PROGRAMS / f"{name}.py"), operations, folder, coordinate, **SMALL[name])
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("name", SMALL)
-@pytest.mark.sample("register")
 def test_what_is_not_coordinated_is_found(name: str, tmp_path: Path) -> None:
     """This needs several seeds, because the processes decide which message comes first."""
     what = application(name, False, tmp_path)
@@ -233,9 +232,8 @@ def test_what_goes_through_one_order_holds(name: str, tmp_path: Path) -> None:
     assert outcome.status == 0, told(outcome)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize("name", SMALL)
-@pytest.mark.sample("register")
 def test_what_is_coordinated_holds(name: str, tmp_path: Path) -> None:
     outcome = run(application(name, True, tmp_path), 1)
     assert outcome.status == 0, told(outcome)

@@ -93,8 +93,7 @@ SAID = [
 ]
 
 
-@pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("cluster", "inserts"),
     [

@@ -37,7 +37,7 @@ def is_shipped_with_a_plan(name: str) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.sample(11)
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("name", sampled(GOLDEN, 40, is_shipped_with_a_plan))
 def test_every_program_gets_the_coordination_that_it_had(name: str, seen: dict[type, int]) -> None:
     """No decision can depend on a text, because all are the same."""

@@ -695,6 +695,7 @@ def stated(text: str) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.sample('register.py-1')
 @pytest.mark.parametrize(
     ("target", "shards"),
     [("register.py", 1), ("cart.py:destructive", 2)],

@@ -280,7 +280,7 @@ class Agency(Travel):
     Travel.stay(at, n, x) <~ book(n, _, x) & hotels(at)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_trip_is_booked_at_both_roles_or_at_none() -> None:
     """Each message goes to a whole roster. The rosters are not replicas of each other."""
     made = coordinate(Cluster(airline=Airline, hotel=Hotel, agency=Agency), log="contract")

@@ -206,8 +206,7 @@ MUTANTS = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_planted_bug_is_found(
     three: str, mutant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

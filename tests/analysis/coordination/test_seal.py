@@ -460,7 +460,7 @@ MUTANTS = {
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2)
+@pytest.mark.sample("one producer for all")
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_planted_bug_is_found(
     mutant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -143,7 +143,7 @@ def test_a_proof_shows_progress_and_is_cached(monkeypatch: pytest.MonkeyPatch) -
     assert prover_of(target).prove().status == 0
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_the_report_is_the_same_under_every_hash_seed(tmp_path: Path) -> None:
     target = changed(tmp_path, "election", [("tally(term, n) & (n >", "tally(term, n) & (n >=")])
     reports = set()

@@ -68,10 +68,10 @@ BUGS = [
     Bug("a write is no newer", REGISTER, [("0, int) + 1, here)", "0, int), here)")], ""),
     without(REGISTER, "    store(1, last) <= copy(_, _, _, last)\n"),
 ]
-COSTLY = {"the highest vote skipped", "equal ballots", "votes below the promise"}
 
 
 @pytest.mark.slow(quick=["lock_server", "two_phase_commit"])
+@pytest.mark.sample("lock_server", "two_phase_commit", "election", "book/chapter2/cap/proof")
 @pytest.mark.parametrize("program", PROVED)
 def test_it_is_proved(program: str) -> None:
     assert set(words(str(PROGRAMS / f"{program}.py")).values()) == {"proved"}
@@ -88,18 +88,12 @@ def test_it_is_proved_quickly_with_any_seed(program: str, seed: int, record_prop
     assert seconds < 30
 
 
-@pytest.mark.sample(6)
-@pytest.mark.parametrize(
-    "bug",
-    [
-        pytest.param(
-            bug,
-            id=f"{bug.program}: {bug.name}",
-            marks=pytest.mark.campaign if bug.name in COSTLY else pytest.mark.slow,
-        )
-        for bug in BUGS
-    ],
+@pytest.mark.slow
+@pytest.mark.sample(
+    "lock_server: without holds(lock, number) <- holds(lock, number) & notin(wanted(lock))",
+    "two_phase_commit: the vote not logged",
 )
+@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: f"{bug.program}: {bug.name}")
 def test_a_planted_bug_breaks_an_invariant(bug: Bug, tmp_path: Path) -> None:
     prover = prover_of(load(changed(tmp_path, bug.program, bug.changes)))
     assert next(prover.failures()).word == "broken"

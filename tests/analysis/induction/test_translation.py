@@ -108,7 +108,7 @@ def compare(seed: int, folder: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.sample(4)
+@pytest.mark.sample("1", "7")
 @pytest.mark.parametrize("seed", range(12))
 def test_a_generated_step(seed: int, tmp_path: Path) -> None:
     compare(seed, tmp_path)

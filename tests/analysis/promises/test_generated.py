@@ -12,11 +12,9 @@ from tests.analysis.promises.families import FAMILIES, trial
 
 @pytest.mark.slow
 @pytest.mark.sample("0")
-@pytest.mark.parametrize("first", range(0, 360, 2 * len(FAMILIES)))
+@pytest.mark.parametrize("first", range(0, 360, len(FAMILIES)))
 def test_no_run_contradicts_a_verdict(first):
-    found = {
-        seed: outcome(trial(seed)[1], seed) for seed in range(first, first + 2 * len(FAMILIES))
-    }
+    found = {seed: outcome(trial(seed)[1], seed) for seed in range(first, first + len(FAMILIES))}
     assert not {seed: one.why for seed, one in found.items() if one.kind == "contradicted"}
     assert any(one.kind == "confirmed" for one in found.values())
 

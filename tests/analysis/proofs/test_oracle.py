@@ -26,7 +26,7 @@ def try_near_misses(seeds):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2)
+@pytest.mark.sample("140")
 @pytest.mark.parametrize("first", range(0, 200, GROUP))
 def test_no_run_contradicts_a_proof(first):
     try_near_misses(range(first, first + GROUP))

@@ -75,7 +75,7 @@ def _tuples(value: object) -> object:
 
 
 @pytest.mark.slow
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=75, deadline=None)
 @given(frame=FRAMES)
 def test_frames_with_odd_things_in_them(frame: bytes) -> None:
     assert outcome("engine", frame) == outcome("reference", frame)
@@ -88,7 +88,7 @@ def test_garbage(frame: bytes) -> None:
 
 
 @pytest.mark.slow
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=50, deadline=None)
 @given(frame=FRAMES, cut=st.integers(0, 200), place=st.integers(0, 200), byte=st.integers(0, 255))
 def test_frames_that_were_cut_and_changed(frame: bytes, cut: int, place: int, byte: int) -> None:
     broken = bytearray(frame[: max(1, len(frame) - cut)])

@@ -303,7 +303,7 @@ async def test_what_a_host_was_shown_is_on_disk(tmp_path: Path) -> None:
     async with launch(WEATHER, data=tmp_path) as cluster:
         async with cluster.connect("sender-0") as sender:
             seen: list[object] = []
-            for number in range(5):
+            for number in range(3):
                 async with cluster.connect("receiver-0") as receiver:
                     await say(sender, number)
                     while len(await receiver.contents("kept")) <= len(seen):

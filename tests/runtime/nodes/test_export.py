@@ -169,6 +169,7 @@ def one_node(folder: Path, role: str, file: str = "one.py") -> Path:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("no")
 @pytest.mark.parametrize("word", ["no", "null"])
 def test_names_stay_text_in_yaml(tmp_path: Path, word: str) -> None:
     words = ["--cluster", str(one_node(tmp_path, word)), "--insecure", "--image", "1.10"]

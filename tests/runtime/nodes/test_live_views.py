@@ -20,7 +20,7 @@ async def until_added(watch: Watch[Change], row: tuple[object, ...]) -> list[tup
     return changes
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @async_test
 async def test_a_dashboard_stays_alive_beside_a_log(tmp_path: Path) -> None:
     """The coordination is for the nicknames; the number of games and the leader do without."""

@@ -58,6 +58,7 @@ class Writer:
 
 
 @pytest.mark.slow
+@pytest.mark.sample("engine")
 @pytest.mark.parametrize("which", ["reference", pytest.param("engine", marks=with_engine)])
 def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
     which: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

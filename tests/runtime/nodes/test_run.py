@@ -51,17 +51,6 @@ def puts(tmp_path: Path) -> str:
 
 
 @pytest.mark.slow
-def test_feed_watch_until_quiet(puts: str) -> None:
-    done = bloomish(
-        "run", KVS, "--feed", f"client-0:want={puts}", "--watch", "client:done", "--until-quiet"
-    )
-    assert printed(done) == ["client-0  done(1)", "client-0  done(2)", "client-0  done(3)"]
-    assert done.returncode == 0, done.stderr
-    assert "3 nodes ready after" in done.stderr
-    assert "3 rows fed" in done.stderr
-
-
-@pytest.mark.slow
 def test_a_log_comes_to_rest() -> None:
     """Its replicas say all the time that they are alive."""
     row = '[0, 1, "put", "tea", "hot", ""]\n'
@@ -72,8 +61,13 @@ def test_a_log_comes_to_rest() -> None:
 
 @pytest.mark.slow
 def test_a_role_takes_turns_and_a_star_means_every_node(puts: str) -> None:
-    done = bloomish("run", KVS, "--feed", f"client:want={puts}", "--until-quiet")
+    done = bloomish(
+        "run", KVS, "--feed", f"client:want={puts}", "--watch", "client:done", "--until-quiet"
+    )
     assert printed(done) == ["client-0  done(1)", "client-0  done(3)", "client-1  done(2)"]
+    assert done.returncode == 0, done.stderr
+    assert "3 nodes ready after" in done.stderr
+    assert "3 rows fed" in done.stderr
     done = bloomish("run", KVS, "--feed", f"client-*:want={puts}", "--until-quiet")
     assert len(printed(done)) == 6
 
@@ -283,21 +277,15 @@ def test_a_death_that_a_restart_repairs_is_told_and_no_row_is_printed_again() ->
 
 
 @pytest.mark.slow
-def test_durable_tables_in_memory_are_told(tmp_path: Path) -> None:
-    told = "durable rows in memory only (--data DIR keeps them)"
-    assert told in bloomish("run", KVS, "--for", "0").stderr
-    assert told not in bloomish("run", KVS, "--for", "0", "--data", str(tmp_path)).stderr
+def test_missing_coordination_and_durable_tables_in_memory_are_told(tmp_path: Path) -> None:
+    told = bloomish("run", KVS, "--for", "0").stderr
+    missing = "running without the coordination that these need: server.store, client.answer"
+    assert told.count(missing) == 1
+    assert "durable rows in memory only (--data DIR keeps them)" in told
     closure = str(ROOT / "programs" / "closure.py")
-    assert "in memory" not in bloomish("run", closure, "--for", "0").stderr
-
-
-@pytest.mark.slow
-def test_missing_coordination_is_told() -> None:
-    told = "running without the coordination that these need: server.store, client.answer"
-    assert bloomish("run", KVS, "--for", "0").stderr.count(told) == 1
-    assert "WARNING" not in bloomish("run", KVS, "--for", "0", "--coordinate").stderr
-    closure = str(ROOT / "programs" / "closure.py")
-    assert "WARNING" not in bloomish("run", closure, "--for", "0").stderr
+    for arguments in ([KVS, "--coordinate", "--data", str(tmp_path)], [closure]):
+        told = bloomish("run", *arguments, "--for", "0").stderr
+        assert "ready" in told and "WARNING" not in told and "in memory" not in told
 
 
 def test_rows_that_a_tick_cannot_take_are_told() -> None:

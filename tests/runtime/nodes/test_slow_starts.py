@@ -45,7 +45,7 @@ def filled(folder: Path) -> None:
     store.close()
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
 def test_a_start_takes_no_longer_than_python_needs_for_the_digests(tmp_path: Path) -> None:
     def start() -> None:

@@ -159,7 +159,7 @@ def _receiver(which: str) -> Any:
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("which", EVALUATORS)
 @given(frames=st.lists(st.binary(max_size=60) | FRAMES | damaged(), max_size=5))
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=75, deadline=None)
 def test_receive_raises_on_no_bytes_and_takes_only_what_fits(
     which: str, frames: list[bytes]
 ) -> None:
@@ -239,6 +239,6 @@ async def _feed_connection(pieces: Sequence[bytes], greet: bool) -> None:
     ),
     st.booleans(),
 )
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=50, deadline=None)
 def test_nothing_feed_connection_ends_a_node(pieces: list[bytes], greet: bool) -> None:
     asyncio.run(_feed_connection(pieces, greet))

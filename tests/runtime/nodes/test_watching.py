@@ -95,9 +95,9 @@ async def test_status_names_what_is_wrong(tmp_path: Path) -> None:
 
     program = "bloomish.programs.multipaxos"
     async with launch(program, data=tmp_path, cluster_file=file, check=False) as cluster:
-        while (await status())[0]:  # until a leader is established
-            continue
         code, text = await status()
+        while code:  # until a leader is established
+            code, text = await status()
         assert re.search(r"replica-0 +leads +\d+ +0 ", text) and text.endswith("healthy\n")
         cluster.kill("replica-0")
         cluster.kill("replica-1")

@@ -69,11 +69,13 @@ def agreeing(structure: str, cluster: SimulatedCluster, seed: int) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.parametrize(
+    "seeds", [range(2), pytest.param(range(2, 10), marks=pytest.mark.campaign)]
+)
 @pytest.mark.parametrize("structure", ACTS)
-def test_replicas_agree_in_the_end(structure: str) -> None:
+def test_replicas_agree_in_the_end(structure: str, seeds: range) -> None:
     cluster = load_cluster(f"bloomish.programs.state.{structure}")
-    for seed in range(10):
+    for seed in seeds:
         assert agreeing(structure, cluster, seed), f"seed {seed}"
 
 

@@ -98,7 +98,7 @@ class All(Maps, Locks, Queues):
     """A user's service may inherit them."""
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_they_run_as_a_service_of_their_own(tmp_path: Any) -> None:
     file = tmp_path / "cluster.toml"
     file.write_text(f'program = "{__name__}:All"\n[nodes]\nall-0 = "127.0.0.1:{free_port()}"\n')
