@@ -307,10 +307,8 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def write(self, body: bytes) -> None:
         """Write one frame now, to a connection that works."""
-        if len(body) > BUFFER:
-            self.transport.writelines((LENGTH.pack(len(body)), body))  # uvloop does not copy them
-        else:
-            self.transport.write(LENGTH.pack(len(body)) + body)
+        # Not `writelines`: in early versions of Python 3.12 and 3.13, it ignores a full buffer.
+        self.transport.write(LENGTH.pack(len(body)) + body)
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames now."""
