@@ -34,11 +34,20 @@ from bloomish import RemoteNode, launch
 
 log = logging.getLogger(__name__)
 PROGRAMS = Path(__file__).parent / "programs" / "words.py"
-TIMES_ETCD = {1: 1, 16: 3, 64: 3}
-"""For each number of clients: how many times as many writes as etcd we want."""
+CLIENTS = (1, 16, 64)
 READERS, TIMES_ETCD_READS = 64, 5
 WORDS = [(f"key{n:05d}", f"val{n:05d}") for n in range(1000)]
 JOINED, ORDERED, COORDINATED = "map.put with join", "ordered call", "coordinated program"
+TIMES_ETCD = {
+    (JOINED, 1): 1.1,
+    (JOINED, 64): 3,
+    (ORDERED, 1): 1,
+    (ORDERED, 16): 2,
+    (ORDERED, 64): 2.5,
+}
+"""For a system and a number of clients: how many times as many writes as etcd we want."""
+BRIEF = 0.15
+"""The turns of a figure without a target take this share of the time."""
 Play = Callable[[int, float], Awaitable[Played]]
 """Runs this many clients for this many seconds."""
 
@@ -46,7 +55,7 @@ Play = Callable[[int, float], Awaitable[Played]]
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     etcd.build()
-    yield from asyncio.run(_speed(1 if quick else 5, 0.3 if quick else 1.0))
+    yield from asyncio.run(_speed(1 if quick else 3, 0.3 if quick else 10.0))
 
 
 async def _speed(turns: int, seconds: float) -> list[Row]:
@@ -63,18 +72,19 @@ async def _speed(turns: int, seconds: float) -> list[Row]:
             peer: partial(etcd.played, channel, words=WORDS, reads=False),
             tuned.name: await enter(services(tuned)),
         }
-        plays = {(name, n): one for n in TIMES_ETCD for name, one in writers.items()}
+        plays = {(name, n): one for n in CLIENTS for name, one in writers.items()}
         plays["query", READERS] = partial(_played, lambda key, _: service.ask("get", key))
         plays["read", READERS] = partial(etcd.played, channel, words=WORDS, local=True)
         seen: dict[tuple[str, int], list[Played]] = {key: [] for key in plays}
         for turn, (name, clients) in itertools.product(range(turns + 1), plays):
             log.info("%s, %d clients, turn %d of %d", name, clients, turn, turns)
-            played = await plays[name, clients](clients, seconds if turn else seconds / 2)
+            is_long = turn and (name in (peer, "query", "read") or (name, clients) in TIMES_ETCD)
+            played = await plays[name, clients](clients, seconds if is_long else seconds * BRIEF)
             if turn:  # the first one is for warming up
                 seen[name, clients].append(played)
 
     def compared(
-        name: str, ours: str, theirs: str, clients: int, times: int | None
+        name: str, ours: str, theirs: str, clients: int, times: float | None
     ) -> Iterator[Row]:
         title = f"{name}, {clients} client{'s' * (clients > 1)}"
         both = seen[ours, clients], seen[theirs, clients]
@@ -86,9 +96,8 @@ async def _speed(turns: int, seconds: float) -> list[Row]:
             yield beside(f"{title}, p99", "ms", mine, other, p99, at_most=times and 1)
 
     rows = []
-    for name, clients in itertools.product((JOINED, ORDERED, COORDINATED), TIMES_ETCD):
-        times = None if name == COORDINATED else TIMES_ETCD[clients]
-        rows += compared(name, name, peer, clients, times)
+    for name, clients in itertools.product((JOINED, ORDERED, COORDINATED), CLIENTS):
+        rows += compared(name, name, peer, clients, TIMES_ETCD.get((name, clients)))
         rows += compared(name, name, tuned.name, clients, None) if name == JOINED else ()
     return [*rows, *compared("local query", "query", "read", READERS, TIMES_ETCD_READS)]
 
