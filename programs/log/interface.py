@@ -108,6 +108,8 @@ ROUND, STEP = "current_round", "step"
 """Have the round that this tick applies, and a row in each tick that may apply one."""
 HEARD = "heard"
 """Has each member with the slot that it has reported."""
+TRUNCATING = ("bound", "silent")
+"""Keep the log from deleting what an unsuspected member lacks."""
 LEADER, SUSPECT = "detector.leader", "detector.suspect"
 """Have the replica that seems to lead, and those that seem to be down."""
 READY, FREE = "ready", "free"

@@ -33,6 +33,7 @@ from bloomish.checks.regained import regained_tables
 from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
 from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
+from bloomish.runtime.node.absences import Absences
 from bloomish.runtime.node.checksums import Checksums, Sums
 from bloomish.runtime.node.clocks import ClockSteps
 from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames, durable_channels
@@ -146,6 +147,7 @@ class Core:
         self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
         """Whether all effects of a row are committed together, although they take several ticks."""
         self._program, self._nodes = program, nodes
+        self._absences = Absences(program, evaluator)
         self._repairs = Repairs(program, evaluator)
         self._snapshots = Snapshots(evaluator, stream)
         self._signals = self._snapshots.signals + self.checksums.signals + self._repairs.signals
@@ -454,6 +456,7 @@ class Core:
     def _follow(self, packed: Mapping[str, bytes]) -> None:
         self._writes.append(packed)
         self.checksums.follow(packed)
+        self._absences.follow(packed)
         if not packed.keys().isdisjoint(self.logs.configurations):
             self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
 
@@ -468,6 +471,8 @@ class Core:
         self._looked = now
         self.logs.waited(now)
         self.stalls.look(now)
+        if self.has_disk and self.logs.prefixes:
+            self._absences.look(now, self.checksums.tables)
         self.follows = self.logs.follows()
         before, self.members = self.members, self.logs.members()
         if self.members in (before, frozenset()):

@@ -40,6 +40,7 @@ from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.absences import with_absences
 from bloomish.runtime.node.checksums import with_pauses
 from bloomish.runtime.node.clock_watch import ClockWatch, timekeepers
 from bloomish.runtime.node.comparing import compare_for_ever
@@ -198,7 +199,7 @@ def _take_store(handover: Handover, newest: Version) -> Store:
 def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with the rules that the runtime adds, and the views that it may suspend."""
     program = giving_in_steps(following_members(with_doubts(with_sessions(program))))
-    return suspendable(with_pauses(program))
+    return suspendable(with_absences(with_pauses(program)))
 
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tuple[Roles, Version]:

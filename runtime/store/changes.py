@@ -81,6 +81,13 @@ def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
     return found
 
 
+def size_of(packed: Mapping[str, bytes]) -> int:
+    """Return how many bytes some changes have, with the long values that they refer to."""
+    referring = (rows for rows in packed.values() if type(rows) is _Referring)
+    long = {serial: len(one[1]) for rows in referring for serial, one in rows.long.items()}
+    return sum(map(len, packed.values())) + sum(long.values())
+
+
 def pack_changes(changes: Changes) -> dict[str, bytes]:
     """Return the changes of each table as bytes."""
     return {name: _pack(rows) for name, rows in changes.items()}
