@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from bloomish import launch
+from bloomish import NodeUnavailable, launch
 from tests.runtime.nodes import power
 from tests.runtime.nodes.support import HERE, async_test
 
@@ -41,6 +43,41 @@ async def test_acknowledged_rows_survive_a_power_failure(
     async with launch(failing, data=rebuilt / "new" / "disk") as cluster:
         async with cluster.connect("failing-0") as node:
             assert await node.contents("notes") == rows
+
+
+@pytest.mark.slow
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("answers", range(40, 140, 10))
+@async_test
+async def test_answers_of_the_native_loop_survive_a_power_failure(
+    answers: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    machine, record, rebuilt = (tmp_path / name for name in ("machine", "record", "rebuilt"))
+    machine.mkdir()
+    desk, drawn = str(HERE / "desk.py"), []
+
+    async def draw(node) -> None:
+        with suppress(NodeUnavailable):
+            while len(drawn) < answers:
+                drawn.append((await node.ask("draw", timeout=2)).number)
+            if len(drawn) == answers:
+                cluster.kill("desk-0")  # the other caller's question is under way
+
+    with monkeypatch.context() as patch:
+        for name, value in power.recorded(machine, record).items():
+            patch.setenv(name, value)
+        async with (
+            launch(desk, data=machine / "disk") as cluster,
+            cluster.connect("desk-0") as one,
+            cluster.connect("desk-0") as other,
+        ):
+            while not (await one.status())["counters"]["native_ticks"]:
+                await one.ask("draw")
+            await asyncio.gather(draw(one), draw(other))
+            await cluster.wait_for("dead", "desk-0")
+    power.rebuild(machine, record, rebuilt)
+    async with launch(desk, data=rebuilt / "disk") as cluster, cluster.connect("desk-0") as node:
+        assert (await node.ask("draw")).number > max(drawn)
 
 
 @pytest.mark.slow
