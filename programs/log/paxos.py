@@ -429,7 +429,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     heard(replica, min_(slot)) <+- (
         MultiPaxos.progress(_, replica, slot) & Epochs.members(replica) & (replica != here)
     )
-    heard(here, slot) <+- current(slot, _)
+    # Only at a beat, or each batch would take one more tick.
+    heard(here, slot) <+- Epochs.detector.beat(_) & current(slot, _)
     heard(replica, slot) <- new_epoch(_) & heard(replica, slot)
 
     MultiPaxos.fetch(replica, here, first) <~ (

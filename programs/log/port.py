@@ -94,7 +94,7 @@ class LogPort(Program):
     member(as_record(entry, Member)) <= configuration(current) & each(entry, current.members)
 
     start_backlog(True) <= (
-        beat(number) & (number <= CATCH_UP) & order.log.peers(replica)
+        beat(number) & (number <= CATCH_UP) & order.log.peers(replica) & (replica != here)
         & notin(order.log.heard(replica, _)) & notin(suspect(replica))
     )
     start_backlog(True) <= (

@@ -459,7 +459,7 @@ def test_a_replica_that_has_left_holds_nothing_back() -> None:
     node.hears("progress", (E, 1))
     node.hears("entry", (6, change(MEMBERS[:4])))
     node.hears("progress", *[(other, 7) for other in FIVE[:4]])
-    node.beat(FIVE, 2)
+    node.beat(FIVE, 3)
     assert node.keeps("log") == []
 
 
