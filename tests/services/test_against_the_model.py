@@ -56,7 +56,10 @@ def covers(access, call, row):
 def ends_alike(machine, state, call, outcome, is_kept):
     """Return whether a call does the same in a state that has only some of the rows."""
     rows = {name: [r for r in one if is_kept(name, r)] for name, one in state.tables.items()}
-    other = machine.run(machine.state(rows), call)
+    smaller = machine.state(rows)
+    if outcome.kind == "refused" and outcome.reason in machine.violated(smaller):
+        return True  # the model excuses a violation that the missing rows have made before
+    other = machine.run(smaller, call)
     if (other.kind, other.rows) != (outcome.kind, outcome.rows):
         return False
     return other.kind != "ok" or machine.written(state, other.writes)[0] == outcome.state
