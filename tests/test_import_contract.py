@@ -12,7 +12,6 @@ from functools import cache
 from pathlib import Path
 
 import networkx as nx
-import pytest
 
 ROOT = Path(__file__).parent.parent
 LINKED = ("analysis", "runtime", "programs")
@@ -123,23 +122,28 @@ def modules() -> frozenset[str]:
     return frozenset({"bloomish._engine", *(module_of(path) for path in sources())})
 
 
-def imports(path: Path) -> Iterator[tuple[int, int, str]]:
-    """Yield line, level and module of every import; `from bloomish import ir` names a module."""
-    for node in ast.walk(ast.parse(path.read_text())):
-        if isinstance(node, ast.Import):
-            for alias in node.names:
-                yield node.lineno, 0, alias.name
-        elif isinstance(node, ast.ImportFrom):
-            module = node.module or ""
-            submodules = [
-                f"{module}.{alias.name}"
-                for alias in node.names
-                if f"{module}.{alias.name}" in modules()
-            ]
-            if len(submodules) < len(node.names):
-                yield node.lineno, node.level, module
-            for submodule in submodules:
-                yield node.lineno, node.level, submodule
+@cache
+def imports(path: Path) -> list[tuple[int, int, str]]:
+    """Return line, level and module of every import; `from bloomish import ir` names a module."""
+    return list(_imports(ast.parse(path.read_text())))
+
+
+def _imports(node: ast.AST) -> Iterator[tuple[int, int, str]]:
+    if isinstance(node, ast.Import):
+        for alias in node.names:
+            yield node.lineno, 0, alias.name
+    elif isinstance(node, ast.ImportFrom):
+        module = node.module or ""
+        submodules = [
+            f"{module}.{one.name}" for one in node.names if f"{module}.{one.name}" in modules()
+        ]
+        if len(submodules) < len(node.names):
+            yield node.lineno, node.level, module
+        for submodule in submodules:
+            yield node.lineno, node.level, submodule
+    elif not isinstance(node, ast.expr):
+        for child in ast.iter_child_nodes(node):
+            yield from _imports(child)
 
 
 def may_import(here: str, there: str) -> bool:
@@ -157,21 +161,25 @@ def may_import(here: str, there: str) -> bool:
     return there in ROOMS[: ROOMS.index(here) + 1]
 
 
-@pytest.mark.parametrize("path", list(sources()), ids=lambda path: str(path.relative_to(ROOT)))
-def test_imports_go_downwards(path: Path) -> None:
+def wrong_imports(path: Path) -> Iterator[str]:
     name = str(path.relative_to(ROOT))
     here = room_of(module_of(path))
     for line, level, module in imports(path):
-        where = f"{name}:{line}"
-        assert level == 0, f"{where}: a relative import; write bloomish.… in full"
-        assert module.split(".")[0] not in LINKED, f"{where}: write bloomish.{module}"
-        if module.split(".")[0] != "bloomish" or (name, module) in EXCEPTIONS:
-            continue
-        there = room_of(module)
-        assert may_import(here, there), f"{where}: {here} may not import {module} ({there})"
+        where, top = f"{name}:{line}", module.split(".")[0]
+        if level:
+            yield f"{where}: a relative import; write bloomish.… in full"
+        elif top in LINKED:
+            yield f"{where}: write bloomish.{module}"
+        elif top == "bloomish" and (name, module) not in EXCEPTIONS:
+            if not may_import(here, there := room_of(module)):
+                yield f"{where}: {here} may not import {module} ({there})"
 
 
-@pytest.mark.slow
+def test_imports_go_downwards() -> None:
+    wrong = [one for path in sources() for one in wrong_imports(path)]
+    assert not wrong, "\n".join(wrong)
+
+
 def test_no_files_import_each_other_in_a_circle() -> None:
     graph = nx.DiGraph(
         (module_of(path), module)

@@ -14,10 +14,8 @@ CAMPAIGN = 100
 
 
 @pytest.mark.slow
-@pytest.mark.sample("r4")
-@pytest.mark.parametrize("rule", GENERATORS)
-def test_near_misses(rule: str) -> None:
-    _explore(rule, PROGRAMS)
+def test_near_misses() -> None:
+    _explore("r4", PROGRAMS)
 
 
 @pytest.mark.campaign

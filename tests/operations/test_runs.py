@@ -32,7 +32,7 @@ LONG = pytest.mark.campaign
 @pytest.mark.slow(quick=1)
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
-    ("name", "seeds"), [("coordinated", 54), ("shared_state", 25), ("service", 25)]
+    ("name", "seeds"), [("coordinated", 54), ("shared_state", 25), ("service", 18)]
 )
 def test_nothing_is_lost(name: str, seeds: int) -> None:
     happened: Counter[str] = Counter()

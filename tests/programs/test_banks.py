@@ -157,17 +157,9 @@ def test_a_transfer_in_every_schedule(limits: ExplorationLimits, states: int) ->
 
 
 @pytest.mark.campaign
-def test_rivals_in_many_schedules() -> None:
-    """The balance covers each of two transfers, but not both. One of them takes effect."""
-    simulated = load_cluster(TargetSpec(f"{BANKS}:two_channels", coordinate=True))
-    space = explore(simulated, RIVALS, ExplorationLimits(states=10_000, duplicates=0))
-    assert not space.violations
-
-
-@pytest.mark.campaign
 @pytest.mark.timeout(600)
 def test_rivals_in_every_schedule() -> None:
-    """In all 19,544 states, one of them takes effect."""
+    """The balance covers each of two transfers, but not both.  One of them always takes effect."""
     simulated = load_cluster(TargetSpec(f"{BANKS}:two_channels", coordinate=True))
     space = explore(simulated, RIVALS, ExplorationLimits(states=100_000, duplicates=0))
     assert not space.violations

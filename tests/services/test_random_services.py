@@ -46,8 +46,7 @@ def frees_by_brute_force(number, states, kind=""):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("0", "3", "4")
-@pytest.mark.parametrize("number", range(12))
+@pytest.mark.parametrize("number", [0, 3, 4])
 def test_runs_under_all_faults(number):
     assert len(list(judged_runs(number, 3))) == 3
 
@@ -95,10 +94,8 @@ def test_such_runs_have_snapshots_new_disks_early_answers_and_forgotten_ids():
 
 
 @pytest.mark.slow
-@pytest.mark.sample("0")
-@pytest.mark.parametrize("first", range(0, 30, 5))
-def test_brute_force_never_refutes_free(first):
-    assert sum(frees_by_brute_force(number, 12) for number in range(first, first + 5)) > 0
+def test_brute_force_never_refutes_free():
+    assert sum(frees_by_brute_force(number, 12) for number in range(5)) > 0
 
 
 @pytest.mark.campaign

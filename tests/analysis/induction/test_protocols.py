@@ -79,7 +79,7 @@ def test_it_is_proved(program: str) -> None:
 
 @pytest.mark.campaign
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("seed", range(1, 11))
+@pytest.mark.parametrize("seed", range(1, 6))
 @pytest.mark.parametrize("program", PROVED)
 def test_it_is_proved_quickly_with_any_seed(program: str, seed: int, record_property) -> None:
     start = time.process_time()

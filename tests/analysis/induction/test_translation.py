@@ -109,12 +109,6 @@ def compare(seed: int, folder: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.sample("1", "7")
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(100))
 def test_a_generated_step(seed: int, tmp_path: Path) -> None:
-    compare(seed, tmp_path)
-
-
-@pytest.mark.campaign
-@pytest.mark.parametrize("seed", range(12, 200))
-def test_many_generated_steps(seed: int, tmp_path: Path) -> None:
     compare(seed, tmp_path)

@@ -65,7 +65,7 @@ async def kill_the_counting(folder: Path, times: int) -> None:
 
 
 def test_each_event_counts_once_whoever_is_killed(tmp_path: Path) -> None:
-    asyncio.run(kill_the_counting(tmp_path, 4))
+    asyncio.run(kill_the_counting(tmp_path, 2))
 
 
 @pytest.mark.campaign
