@@ -85,7 +85,7 @@ def test_what_a_group_logs_is_shown_to_who_waits(monkeypatch: pytest.MonkeyPatch
     assert "turn 2 of 5" not in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_what_is_ended_early_leaves_nothing_behind(tmp_path: Path) -> None:
     """SIGTERM has the same effect as Ctrl-C."""
     with subprocess.Popen(

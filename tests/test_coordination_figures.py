@@ -26,7 +26,7 @@ def test_who_answers_while_cut(
     assert all(row.met for row in rows[3:])
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_under_load_no_receipts_differ() -> None:
     throughput, _, _, messages, differing = asyncio.run(coordination._under_load(LATTICE, 0.5))
     assert throughput.ours > 0

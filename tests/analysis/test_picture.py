@@ -180,7 +180,7 @@ def test_the_picture_opens_with_the_whole_path_to_blame(
     assert browser.find_element("css selector", ".box.collection text").rect["height"] >= 9
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_large_program_is_opened_part_by_part(browser: Any, tmp_path: Path) -> None:
     opened(browser, picture_of("bloomish.programs.multipaxos"), tmp_path)
     assert len(browser.find_elements("css selector", ".box")) < 40

@@ -49,8 +49,8 @@ def results(cluster, seeds):
     return (run_seed(settings, seed) for seed in range(seeds))
 
 
-@pytest.mark.slow(quick=1)
-@pytest.mark.sample("escrow", "stale", "groups", "escrow-4", "typed-lattices-1")
+@pytest.mark.slow(quick=["groups"])
+@pytest.mark.sample("groups", "escrow", "typed-lattices-1")
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_edits_keep_all_promises(name):
     succeeded = set()

@@ -62,7 +62,7 @@ def test_every_workload_has_a_solution() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.sample("pn-counter", "lin-kv")
+@pytest.mark.sample("pn-counter")
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_workload(name: str) -> None:
     workload, solution = WORKLOADS[name], SOLUTIONS[name]

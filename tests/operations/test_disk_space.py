@@ -30,7 +30,7 @@ def emptied(folder: Path) -> Store:
     return store
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_a_running_store_shrinks_without_further_commits(tmp_path: Path) -> None:
     store, steps = emptied(tmp_path), 0
     while store.tidy():

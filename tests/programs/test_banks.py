@@ -100,7 +100,8 @@ def test_a_bank_that_debits_and_then_sends_needs_no_commit() -> None:
     assert {one.mechanism for one in made.plan.insertions} == {"consensus"}
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["answering"])
+@pytest.mark.sample("answering", "two_channels", "each_bank")
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_money_stays_whatever_falls(variant: str) -> None:
     """A transfer takes effect at both banks or at neither, and no account is overdrawn."""

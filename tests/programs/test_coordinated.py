@@ -101,7 +101,8 @@ def campaign(application: Application, seeds: Sequence[int]) -> None:
         assert world.rejected_rows == 0, f"seed {seed}"
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["bank"])
+@pytest.mark.sample("bank", "register", "cart:destructive", "first_come_lock", "user_names")
 @every
 def test_no_fault_breaks_it(application: Application) -> None:
     campaign(application, range(2))

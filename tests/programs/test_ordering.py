@@ -422,7 +422,7 @@ def test_who_has_lost_its_disk_waits_until_it_is_added_as_a_new_replica() -> Non
 # ------------------------------------------------------------------ every schedule
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("cluster", "crashes", "states"),
     [("alone", 0, 341), ("alone", 1, 1_925), ("speakers", 0, 13_967)],

@@ -64,7 +64,7 @@ def test_exploration_finds_it(application: Application) -> None:
         assert len(outcomes(space)) > 1
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_the_points_are_the_same_with_every_hash_seed() -> None:
     def said(seed: str) -> str:
         command = [sys.executable, "-m", "bloomish", "check", "bloomish.programs.first_come_lock"]

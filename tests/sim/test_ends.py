@@ -172,7 +172,7 @@ def test_word_count_on_processes_says_exact_totals_once(tmp_path: Path) -> None:
     assert lines == sorted(f'total("{job}", "{word}", {n})' for job, word, n in TOTALS)
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_word_count_on_processes_that_are_killed(tmp_path: Path) -> None:
     """A mapper and a reducer die before the end of the input, and come back from their disks."""
 

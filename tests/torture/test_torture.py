@@ -191,7 +191,7 @@ def test_who_is_not_answered_in_time_goes_on_as_another(tmp_path: Path) -> None:
         assert [one.outcome for one in operations if one.process == process][-1] == "open"
 
 
-@pytest.mark.slow
+@pytest.mark.campaign
 def test_no_progress_after_the_last_fault_is_a_failure(tmp_path: Path) -> None:
     what = settings(MULTIPAXOS, STORE_OPERATIONS, tmp_path)
     schedule = parse_schedule("crash replica-0 0.5; crash replica-1 0.6", what.declared.nodes)

@@ -83,7 +83,7 @@ async def share_a_log(tmp_path: Path) -> None:
         assert await read.take(1) == [("me", 4, "new")]
 
 
-test_three_replicas_in_programs_share_a_log = pytest.mark.slow(async_test(share_a_log))
+test_three_replicas_in_programs_share_a_log = pytest.mark.campaign(async_test(share_a_log))
 test_replicas_also_run_on_the_event_loop_of_many_web_servers = async_test(share_a_log, uvloop.run)
 
 
