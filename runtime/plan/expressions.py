@@ -1,4 +1,4 @@
-"""Expressions and types as the nested tuples that the engine reads.
+"""Expressions as the nested tuples that the engine reads.
 
 The engine has no code for users' functions and lattices, most methods and `random()`.  It calls a
 Python function for them: see `callbacks.py`.
@@ -10,24 +10,14 @@ from collections.abc import Callable, Container, Mapping
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.structure import ARITY, structure
-from bloomish.lattices.values import Values
+from bloomish.lattices.structure import structure
 from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.data import Data
+from bloomish.runtime.plan.types import type_data
 
 ANY = ir.Plain("Any")
 
 
-PLAIN = {
-    "int": "int",
-    "float": "float",
-    "str": "str",
-    "Address": "str",
-    "bytes": "bytes",
-    "bool": "bool",
-    "Any": "any",
-}
 MEASURED = ("SetUnion", "MapUnion", "Antichain")
 """Lattices whose size is the length of their carrier."""
 
@@ -39,26 +29,6 @@ FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
 """Functions that the engine has itself, because they take long for every batch of a log."""
 UNPACKING = "bloomish.programs.serving.functions.edited_rows"
 """The engine has this function too, but calls Python for bytes that are not regular."""
-
-
-def type_data(values: Values, type_: ir.Type) -> Data:
-    """Return a type as nested tuples of plain types and primitive lattices."""
-    if isinstance(type_, ir.Plain):
-        if type_.of is not None:
-            return (type_.name, type_data(values, type_.of))
-        if type_.choices:
-            return ("choices", *type_.choices)
-        scalar = BY_NAME.get(type_.name)
-        return ("scalar", scalar.code) if scalar else (PLAIN[type_.name],)
-    if isinstance(type_, ir.TupleOf):
-        return ("tuple", *(type_data(values, item) for item in type_.items))
-    if type_.name not in ARITY:
-        decl = values.declaration(type_)
-        number = list(values.declared).index(decl.name)
-        bottom = values.operations(type_).bottom
-        return ("user", number, bottom, type_data(values, decl.carrier))
-    core = structure(type_)
-    return (core.name, *(type_data(values, arg) for arg in core.args))
 
 
 def equals_exactly(type_: ir.Type) -> bool:

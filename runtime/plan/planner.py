@@ -50,7 +50,6 @@ from bloomish.runtime.plan.data import (
     StratumPlan,
     TablePlan,
 )
-from bloomish.runtime.plan.expressions import type_data
 from bloomish.runtime.plan.joins import (
     bound_plan,
     delta_steps,
@@ -59,6 +58,7 @@ from bloomish.runtime.plan.joins import (
     head_values,
 )
 from bloomish.runtime.plan.rule import PlannedRule
+from bloomish.runtime.plan.types import type_data
 from bloomish.runtime.reference.relation import CollectionSchema
 
 ARRIVING = ("channel", "input", "periodic")

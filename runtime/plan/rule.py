@@ -10,7 +10,8 @@ from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.plan.callbacks import CallbackTable
 from bloomish.runtime.plan.data import Data, RelationPlan, RelationRule
-from bloomish.runtime.plan.expressions import ANY, Compiler, type_data
+from bloomish.runtime.plan.expressions import ANY, Compiler
+from bloomish.runtime.plan.types import type_data
 
 
 class PlannedRule:

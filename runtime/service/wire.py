@@ -22,6 +22,7 @@ from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.framing import Malformed, pack, unpack
+from bloomish.runtime.plan.types import type_data
 from bloomish.runtime.service.answers import Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 
@@ -31,7 +32,6 @@ if _ENGINE := engine_built():
 DECIDE = f"{SERVING}.decide"
 _SIMPLE = frozenset({str, int, float, bool, bytes})
 _COMPOUND = (tuple, set, frozenset, dict)
-_CLASSES: dict[ir.Type, type] = {ir.Plain(one.__name__): one for one in _SIMPLE}
 _ROW = itemgetter(1)
 OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
@@ -56,7 +56,6 @@ class Signature:
         self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
         self._names = self._input.names[OWN_COLUMNS:]
-        self._has_defaults = any(one.default for one in self.parameters)
         self.has_caller = "caller" in getattr(
             self._input.columns[OWN_COLUMNS - 1].type, "fields", ()
         )
@@ -66,7 +65,8 @@ class Signature:
         self.cursor_option = _unused("cursor", self._names) if self._pages else ""
         """The name of the option that takes a cursor, if the query has pages."""
         self._forms = [Values().conform(one.type) for one in self.parameters]
-        self._classes = tuple(_CLASSES.get(one.type) for one in self.parameters)
+        data = [type_data(Values(), one.type) for one in self.parameters]
+        self._natively = _engine.Forms(data, limits.ARGUMENT) if _ENGINE else None
         self._returns = collections.get(f"{SERVING}.returns.{name}")
         self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
         self._answer = collections.get(part(name, ANSWER))
@@ -88,18 +88,22 @@ class Signature:
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
     ) -> tuple[Any, ...]:
         """Return the arguments of a call in their one form, or raise RequestFailed."""
-        if not named and _ENGINE and _engine.are_formed(values, self._classes):
-            return (*values, caller) if self.has_caller else tuple(values)
-        if named or len(values) != len(self._names) or self._has_defaults:
-            values = self._completed(values, named)
+        natively = self._natively
+        found = None if named or natively is None else natively.formed(tuple(values))
+        if found is None:
+            values = tuple(self._completed(values, named))
+            found = (natively and natively.formed(values)) or self._formed(values)
+        return (*found, caller) if self.has_caller else found
+
+    def _formed(self, values: Sequence[object]) -> tuple[Any, ...]:
         found: list[Any] = []
         try:
-            for form, value in zip(self._forms, values):  # noqa: B905, because that takes time
+            for form, value in zip(self._forms, values, strict=True):
                 found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
         except Misfit as misfit:
             name = self._names[len(found)]
             raise RequestFailed(f"{self.name}: the argument `{name}`: {misfit}") from None
-        return (*found, caller) if self.has_caller else tuple(found)
+        return tuple(found)
 
     def present_name(self, name: str) -> str:
         """Return the name of a parameter, given that name or its former one."""

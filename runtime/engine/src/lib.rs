@@ -13,7 +13,7 @@
 //! | decide what may leave before a sync | `node/core.rs` | `runtime/node/core.py` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
 //! | read a question, pack its answer | `node/questions.rs`, `answers.rs` | `runtime/node/questions.py` |
-//! | check the simple arguments of a call | `python/questions.rs` | `runtime/service/wire.py` |
+//! | check the arguments of a call | `python/arguments.rs` | `runtime/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
 //! | write JSON for SQLite, and digests | `store/json.rs`, `digest.rs` | `runtime/store/tables.py` |
@@ -108,6 +108,7 @@ mod node {
 
 /// The evaluator as Python sees it.
 mod python {
+    pub mod arguments;
     #[cfg(target_os = "linux")]
     pub mod native_loop;
     pub mod node;
@@ -131,7 +132,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::node::State>()?;
     module.add_class::<python::plan::ReadPlan>()?;
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
-    module.add_function(wrap_pyfunction!(python::questions::are_formed, module)?)?;
+    module.add_class::<python::arguments::Forms>()?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_function(wrap_pyfunction!(store::digest::digest, module)?)?;

@@ -3,7 +3,7 @@
 use crate::maintenance::engine::Engine;
 use crate::node::questions::take_questions;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
+use pyo3::types::{PyDict, PyList, PyTuple};
 
 /// Takes the questions of one session.
 #[derive(FromPyObject)]
@@ -34,27 +34,6 @@ impl Taker<'_> {
         });
         noted.map(|()| (size, last))
     }
-}
-
-/// Return whether each argument of a call has exactly its class, and is a value as it stands.
-///
-/// Otherwise the client converts the arguments in Python, or says what is wrong with them.
-#[pyfunction]
-pub fn are_formed(values: &Bound<'_, PyAny>, classes: &Bound<'_, PyTuple>) -> bool {
-    let is_value = |value: &Bound<'_, PyAny>| {
-        if let Ok(text) = value.cast_exact::<PyString>() {
-            text.to_str().is_ok()
-        } else if let Ok(float) = value.cast_exact::<PyFloat>() {
-            !float.value().is_nan() && float.value().to_bits() != (-0.0f64).to_bits()
-        } else {
-            !value.is_exact_instance_of::<PyInt>() || value.extract::<i64>().is_ok()
-        }
-    };
-    values.cast_exact::<PyTuple>().is_ok_and(|values| {
-        let mut pairs = values.iter_borrowed().zip(classes.iter_borrowed());
-        values.len() == classes.len()
-            && pairs.all(|(value, class)| value.get_type().is(class) && is_value(&value))
-    })
 }
 
 /// Do what `answered_in_python` does.

@@ -1,0 +1,96 @@
+//! Brings the arguments of a call into their one form, as `runtime/service/wire.py` does.
+//!
+//! Python takes over at anything unusual, such as a subclass, and says what is wrong with a value.
+
+use crate::plan::read::read_type;
+use crate::values::convert::{quick, to_python};
+use crate::values::interner::Interner;
+use crate::values::lattice::{conform, NoCallbacks, Type};
+use crate::values::word::{Value, Word};
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple};
+
+/// The types of the parameters of one operation.
+#[pyclass(frozen)]
+pub struct Forms {
+    types: Vec<Type>,
+    /// The values that the types name.
+    constants: Interner,
+    /// How deep an argument may nest.
+    levels: usize,
+}
+
+#[pymethods]
+impl Forms {
+    #[new]
+    fn new(types: Vec<Bound<'_, PyAny>>, levels: usize) -> PyResult<Forms> {
+        let mut constants = Interner::default();
+        let types = types.iter().map(|one| read_type(one, &mut constants));
+        Ok(Forms { types: types.collect::<PyResult<_>>()?, constants, levels })
+    }
+
+    /// Return the arguments, with tuples for all lists, sets and maps; or `None`.
+    fn formed<'py>(&self, values: Bound<'py, PyTuple>) -> Option<Bound<'py, PyTuple>> {
+        if values.len() != self.types.len() {
+            return None;
+        }
+        let pairs = || values.iter().zip(&self.types);
+        if pairs().all(|(value, type_)| is_formed(&value, type_)) {
+            return Some(values);
+        }
+        let mut interner = self.constants.clone();
+        let formed = pairs().map(|(value, type_)| {
+            if is_formed(&value, type_) {
+                return Some(value);
+            }
+            let word = plain(&mut interner, &value, self.levels)?;
+            let word = conform(&mut interner, &mut NoCallbacks, word, type_).ok()?;
+            with_tuples(values.py(), &interner, word).ok()
+        });
+        PyTuple::new(values.py(), formed.collect::<Option<Vec<_>>>()?).ok()
+    }
+}
+
+/// Is it plain to see that a value stays as it is?
+fn is_formed(value: &Bound<'_, PyAny>, type_: &Type) -> bool {
+    match type_ {
+        Type::Str => value.cast_exact::<PyString>().is_ok_and(|text| text.to_str().is_ok()),
+        Type::Int => value.is_exact_instance_of::<PyInt>() && value.extract::<i64>().is_ok(),
+        _ => false,
+    }
+}
+
+/// Return a value with tuples for its lists, sets and maps, and these in their order.
+fn plain(interner: &mut Interner, value: &Bound<'_, PyAny>, levels: usize) -> Option<Word> {
+    let is_sequence =
+        value.is_exact_instance_of::<PyTuple>() || value.is_exact_instance_of::<PyList>();
+    let parts = if let Ok(map) = value.cast_exact::<PyDict>() {
+        map.items().try_iter()
+    } else if is_sequence
+        || value.is_exact_instance_of::<PySet>()
+        || value.is_exact_instance_of::<PyFrozenSet>()
+    {
+        value.try_iter()
+    } else {
+        return quick(interner, value, &Type::Any);
+    };
+    let below = levels.checked_sub(1)?;
+    let items = parts.ok()?.map(|part| plain(interner, &part.ok()?, below));
+    let mut items = items.collect::<Option<Vec<_>>>()?;
+    if !is_sequence {
+        items.sort_by(|&a, &b| interner.cmp(a, b));
+    }
+    Some(interner.tuple(&items))
+}
+
+fn with_tuples<'py>(
+    py: Python<'py>,
+    interner: &Interner,
+    word: Word,
+) -> PyResult<Bound<'py, PyAny>> {
+    let (Value::Tuple(items) | Value::Set(items)) = interner.value(word) else {
+        return to_python(py, interner, word);
+    };
+    let items = items.iter().map(|&item| with_tuples(py, interner, item));
+    Ok(PyTuple::new(py, items.collect::<PyResult<Vec<_>>>()?)?.into_any())
+}
