@@ -44,7 +44,7 @@ class Asked:
 
 class NativeLoop:
     def __init__(
-        self, node: Node, asked: Asked, policy: object, inputs: list[str], answering: list[str]
+        self, node: Node, asked: Asked, policy: object, inputs: object, answering: list[str]
     ) -> None: ...
     def run(
         self, lender: object, times: object, unsaved: object, journal: object, awaited: object

@@ -402,16 +402,16 @@ class InboundConnection(FramedConnection):
         A peer asks again when it reconnects, and a client notices the disconnect.
         """
         super().send(body)
-        self.has_sent((body,))
+        self.has_sent(len(body) + 4)
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames."""
         super().send_all(bodies)
-        self.has_sent(bodies)
+        self.has_sent(sum(map(len, bodies)) + 4 * len(bodies))
 
-    def has_sent(self, bodies: Sequence[bytes]) -> None:
-        """Count written frames, and disconnect a client that lets too many of them wait."""
-        self._sent += sum(map(len, bodies)) + 4 * len(bodies)
+    def has_sent(self, size: int) -> None:
+        """Count written bytes, and disconnect a client that lets too many of them wait."""
+        self._sent += size
         if self.is_client and self.open:
             waiting = self.transport.get_write_buffer_size()
             if waiting > self.context.limits.client_backlog + self.initial_bytes:

@@ -14,10 +14,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from secrets import token_hex
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
@@ -68,6 +68,15 @@ class Host(Life, Protocol):
         """Return why the node should get no requests now, or ""."""
 
 
+class Awaited(NamedTuple):
+    """What the native loop must know about the clients."""
+
+    questions: int
+    watched_outputs: list[str]
+    has_watched_queries: bool
+    inserts_wait: bool
+
+
 @dataclass(slots=True, eq=False)
 class _Insert:
     """An insert whose rows are in the next tick."""
@@ -93,7 +102,7 @@ class ClientRequests:
     ) -> None:
         self._program, self._values = program, values
         self._node, self._core, self._loop, self._commits = node, node.core, loop, commits
-        self._is_traced = observer.recorder is not None
+        self._is_traced, self._observed = observer.recorder is not None, observer.outputs
         self._description = Description(program)
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests that came before the first tick."""
@@ -157,15 +166,20 @@ class ClientRequests:
         """Return whether clients will be told something about these ticks."""
         return bool(self._inserts or (done.shown and (self._watchers or self.questions)))
 
-    def awaited(self) -> tuple[int, list[str], bool] | None:
-        """Return the number of questions, the watched outputs, and whether queries are watched.
-
-        Return None if clients wait for more than that, so that Python must see the next tick.
-        """
+    def awaited(self) -> Awaited | None:
+        """Return what clients wait for; None if Python must see the next tick for them."""
         traffic = self.traffic
         if self._inserts or self._undecided or traffic.counts_calls or traffic.counts_rows:
             return None
-        return len(self.questions.asked), [*self._watchers], bool(self._watched_queries)
+        outputs = [name for name in self._watchers if name not in self._observed]
+        inserts_wait = bool(self._postponed) or self.congested
+        return Awaited(
+            len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait
+        )
+
+    def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
+        """Return who watches an output, with the request; None if it has followed ranges."""
+        return None if output in self._ranges.followed else self._watchers[output]
 
     def session_of(self, client: ClientConnection) -> ClientSession | None:
         """Return the session of a connection, unless the client has a newer connection."""
@@ -321,6 +335,12 @@ class ClientRequests:
     ) -> None:
         """Put rows into the next tick.  `after_ticks` answers."""
         self._put(collection, rows)
+        self.expect_insert(session, request, collection, rows)
+
+    def expect_insert(
+        self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
+    ) -> None:
+        """Answer an insert after the tick that has its rows."""
         self._inserts.append(_Insert(session, request, collection, rows))
 
     def _put(self, collection: str, rows: Sequence[Row]) -> None:

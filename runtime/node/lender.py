@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from bloomish.runtime.network.framing import FramedConnection
+from bloomish.runtime.network.framing import FramedConnection, unpack
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.outbound import OutboundConnection
 from bloomish.runtime.network.transport import Transport
@@ -41,8 +41,10 @@ class Use(NamedTuple):
     socket: int
     received: tuple[int, int]
     """How many frames of rows, and how many bytes."""
-    last_question: int | None
+    bytes_out: int
+    last_request: int | None
     sent: list[bytes]
+    """The frames to keep until the other side confirms them."""
     unwritten: bytes
     unread: bytes
 
@@ -101,6 +103,15 @@ class Lender:
                 found.append(KEPT)
         return found
 
+    def watchers(self, output: str) -> list[tuple[int, int]] | None:
+        """Return the socket and the request of each watcher; None if Python must tell them."""
+        watchers, found = self._clients.watchers_of(output), []
+        for client, watch in watchers or ():
+            if not (isinstance(client, FramedConnection) and client.works()):
+                return None  # another connection may have its socket by now
+            found.append((client.socket, watch))
+        return None if watchers is None else found
+
     def decrypt(self, socket: int, data: bytes) -> tuple[bytes, bool]:
         """Return the content of TLS records, and whether the connection has ended."""
         connection = self._lent[socket]
@@ -141,10 +152,15 @@ class Lender:
             counters.bytes_in += use.received[1]
             connection.has_received(*use.received)
             return
-        if use.last_question is not None:
-            session.taken = use.last_question
-        connection.has_sent(use.sent)
+        if use.last_request is not None:
+            session.taken = use.last_request
+        connection.has_sent(use.bytes_out)
         session.keep(use.sent)
+
+    def take_inserts(self, inserts: Sequence[tuple[int, int, bytes]]) -> None:
+        """Let Python answer the inserts whose rows the native loop has put into a tick."""
+        for socket, number, request in inserts:
+            self._clients.expect_insert(self._sessions[socket], number, *unpack(request)[3])
 
     def pass_on(self, used: Sequence[Use]) -> None:
         """Let the connections handle what the native loop has read and left."""

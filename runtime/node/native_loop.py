@@ -1,6 +1,6 @@
 """Lets the engine take the ordinary steps of a node, without Python and without its lock.
 
-Whenever the event loop would wait, the engine waits in its place.  It reads rows and questions,
+Whenever the event loop would wait, the engine waits in its place.  It reads rows and requests,
 ticks, commits, answers and sends: see `engine/src/node/steps.rs`.  Such a *run* ends when Python
 has work, and after `LINGER` seconds.  No other Python code of the node runs meanwhile.
 
@@ -25,6 +25,7 @@ from bloomish.runtime.evaluator import Row, Series, TickFailed
 from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.native import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.clients import Awaited
 from bloomish.runtime.node.core import Writes
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.event_loop import EventLoop
@@ -70,7 +71,9 @@ class Run:
     """See `Core.go_on_after` for both."""
     unfinished: tuple[Series | TickFailed, float] | None
     """The ticks of a step that Python must finish, and their time."""
-    used: list[tuple[int, tuple[int, int], int | None, list[bytes], bytes, bytes]]
+    used: list[tuple[int, tuple[int, int], int, int | None, list[bytes], bytes, bytes]]
+    inserts: list[tuple[int, int, bytes]]
+    """Those without a reply: the socket, the number and the request of each."""
     unsent: Frames
     untold: list[tuple[str, list[Row]]]
     waits: list[tuple[float, int]]
@@ -107,8 +110,13 @@ class NativeLoop:
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
         answering = [one for one in self._questions.outputs if one not in node.observer.outputs]
+        inputs = [one.name for one in node.program.collections if one.kind == "input"]
         self._engine = _engine.NativeLoop(
-            node.evaluator.engine, asked, node.core.policy(), [*self._questions.inputs], answering
+            node.evaluator.engine,
+            asked,
+            node.core.policy(),
+            ([*self._questions.inputs], inputs),
+            answering,
         )
 
     def wait(self, poller: int, timeout: float | None) -> bool:
@@ -130,7 +138,7 @@ class NativeLoop:
         node.loop.or_stop(partial(self._run, poller, times, awaited))
         return True
 
-    def _run(self, poller: int, times: Times, awaited: tuple[int, list[str], bool]) -> None:
+    def _run(self, poller: int, times: Times, awaited: Awaited) -> None:
         core, store = self._node.core, self._node.upkeep.store
         journal = None if store is None else store.lend()
         watching = WATCH.set(core.watch)
@@ -151,6 +159,7 @@ class NativeLoop:
         for use in used:  # first, or the last word after a failed commit could cut into a frame
             self._lender.take_back(use)
         node.commits.made_natively(run.commits, run.fault, has_more=run.flags[1])
+        self._lender.take_inserts(run.inserts)
         self._count(run)
         for packed in run.writes:
             node.clients.tables_changed(packed)

@@ -12,7 +12,7 @@
 //! | take a step | `node/steps.rs` | `runtime/node/loop.py` |
 //! | decide what may leave before a sync | `node/core.rs` | `runtime/node/core.py` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
-//! | read a question, pack its answer | `node/questions.rs`, `answers.rs` | `runtime/node/questions.py` |
+//! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
@@ -99,11 +99,13 @@ mod node {
     pub mod frames;
     #[cfg(target_os = "linux")]
     pub mod links;
-    pub mod questions;
+    pub mod requests;
     #[cfg(target_os = "linux")]
     pub mod steps;
     #[cfg(target_os = "linux")]
     pub mod system;
+    #[cfg(target_os = "linux")]
+    pub mod updates;
 }
 
 /// The evaluator as Python sees it.

@@ -16,7 +16,14 @@ import pytest
 
 from bloomish import _engine
 from bloomish.runtime.machine_faults import WATCH
-from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, Kind, framed, pack
+from bloomish.runtime.network.framing import (
+    LENGTH,
+    START_OF_DURABLE,
+    START_OF_ROWS,
+    Kind,
+    framed,
+    pack,
+)
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import TABLES
@@ -69,7 +76,8 @@ class Twin:
         self.left.append((to, data, marked))
 
     def send_all(self, bodies):
-        self.leaves(CLIENT, b"".join(map(framed, bodies)))
+        for body in bodies:
+            self.leaves(CLIENT, framed(body))
 
     def send(self, frames):
         for to, body in frames:
@@ -126,7 +134,7 @@ class NativeTwin(Twin):
         self.names = {ours.fileno(): one for one, (ours, _) in self.pairs.items()}
         for one in (CLIENT, PEERS):
             self.poller.register(self.pairs[one][0], select.EPOLLIN)
-        self.has_called, inputs = self.core.has_called, [*self.questions.inputs]
+        self.has_called, inputs = self.core.has_called, ([*self.questions.inputs], [])
         self.native = _engine.NativeLoop(
             self.evaluator.engine, self.asked, self.core.policy(), inputs, [*self.questions.outputs]
         )
@@ -147,7 +155,10 @@ class NativeTwin(Twin):
         return data, False
 
     def encrypt(self, number, data):
-        self.leaves(self.names[number], data)
+        while data:
+            end = 4 + LENGTH.unpack_from(data)[0]
+            self.leaves(self.names[number], data[:end])
+            data = data[end:]
         return b"."
 
     def take_older(self, names):
@@ -161,7 +172,7 @@ class NativeTwin(Twin):
         for name, data in (PEERS, b"".join(framed(b) for _, b in frames)), (CLIENT, requests):
             self.pairs[name][1].sendall(data)
         times = self.poller.fileno(), Times(0.0, 60.0, 0.0, now, clock_runs=False)
-        awaited = len(self.questions.asked), [], False
+        awaited = len(self.questions.asked), [], False, False
         watching = WATCH.set(core.watch)
         run = Run(**self.native.run(self, times, core.unsaved(), store and store.lend(), awaited))
         WATCH.reset(watching)
@@ -170,7 +181,7 @@ class NativeTwin(Twin):
         core.go_on_after(run.number, run.writes, run.saved, run.flags, run.waiting)
         if run.commits:
             store.take_back(run.commits, run.fault)
-        for to, _, _, sent, *_ in run.used:
+        for to, _, _, _, sent, *_ in run.used:
             assert not sent or self.pairs[self.names[to]][1].recv(1000)
         assert not (run.unsent or run.untold)
         self.seen["native commit"] += len(run.commits)
@@ -239,6 +250,8 @@ def run_twins(workload, seed, folder, steps=500):
             if repeats and twin.evaluator.resend():
                 twin.send(twin.evaluator.frames())
         python, native = pairs[name]
+        for twin in (python, native):  # one write takes all frames of a moment to its receiver
+            twin.left.sort(key=lambda left: left[0])
         assert native.left == python.left, f"step {number}"
         assert native.core.unsaved()[:3] == python.core.unsaved()[:3], f"step {number}"
         flying += [(to, name, data[4:]) for to, data, _ in python.left if to != CLIENT]

@@ -11,7 +11,18 @@ from random import Random
 
 import pytest
 
-from bloomish import NodeUnavailable, Program, connect, input, join, output, variables
+from bloomish import (
+    Key,
+    NodeUnavailable,
+    Program,
+    RowsRejected,
+    connect,
+    input,
+    join,
+    output,
+    table,
+    variables,
+)
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
 from bloomish.runtime.node.administration import Administration
@@ -19,7 +30,7 @@ from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE, async_test
 
-request, text = variables("request text")
+by, key, request, text = variables("by key request text")
 
 
 class Echo(Program):
@@ -187,3 +198,44 @@ async def test_a_request_that_ends_in_a_bug_closes_only_its_connection(
             client.close()
         assert (await node.ask("say", "a")).text == "aa"
     assert "ZeroDivisionError" in caplog.text
+
+
+class Shelf(Program):
+    put = input(key=int, by=int)
+    drop = input(key=int)
+    shelf = table(key=Key(int), share=int, durable=True)
+    shown = output(key=int, share=int)
+    dropped = output(key=int)
+
+    shelf(key, 60 // by) <+- put(key, by)  # fmt: skip
+    shelf(key, by) <- drop(key) & shelf(key, by)  # fmt: skip
+    shown(key, by) <= shelf(key, by)
+    dropped(key) <= drop(key)
+
+
+@async_test
+async def test_watchers_follow_inserts_of_which_some_are_rejected(tmp_path):
+    program = cluster_of(tmp_path, f"from {__name__} import Shelf\ncluster = Cluster(node=Shelf)")
+    chance, wanted, seen, drops = Random(3), {}, set(), []
+    async with joined(tmp_path, program) as (node, port), connect(f"127.0.0.1:{port}") as other:
+        changes, dropped = await other.changes("shown"), await node.watch("dropped")
+        for _ in range(200):
+            key, by = chance.randrange(8), chance.randrange(-3, 30)
+            if by < 0:
+                await node.insert("drop", [(key,)])
+                drops.append((key,))
+                wanted.pop(key, None)
+            elif by == 0:
+                with pytest.raises(RowsRejected, match="division"):
+                    await node.insert("put", [(key, by)])
+            else:
+                await node.insert("put", [(key, by)])
+                wanted[key] = 60 // by
+        assert await dropped.take(len(drops)) == drops
+        await node.insert("put", [(8, 1)])
+        while (8, 60) not in seen:
+            change = await anext(changes)
+            assert (change.row in seen) != change.added
+            seen ^= {change.row}
+        assert seen == {*wanted.items(), (8, 60)}
+        assert await native_ticks(node) > 100

@@ -91,8 +91,10 @@ impl Answers<'_> {
             }
         }
         for (socket, answers) in by_client {
-            let in_one = links.get(socket).is_some_and(|link| link.reads_batches);
-            links.write(socket, messages(&engine.plan.outputs[output].name, &answers, in_one));
+            let Some(in_one) = links.get(socket).map(|link| link.reads_batches) else { continue };
+            for body in messages(&engine.plan.outputs[output].name, &answers, in_one) {
+                links.gather_kept(socket, body);
+            }
         }
         if !untold.is_empty() {
             self.untold.push((output, untold));
@@ -116,6 +118,13 @@ impl Answers<'_> {
         }
         found
     }
+}
+
+/// Return the reply to an insert: `[8, number, nil, [0, []]]`, since no row was rejected.
+pub fn inserted(number: i64) -> Vec<u8> {
+    let mut body = REPLY.to_vec();
+    put_int(&mut body, number);
+    [&body, NO_ERROR, b"\x00\x90"].concat()
 }
 
 /// Return the messages for one client: a single one if that is allowed and short.

@@ -22,8 +22,10 @@ pub struct Link {
     pub is_used: bool,
     pub frames_in: usize,
     pub bytes_in: usize,
-    /// The number of the last question.
-    pub last_question: Option<i64>,
+    pub bytes_out: usize,
+    /// The number of the last question or insert.
+    pub last_request: Option<i64>,
+    gathered: Vec<u8>,
     pub sent: Vec<Vec<u8>>,
     /// Bytes that the kernel has not taken, and bytes that were read and not handled.
     pub unwritten: Vec<u8>,
@@ -37,6 +39,7 @@ pub struct Links<'a> {
     /// By socket; `None` if Python keeps the connection.
     pub sockets: HashMap<RawFd, Option<Link>, Mixer>,
     pub peers: Vec<(String, Option<RawFd>)>,
+    gathering: Vec<RawFd>,
     /// Whether some connection needs Python now.
     pub need_python: bool,
     pub error: Option<String>,
@@ -44,8 +47,8 @@ pub struct Links<'a> {
 
 impl<'a> Links<'a> {
     pub fn new(gil: &'a Gil<'a>, lender: &'a Py<PyAny>) -> Links<'a> {
-        let (sockets, peers) = Default::default();
-        Links { gil, lender, sockets, peers, need_python: false, error: None }
+        let (sockets, peers, gathering) = Default::default();
+        Links { gil, lender, sockets, peers, gathering, need_python: false, error: None }
     }
 
     /// Call the lender. The result must hold no Python object.
@@ -102,16 +105,32 @@ impl<'a> Links<'a> {
         self.get(socket)
     }
 
-    /// Write frames to a connection that is lent.
-    pub fn write(&mut self, socket: RawFd, bodies: Vec<Vec<u8>>) -> Option<()> {
-        let mut bytes = Vec::with_capacity(bodies.iter().map(|body| 4 + body.len()).sum());
-        for body in &bodies {
-            bytes.extend((body.len() as u32).to_be_bytes());
-            bytes.extend_from_slice(body);
+    /// Add a frame to those that `flush` writes to a lent connection.
+    pub fn gather(&mut self, socket: RawFd, body: &[u8]) -> &mut Link {
+        let link = self.sockets.get_mut(&socket).and_then(Option::as_mut).expect("it is lent");
+        if link.gathered.is_empty() {
+            self.gathering.push(socket);
         }
+        link.gathered.extend((body.len() as u32).to_be_bytes());
+        link.gathered.extend_from_slice(body);
+        (link.is_used, link.bytes_out) = (true, link.bytes_out + 4 + body.len());
+        link
+    }
+
+    /// Do the same with a frame that Python must keep until the other side confirms it.
+    pub fn gather_kept(&mut self, socket: RawFd, body: Vec<u8>) {
+        self.gather(socket, &body).sent.push(body);
+    }
+
+    pub fn flush(&mut self) {
+        for socket in std::mem::take(&mut self.gathering) {
+            self.write(socket);
+        }
+    }
+
+    fn write(&mut self, socket: RawFd) -> Option<()> {
         let link = self.get(socket)?;
-        link.is_used = true;
-        link.sent.extend(bodies);
+        let mut bytes = std::mem::take(&mut link.gathered);
         if link.is_encrypted {
             bytes = self.ask(|lender| {
                 let plain = PyBytes::new(lender.py(), &bytes);

@@ -5,12 +5,13 @@
 use crate::execution::exec::Fail;
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::{Engine, Series};
-use crate::node::answers::Answers;
+use crate::node::answers::{inserted, Answers};
 use crate::node::core::{Core, Driver, Frames, Policy, State};
 use crate::node::frames::{first_frame, take_frame, Post};
 use crate::node::links::{Links, READ};
-use crate::node::questions::take_questions;
+use crate::node::requests::{take_insert, take_questions};
 use crate::node::system::{monotonic, uptime, wait};
+use crate::node::updates::{Update, Updates};
 use crate::store::journal::{join, Commit, Journal};
 use crate::values::wire::LARGEST;
 use crate::values::word::Mixer;
@@ -57,11 +58,12 @@ impl Driver for Outlet<'_> {
                 }
                 self.links.need_python = true;
             } else if let Some(socket) = self.links.to(&peer).filter(|_| body.len() <= LARGEST) {
-                self.links.write(socket, vec![body]);
+                self.links.gather_kept(socket, body);
                 continue;
             }
             self.unsent.push((peer, body));
         }
+        self.links.flush();
     }
 
     fn has_called(&mut self) -> bool {
@@ -89,6 +91,8 @@ pub struct Done {
     /// The number of the error with which a commit has failed.
     pub fault: Option<i32>,
     pub has_news: bool,
+    /// The inserts that have no reply yet: the socket, the number and the request of each.
+    pub inserts: Vec<(RawFd, i64, Vec<u8>)>,
     /// The last step, with its time, if Python must finish it.
     pub unfinished: Option<(Unfinished, f64)>,
 }
@@ -97,9 +101,11 @@ pub struct Steps<'a> {
     pub engine: &'a mut Engine,
     pub post: &'a Post,
     pub policy: &'a Policy,
-    /// The inputs that take questions, and the outputs whose rows are nothing but answers.
+    /// The inputs that take questions, those that take inserts now, and the outputs with answers.
     pub inputs: &'a [String],
-    pub answering: Vec<usize>,
+    pub insertable: &'a [String],
+    pub answering: &'a [usize],
+    pub updates: Updates,
     /// Whether Python must learn of each write at once, because clients watch queries.
     pub writes_are_watched: bool,
     pub state: State,
@@ -142,13 +148,19 @@ impl Steps<'_> {
         if let Some(session) = &link.session {
             let (mut asked, now) = (self.answers.asked.lock(), monotonic());
             let is_input = |name: &str| self.inputs.iter().any(|one| one == name);
-            let size = take_questions(self.engine, rest, session, is_input, |name, number| {
-                asked.insert(name.to_string(), (socket, number, now));
-                link.last_question = Some(number);
-            });
-            rest = &rest[size..];
-            self.outlet.wants_tick |= size > 0;
-            self.done.has_news |= size > 0;
+            loop {
+                let size = take_questions(self.engine, rest, session, is_input, |name, number| {
+                    asked.insert(name.to_string(), (socket, number, now));
+                    link.last_request = Some(number);
+                });
+                rest = &rest[size..];
+                let Some((body, after)) = first_frame(rest) else { break };
+                let Ok(number) = take_insert(self.engine, body, self.insertable) else { break };
+                self.done.inserts.push((socket, number, body.to_vec()));
+                (link.last_request, rest) = (Some(number), after);
+            }
+            self.outlet.wants_tick |= rest.len() < link.unread.len();
+            self.done.has_news |= rest.len() < link.unread.len();
         } else if let Some(prefix) = &link.rows_prefix {
             while let Some((body, after)) =
                 first_frame(rest).filter(|one| one.0.starts_with(prefix))
@@ -167,28 +179,33 @@ impl Steps<'_> {
         Some(())
     }
 
-    /// Tick, write and sync, answer and send: as `Loop._step` does in Python.
+    /// Tick, write and sync, answer and send: as `Loop.step` does in Python.
     fn step(&mut self, now: f64) {
         self.outlet.wants_tick = false;
         let (began, written) = (monotonic(), self.state.writes.len());
-        let series = match self.core(now).tick() {
-            Ok(series) if !self.state.is_unusual && self.only_answers(&series) => series,
-            other => {
-                let why = other.map_or_else(Unfinished::Failed, Unfinished::Unusual);
+        let (series, updates) = match self.tick(now) {
+            Ok(ticked) => ticked,
+            Err(why) => {
                 self.done.unfinished = Some((why, now));
                 self.outlet.links.need_python = true;
                 return;
             }
         };
         self.count(&series, monotonic() - began);
-        let is_seen = !series.shown.is_empty() && self.answers.are_awaited();
+        let may_answer = !series.shown.is_empty() && self.answers.are_awaited();
+        let is_seen = may_answer || !updates.is_empty() || !self.done.inserts.is_empty();
         if self.core(now).is_urgent(&series, is_seen) && !self.commit() {
             self.outlet.links.need_python = true;
             return;
         }
-        if is_seen {
+        self.updates.send(&mut self.outlet.links, &updates);
+        for (socket, number, _) in self.done.inserts.drain(..) {
+            self.outlet.links.gather_kept(socket, inserted(number));
+        }
+        if may_answer {
             self.answer(&series);
         }
+        self.outlet.links.flush();
         let frames = self.core(now).frames();
         self.outlet.send(self.engine, frames);
         self.outlet.wants_tick |= series.again;
@@ -198,10 +215,22 @@ impl Steps<'_> {
         }
     }
 
-    /// Does the series show nothing but answers? A hidden output shows no rows.
-    fn only_answers(&self, series: &Series) -> bool {
+    /// Take a series of ticks, and find the updates for its watchers.
+    fn tick(&mut self, now: f64) -> Result<(Series, Vec<Update>), Unfinished> {
+        let series = self.core(now).tick().map_err(Unfinished::Failed)?;
+        let is_usual = !self.state.is_unusual && self.is_only_for_clients(&series);
+        match is_usual.then(|| self.updates.of(self.engine, &mut self.outlet.links, &series)) {
+            Some(Some(updates)) => Ok((series, updates)),
+            _ => Err(Unfinished::Unusual(series)),
+        }
+    }
+
+    /// Does the series show nothing that Python reads? A hidden output shows no rows.
+    fn is_only_for_clients(&self, series: &Series) -> bool {
         let all = series.shown.iter().flat_map(|tick| [&tick.events, &tick.added, &tick.removed]);
-        all.flatten().all(|(output, rows)| rows.is_empty() || self.answering.contains(output))
+        all.flatten().all(|(output, rows)| {
+            rows.is_empty() || self.answering.contains(output) || self.updates.is_watched(*output)
+        })
     }
 
     fn count(&mut self, series: &Series, seconds: f64) {
@@ -231,7 +260,7 @@ impl Steps<'_> {
 
     fn answer(&mut self, series: &Series) {
         for tick in &series.shown {
-            for &output in &self.answering {
+            for &output in self.answering {
                 let found = tick.events.iter().chain(&tick.added).filter(|one| one.0 == output);
                 for (_, rows) in found {
                     self.answers.send(self.engine, &mut self.outlet.links, output, rows);

@@ -6,6 +6,7 @@ use crate::node::answers::{Answers, Asked};
 use crate::node::core::{Frames, Policy, State};
 use crate::node::links::{Link, Links, READ};
 use crate::node::steps::{Done, Outlet, Steps, Times, Unfinished};
+use crate::node::updates::Updates;
 use crate::python::node::Node;
 use crate::store::journal::{Changes, Journal};
 use crate::values::word::Mixer;
@@ -40,17 +41,17 @@ struct GivenPolicy {
 #[derive(FromPyObject)]
 struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
 
-/// What the clients wait for: the number of their questions, the outputs that they watch, and
-/// whether they watch queries.
+/// `Awaited` of `runtime/node/clients.py`.
 #[derive(FromPyObject)]
-struct Awaited(usize, Vec<String>, bool);
+struct Awaited(usize, Vec<String>, bool, bool);
 
 #[pyclass]
 pub struct NativeLoop {
     node: Py<Node>,
     asked: Py<Asked>,
     policy: Policy,
-    inputs: Vec<String>,
+    /// The inputs that take questions, and all inputs.
+    inputs: (Vec<String>, Vec<String>),
     answering: Vec<usize>,
     /// The long values of the journal: as Python has them, and their serial numbers.
     long: Option<Py<PyDict>>,
@@ -68,7 +69,7 @@ impl NativeLoop {
         node: Bound<'_, Node>,
         asked: Py<Asked>,
         given: GivenPolicy,
-        inputs: Vec<String>,
+        inputs: (Vec<String>, Vec<String>),
         answering: Vec<String>,
     ) -> PyResult<NativeLoop> {
         let evaluator = node.borrow();
@@ -80,7 +81,6 @@ impl NativeLoop {
         let relations = |names: &[String]| -> PyResult<Vec<usize>> {
             names.iter().map(|name| evaluator.relation(name)).collect()
         };
-        let output = |name: &String| plan.outputs.iter().position(|one| one.name == *name);
         let policy = Policy {
             has_disk: given.has_disk,
             commits_series: given.commits_series,
@@ -99,7 +99,7 @@ impl NativeLoop {
             asked,
             policy,
             inputs,
-            answering: answering.iter().filter_map(output).collect(),
+            answering: outputs(&evaluator.engine, &answering).collect(),
             long: None,
             known: HashSet::default(),
             sockets: Vec::new(),
@@ -125,9 +125,8 @@ impl NativeLoop {
         let writes = writes.iter().map(|packed| changes_of(&node.engine, packed));
         let writes: Vec<_> = writes.collect::<PyResult<_>>()?;
         let inherited = writes.len();
-        let Awaited(older, watched, writes_are_watched) = awaited;
-        let is_free = |&at: &usize| !watched.contains(&node.engine.plan.outputs[at].name);
-        let answering = self.answering.iter().copied().filter(is_free).collect();
+        let Awaited(older, watched, writes_are_watched, is_congested) = awaited;
+        let updates = Updates::new(outputs(&node.engine, &watched));
         let (Node { engine, post, .. }, gil) = (&mut *node, Gil::new(py));
         let mut links = Links::new(&gil, lender.as_unbound());
         self.sockets.iter().for_each(|&socket| _ = links.get(socket));
@@ -136,8 +135,10 @@ impl NativeLoop {
             engine,
             post,
             policy: &self.policy,
-            inputs: &self.inputs,
-            answering,
+            inputs: &self.inputs.0,
+            insertable: if is_congested { &[] } else { &self.inputs.1 },
+            answering: &self.answering,
+            updates,
             writes_are_watched,
             state: State { must_sync, unsynced, has_voted, writes, ..State::default() },
             journal,
@@ -195,12 +196,17 @@ impl NativeLoop {
     }
 }
 
+fn outputs<'a>(engine: &'a Engine, names: &'a [String]) -> impl Iterator<Item = usize> + 'a {
+    names.iter().filter_map(|name| engine.plan.outputs.iter().position(|one| one.name == *name))
+}
+
 fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, PyDict>> {
     let run = PyDict::new(py);
     run.set_item("number", node.engine.number)?;
     run.set_item("counts", (done.ticks, done.rows_in, done.rows_out))?;
     run.set_item("seconds", done.seconds)?;
     run.set_item("commits", done.commits)?;
+    run.set_item("inserts", done.inserts)?;
     run.set_item("saved", done.saved)?;
     run.set_item("fault", done.fault)?;
     run.set_item("has_news", done.has_news)?;
@@ -217,9 +223,9 @@ fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, 
 #[allow(clippy::type_complexity)]
 fn use_of(
     (socket, link): (RawFd, Link),
-) -> (RawFd, (usize, usize), Option<i64>, Vec<Vec<u8>>, Vec<u8>, Vec<u8>) {
-    let Link { frames_in, bytes_in, last_question, sent, unwritten, unread, .. } = link;
-    (socket, (frames_in, bytes_in), last_question, sent, unwritten, unread)
+) -> (RawFd, (usize, usize), usize, Option<i64>, Vec<Vec<u8>>, Vec<u8>, Vec<u8>) {
+    let Link { frames_in, bytes_in, bytes_out, last_request, sent, unwritten, unread, .. } = link;
+    (socket, (frames_in, bytes_in), bytes_out, last_request, sent, unwritten, unread)
 }
 
 fn named(engine: &Engine, frames: Frames) -> Vec<(Option<String>, Vec<u8>)> {

@@ -1,10 +1,11 @@
-//! Reads the questions of clients, many at a time.
+//! Reads the questions and the inserts of clients, many at a time.
 //!
-//! `runtime/node/questions.py` says what these are. It handles any request that is not regular.
+//! `clients.py` and `questions.py` in `runtime/node` handle any request that is not regular.
 
 use crate::maintenance::engine::Engine;
 use crate::node::frames::first_frame;
-use crate::values::lattice::{conform, NoCallbacks};
+use crate::values::interner::Interner;
+use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::wire::{Odd, Reader};
 use crate::values::word::Word;
 use std::fmt::Write;
@@ -15,6 +16,7 @@ use std::ops::Range;
 const REQUEST: &[u8] = b"\x94\x07";
 const QUESTION: &[u8] = b"\x93";
 const FIRST_TIME: &[u8] = b"\xc2";
+const INSERT: &[u8] = b"\xa6insert\x92";
 
 /// Put questions into the next tick, up to the first frame that has anything irregular.
 ///
@@ -41,6 +43,44 @@ pub fn take_questions(
         rest = after;
     }
     frames.len() - rest.len()
+}
+
+/// Put the rows of `[7, number, "insert", [input, rows]]` into the next tick. Return the number.
+pub fn take_insert(engine: &mut Engine, body: &[u8], inputs: &[String]) -> Result<i64, Odd> {
+    let Engine { plan, interner, externals, arrivals, .. } = engine;
+    let mut reader = Reader::new(body);
+    reader.expect(REQUEST)?;
+    let number = reader.int()?;
+    reader.expect(INSERT)?;
+    let input = reader.str()?;
+    inputs.iter().find(|&one| one == input).ok_or(Odd)?;
+    let place = plan.arrivals.iter().position(|spec| spec.name == input).ok_or(Odd)?;
+    let (types, mut words) = (&plan.relations[plan.arrivals[place].relation].types, Vec::new());
+    for _ in 0..reader.array()? {
+        if reader.array()? != types.len() {
+            return Err(Odd);
+        }
+        for type_ in types {
+            words.push(value(&mut reader, interner, type_, externals.limits.depth)?);
+        }
+    }
+    reader.at_end().then_some(()).ok_or(Odd)?;
+    arrivals[place].append(&mut words);
+    Ok(number)
+}
+
+/// Read a value that fits its column, and has fewer levels than the limit.
+fn value(
+    reader: &mut Reader,
+    interner: &mut Interner,
+    type_: &Type,
+    limit: u8,
+) -> Result<Word, Odd> {
+    let word = reader.value(interner, type_)?;
+    if interner.depth(word) >= limit {
+        return Err(Odd);
+    }
+    conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
 }
 
 /// Reads requests, and keeps the questions of the last one.
@@ -124,13 +164,8 @@ impl<'b> Questions<'b> {
         self.words.push(conform(interner, &mut NoCallbacks, name, first).map_err(|_| Odd)?);
         self.last.resize(others.len(), None);
         for (type_, last) in others.iter().zip(&mut self.last) {
-            self.words.push(reader.unless_repeated(last, |reader| {
-                let word = reader.value(interner, type_)?;
-                if interner.depth(word) >= externals.limits.depth {
-                    return Err(Odd);
-                }
-                conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
-            })?);
+            let read = |reader: &mut Reader| value(reader, interner, type_, externals.limits.depth);
+            self.words.push(reader.unless_repeated(last, read)?);
         }
         Ok(types.len())
     }

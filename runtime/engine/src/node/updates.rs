@@ -1,0 +1,89 @@
+//! Sends the rows of outputs to the clients that watch them: see `runtime/node/clients.py`.
+
+use crate::maintenance::engine::{Engine, Series};
+use crate::maintenance::state::{Outcome, Shown};
+use crate::node::frames::USUAL;
+use crate::node::links::Links;
+use crate::values::wire::{put_array, put_int, put_row};
+use pyo3::prelude::*;
+use std::os::fd::RawFd;
+
+/// How `[9, watch, tick, added, removed, false]` begins and ends.
+const UPDATE: &[u8] = b"\x96\x09";
+const NOT_FIRST: u8 = 0xC2;
+/// Python splits an update with more rows.
+const ROWS: usize = 20_000;
+
+/// The socket of each client with the number of its request; `None` if Python must tell them.
+type Watchers = Option<Vec<(RawFd, i64)>>;
+
+/// The watched outputs, each with its watchers once a tick has needed them.
+pub struct Updates(Vec<(usize, Option<Watchers>)>);
+
+/// An update of the watched output at some place, from its tick on.
+pub struct Update(usize, Vec<u8>);
+
+impl Updates {
+    pub fn new(watched: impl Iterator<Item = usize>) -> Updates {
+        Updates(watched.map(|output| (output, None)).collect())
+    }
+
+    pub fn is_watched(&self, output: usize) -> bool {
+        self.0.iter().any(|one| one.0 == output)
+    }
+
+    /// Return the updates of a series, or `None` if Python must send them.
+    pub fn of(&mut self, engine: &Engine, links: &mut Links, done: &Series) -> Option<Vec<Update>> {
+        let mut found = Vec::new();
+        for tick in &done.shown {
+            for (place, (output, watchers)) in self.0.iter_mut().enumerate() {
+                let Some(rest) = packed(engine, tick, *output)? else { continue };
+                let name = &engine.plan.outputs[*output].name;
+                watchers.get_or_insert_with(|| watchers_of(links, name)).as_ref()?;
+                found.push(Update(place, rest));
+            }
+        }
+        Some(found)
+    }
+
+    pub fn send(&self, links: &mut Links, updates: &[Update]) {
+        for Update(place, rest) in updates {
+            for &(socket, watch) in self.0[*place].1.iter().flatten().flatten() {
+                let mut body = UPDATE.to_vec();
+                put_int(&mut body, watch);
+                body.extend_from_slice(rest);
+                links.gather(socket, &body);
+            }
+        }
+    }
+}
+
+fn watchers_of(links: &mut Links, output: &str) -> Watchers {
+    let found: Watchers =
+        links.ask(|lender| lender.call_method1("watchers", (output,))?.extract())?;
+    found.filter(|all| all.iter().all(|&(socket, _)| links.get(socket).is_some()))
+}
+
+/// Return the end of an update, if a tick has changed the output. Return `None` if it is long.
+fn packed(engine: &Engine, tick: &Outcome, output: usize) -> Option<Option<Vec<u8>>> {
+    fn rows<'s>(all: &[&'s Shown], output: usize) -> Vec<&'s Vec<u64>> {
+        let own = all.iter().copied().flatten().filter(|one| one.0 == output);
+        own.flat_map(|one| &one.1).collect()
+    }
+    let (added, removed) =
+        (rows(&[&tick.events, &tick.added], output), rows(&[&tick.removed], output));
+    if added.is_empty() && removed.is_empty() {
+        return Some(None);
+    }
+    let mut rest = Vec::new();
+    put_int(&mut rest, tick.number);
+    for some in [added, removed] {
+        put_array(&mut rest, some.len());
+        for row in &some {
+            put_row(&mut rest, &engine.interner, row);
+            (some.len() <= ROWS && rest.len() <= USUAL).then_some(())?;
+        }
+    }
+    rest.push(NOT_FIRST);
+    Some(Some(rest))
+}
