@@ -23,7 +23,6 @@ import logging
 import os
 import shutil
 import sqlite3
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack
@@ -53,7 +52,7 @@ from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.moving import Moving
 from bloomish.runtime.store.net import NetChanges
 from bloomish.runtime.store.rewriting import Postponed, RewritableDatabase, commit_of
-from bloomish.runtime.store.syncer import Syncer
+from bloomish.runtime.store.syncer import Syncer, timed_sync
 
 log = logging.getLogger("bloomish.store")
 TIDY_STEP = 0.01
@@ -106,8 +105,8 @@ class Store:
         self._pending: list[Mapping[str, bytes]] = []
         """The changes since the last commit."""
         self._syncer: Syncer | None = None
-        self._syncing: tuple[CommitId, bytes, float] | None = None
-        """The commit that the syncer works on, its content, and when that began."""
+        self._syncing: tuple[CommitId, bytes] | None = None
+        """The commit that the syncer works on, and its content."""
         self._slow_syncs = 0
         """A bit for each of the last syncs."""
         self._moving: Moving | None = None
@@ -258,8 +257,7 @@ class Store:
         """
         self.finish_commit()
         if self._pending:
-            commit, content, began = self._write()
-            self._committed(commit, content, began, lambda: os.fdatasync(self._journal.file))
+            self._committed(*self._write(), partial(timed_sync, self._journal.file))
 
     @property
     def is_slow(self) -> bool:
@@ -286,23 +284,20 @@ class Store:
         if syncing is not None and self._syncer is not None:
             self._committed(*syncing, self._syncer.wait)
 
-    def _write(self) -> tuple[CommitId, bytes, float]:
-        """Write the applied changes to the journal.  Return their commit, them, and the time."""
+    def _write(self) -> tuple[CommitId, bytes]:
+        """Write the applied changes to the journal.  Return their commit, and them."""
         content, self._pending = join_changes(*self._pending, known=self._journal.long), []
         commit, self._has_unsynced = next_commit(self._last, content), True
         try:
             self._journal.write(commit, content)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
-        return commit, content, time.monotonic()
+        return commit, content
 
-    def _committed(
-        self, commit: CommitId, content: bytes, began: float, sync: Callable[[], None]
-    ) -> None:
+    def _committed(self, commit: CommitId, content: bytes, sync: Callable[[], float]) -> None:
         """Wait for the sync of a commit, and then let the commit count."""
         try:
-            sync()
-            weight = self._count(commit, content, time.monotonic() - began)
+            weight = self._count(commit, content, sync())
             self._marker.write(commit)
         except OSError as fault:
             raise store_error(self.path, fault) from fault

@@ -1,7 +1,8 @@
 """Syncs a file in another thread, so that the node can go on meanwhile.
 
-The thread reads the number of a file from a socket, syncs it, and answers with 0 or the error's
-number.  The engine's thread is the better one: a Python thread must wait until a tick is over.
+The thread reads the number of a file from a socket, and syncs it.  It answers with 0 or the error's
+number, and with the seconds that the sync has taken.  The engine's thread is the better one: a
+Python thread must wait until a tick is over.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import errno
 import os
 import socket
 import threading
+import time
 from struct import Struct
 
 from bloomish.runtime.store.tables import ENGINE
@@ -17,7 +19,7 @@ from bloomish.runtime.store.tables import ENGINE
 if ENGINE:
     from bloomish import _engine
 
-_NUMBER = Struct("=i")
+_NUMBER, _ANSWER = Struct("=i"), Struct("=if")
 
 
 class Syncer:
@@ -35,12 +37,14 @@ class Syncer:
         """Begin to sync a file.  It must stay open until `wait` has returned."""
         self.socket.sendall(_NUMBER.pack(file))
 
-    def wait(self) -> None:
-        """Return when the file is synced, or raise OSError."""
+    def wait(self) -> float:
+        """Return how many seconds the sync has taken, or raise OSError."""
         self.socket.setblocking(True)  # uvloop changes that when it watches a socket
-        answer = self.socket.recv(_NUMBER.size, socket.MSG_WAITALL)
-        if fault := _NUMBER.unpack(answer)[0] if answer else errno.EIO:
+        answer = self.socket.recv(_ANSWER.size, socket.MSG_WAITALL)
+        fault, seconds = _ANSWER.unpack(answer) if answer else (errno.EIO, 0.0)
+        if fault:
             raise OSError(fault, os.strerror(fault))
+        return float(seconds)
 
     def close(self) -> None:
         """End the thread."""
@@ -48,12 +52,18 @@ class Syncer:
         self.socket.close()
 
 
+def timed_sync(file: int) -> float:
+    """Sync a file.  Return how many seconds that has taken."""
+    began = time.monotonic()
+    os.fdatasync(file)
+    return time.monotonic() - began
+
+
 def _sync(line: socket.socket) -> None:
     with line:
         while file := line.recv(_NUMBER.size, socket.MSG_WAITALL):
             try:
-                os.fdatasync(*_NUMBER.unpack(file))
+                answer = 0, timed_sync(*_NUMBER.unpack(file))
             except OSError as fault:
-                line.sendall(_NUMBER.pack(fault.errno or errno.EIO))
-            else:
-                line.sendall(_NUMBER.pack(0))
+                answer = fault.errno or errno.EIO, 0.0
+            line.sendall(_ANSWER.pack(*answer))

@@ -5,6 +5,7 @@ use pyo3::prelude::*;
 use std::io::{Read, Write};
 use std::os::fd::{FromRawFd, RawFd};
 use std::os::unix::net::UnixStream;
+use std::time::Instant;
 
 /// Start the thread. It owns the socket, and ends when the other side shuts that down.
 #[pyfunction]
@@ -15,8 +16,11 @@ pub fn start_syncing(socket: RawFd) -> PyResult<()> {
         let mut number = [0; 4];
         while socket.read_exact(&mut number).is_ok() {
             let file = borrowed(i32::from_ne_bytes(number));
+            let began = Instant::now();
             let fault = file.sync_data().err().map(|one| one.raw_os_error().unwrap_or(libc::EIO));
-            if socket.write_all(&fault.unwrap_or(0).to_ne_bytes()).is_err() {
+            let seconds = began.elapsed().as_secs_f32();
+            let answer = [fault.unwrap_or(0).to_ne_bytes(), seconds.to_ne_bytes()];
+            if socket.write_all(answer.as_flattened()).is_err() {
                 return;
             }
         }
