@@ -167,7 +167,7 @@ async def new_orders(size: Size) -> list[Row]:
     """Return the rates of new orders: with warehouses as the keys of two groups, and on one log."""
     peer, theirs, their_clients = await _on_postgres(size)
     rows = []
-    for name, goal in (("two_groups", None), ("one_log", 1.5)):
+    for name, goal in (("two_groups", 1), ("one_log", 1.5)):
         ours, clients = await _on_bloomish(name, size)
         title = f"TPC-C, {size.warehouses} warehouses, {name.replace('_', ' ')}"
         note = f"{clients} and {their_clients} clients"

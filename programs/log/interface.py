@@ -109,7 +109,7 @@ ROUND, STEP = "current_round", "step"
 HEARD = "heard"
 """Has each member with the slot that it has reported."""
 TRUNCATING = ("bound", "silent")
-"""Keep the log from deleting what an unsuspected member lacks."""
+"""The collections that keep the log from deleting what an unsuspected member lacks."""
 LEADER, SUSPECT = "detector.leader", "detector.suspect"
 """Have the replica that seems to lead, and those that seem to be down."""
 READY, FREE = "ready", "free"

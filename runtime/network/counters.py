@@ -21,7 +21,7 @@ class Counters:
 
     ticks: int = 0
     native_ticks: int = 0
-    """Those of them that the native loop has taken."""
+    """Ticks that the native loop has taken without Python."""
     ticks_failed: int = 0
     commits: int = 0
     """Transactions of durable tables, each with a sync to disk."""

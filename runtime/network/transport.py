@@ -82,7 +82,7 @@ class Transport:
                 if len(self._handshakes) >= most_unidentified():
                     next(iter(self._handshakes)).cancel()
                 keep_alive(not_inherited(connection))
-                with suppress(OSError):  # asyncio does that only for sockets that it has made
+                with suppress(OSError):  # asyncio sets this only on its own sockets
                     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 settings = tls() if tls else None
                 task = loop.create_task(self._handshake(connection, str(name), settings))

@@ -167,7 +167,7 @@ class Core:
         """Whether a vote has changed.  Then the disk works while the others vote."""
         self._writes: Writes = []
         self._changes: Writes = []
-        """Those of the current series."""
+        """The changes of durable tables in the current series."""
         self._unsynced = False
         self._sync_is_due = False
         self._held: Frames = []
@@ -205,8 +205,9 @@ class Core:
     def tick(
         self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
     ) -> Ready:
-        """Take a tick, and those that follow it directly, unless the native core has `done` so.
+        """Take a tick, and those that follow it directly.
 
+        If the native core has taken the ticks already, `done` is their result or their failure.
         `is_seen` says whether clients will be told something about these ticks.  Raise
         `UnrecoverableTick` if the node cannot go on.
         """
@@ -321,8 +322,9 @@ class Core:
         flags: tuple[bool, bool, bool],
         waiting: tuple[Frames, Frames, int],
     ) -> None:
-        """Go on from the native core's last tick.  Its commits hold so many `saved` writes.
+        """Go on from the native core's last tick.
 
+        `saved` is the number of writes that it has committed.  `flags` are those of `unsaved`.
         `waiting` has the held frames, the early ones, and the rows that have left early.
         """
         self.tick_number = number

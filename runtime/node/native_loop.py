@@ -35,7 +35,7 @@ from bloomish.runtime.node.node import Node
 LINGER = 0.025
 """For how many seconds a run goes on after its first read.  Timers may be set so much later."""
 LONGEST_REST = 255
-"""After runs that had to leave everything to Python, it waits by itself up to so many times."""
+"""After runs that have finished no step, the event loop skips at most so many runs."""
 
 
 class Times(NamedTuple):

@@ -32,7 +32,6 @@ def followed(first: Series, then: Series) -> Series:
     first.rows_out += then.rows_out
     first.count += then.count
     first.shown += then.shown
-    first.packed = first.packed or then.packed
     return first
 
 
