@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from os import urandom
+from time import time as wall_clock
 from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
@@ -68,13 +69,14 @@ class Caller:
 
     def _signature(self, name: str) -> Signature:
         if self._welcomes != self._session.welcomes:
-            self._welcomes, collections = self._session.welcomes, self._collections()
-            self._signatures = {n: Signature(n, collections) for n in callable_inputs(collections)}
+            self._welcomes, self._signatures = self._session.welcomes, {}
         if name not in self._signatures:
-            raise RequestFailed(
-                f"{name!r} is no operation or query; clients can call: "
-                f"{', '.join(self._signatures) or 'nothing'}"
-            )
+            if name not in (known := callable_inputs(self._collections())):
+                raise RequestFailed(
+                    f"{name!r} is no operation or query; clients can call: "
+                    f"{', '.join(known) or 'nothing'}"
+                )
+            self._signatures[name] = Signature(name, self._collections())
         return self._signatures[name]
 
     async def ask(
@@ -89,7 +91,7 @@ class Caller:
         # Most calls have no options, and succeed at once.  For them, each step counts.
         session, token, is_query = self._session, self.token, signature.is_query
         arguments = signature.arguments(values, named)
-        id_ = "" if is_query else urandom(16).hex()
+        id_ = "" if is_query else _new_id()
         row = ("", token.parts, not is_query and (id_, False, False), *arguments)
         if session.timeout != USUAL:
             session.announce(USUAL)
@@ -126,7 +128,7 @@ class Caller:
         arguments = signature.arguments(values, named, caller)
         after = None if cursor is None else signature.row_before(cursor)
         _check_options(signature, key, latest, timeout)
-        id_ = "" if signature.is_query or key is not None else urandom(16).hex()
+        id_ = "" if signature.is_query or key is not None else _new_id()
         attempts = Attempts(signature, arguments, token, id_, False, latest, after)
         attempts.caller = caller
         if key is not None:
@@ -262,7 +264,7 @@ class Caller:
 
     async def edit(self, edit: Edit, timeout: float) -> str:
         """Send an edit of an operator, and return its id.  A trial that passes raises nothing."""
-        signature, id_ = Signature(EDIT, self._collections()), urandom(16).hex()
+        signature, id_ = Signature(EDIT, self._collections()), _new_id()
         try:
             await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)
         except Refused as refusal:
@@ -285,6 +287,15 @@ class Caller:
         """Close the sessions that were opened for groups."""
         if self._groups is not None:
             await self._groups.close()
+
+
+def _new_id() -> str:
+    """Return the id of a call without a key: 120 random bits after the last byte of the second.
+
+    So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
+    each one, when it is added and again when it is forgotten.
+    """
+    return f"{int(wall_clock()) & 0xFF:02x}{urandom(15).hex()}"
 
 
 def _check_options(signature: Signature, key: object, latest: object, timeout: object) -> None:

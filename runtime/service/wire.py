@@ -172,8 +172,9 @@ class Signature:
         """Return the rows of an answer as named tuples."""
         if not (ranked and self._returns):
             return []
-        is_usual = len(ranked[0][1]) == self._width and self._conform is None
-        rows = [*map(self._row if is_usual else self._of_another_version, map(_ROW, ranked))]
+        is_usual = len(first := ranked[0][1]) == self._width and self._conform is None
+        record = self._row if is_usual else self._of_another_version
+        rows = [record(first)] if len(ranked) == 1 else [*map(record, map(_ROW, ranked))]
         if self.page_size and len(rows) == self.page_size:
             return Page(rows, partial(_cursor, self.name, _ROW(ranked[-1])))
         return rows
