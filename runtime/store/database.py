@@ -146,16 +146,29 @@ class Database:
         # SQLite must roll the file back before it can read it.
         journal = self.path.with_name(f"{self.path.name}-journal")
         uri = f"{self.path.absolute().as_uri()}?mode={'rw' if journal.exists() else 'ro'}"
+        opened = partial(sqlite3.connect, uri, timeout=1.0, uri=True, check_same_thread=False)
         try:
-            with closing(sqlite3.connect(uri, timeout=1.0, uri=True)) as db:
-                return self._read(db)
+            with (
+                closing(opened()) as db,
+                closing(opened()) as other,
+                futures.ThreadPoolExecutor(1, "check") as thread,
+            ):
+                # SQLite's own check runs beside ours, and its message comes first.
+                checking = thread.submit(self._check_structure, other)
+                if journal.exists():
+                    checking.result()
+                try:
+                    return self._read(db)
+                finally:
+                    checking.result()
         except (sqlite3.Error, OSError) as fault:
             raise store_error(self.path, fault) from fault
 
-    def _read(self, db: sqlite3.Connection) -> Content | None:
-        problem = _sqlite_check(db, "quick_check(3)")
-        if problem:
+    def _check_structure(self, db: sqlite3.Connection) -> None:
+        if problem := _sqlite_check(db, "quick_check(3)"):
             raise self._error(problem, self._damaged_tables(db))
+
+    def _read(self, db: sqlite3.Connection) -> Content | None:
         schemas = dict(db.execute("SELECT name, sql FROM sqlite_master"))
         if not schemas:
             return None  # the node was killed before its first commit
