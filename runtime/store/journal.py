@@ -93,8 +93,8 @@ class Journal:
 
     @property
     def early_room(self) -> int:
-        """The room up to the last quarter.  By then, the other journal should be empty."""
-        return self.room - ROOM // 4
+        """The room in which the other journal should become empty.  The rest is a reserve."""
+        return max(self.room - ROOM // 4, self.room // 2)
 
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `synced`."""

@@ -81,13 +81,13 @@ class Moving:
     def go_on(self, written: int, room: int) -> None:
         """Take some steps, so that none is left when so much room for commits has been used.
 
-        Each commit counts as one of the mean size.  Otherwise a large one would stall the node.
+        No commit counts for more than the mean size.  Otherwise a large one would stall the node.
         """
         self._written, self._commits = self._written + written, self._commits + 1
-        mean = self._written // self._commits
+        share = min(written, self._written // self._commits)
         for taken in count(1):
             self._left -= 1
-            if next(self._steps, True) or taken * max(room, 0) > self._left * mean:
+            if next(self._steps, True) or taken * max(room, 0) > self._left * share:
                 return
 
     def hurry(self, seconds: float, unless_moved: bool) -> None:
