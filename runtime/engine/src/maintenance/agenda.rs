@@ -85,7 +85,7 @@ impl Agenda {
             for &rule in &stratum.rules {
                 let spec = &plan.rules[rule];
                 let is_event = |relation: &usize| plan.relations[*relation].ephemeral;
-                let mut needed = spec.reads.clone();
+                let mut needed = spec.reads.to_vec();
                 needed.retain(|read| !stratum.relations.contains(read));
                 // The event that is derived last is most likely the rarest.
                 needed.sort_by_key(|read| std::cmp::Reverse((is_event(read), depth[*read])));

@@ -29,8 +29,8 @@ pub enum Kind {
     Event,
 }
 
+#[repr(C, align(64))]
 pub struct RelationPlan {
-    pub name: String,
     pub arity: usize,
     pub key: usize,
     pub kind: Kind,
@@ -49,6 +49,7 @@ pub struct RelationPlan {
     pub merges: Vec<(usize, Lattice)>,
     pub indexes: Vec<Vec<u16>>,
     pub types: Vec<Type>,
+    pub name: String,
 }
 
 pub struct DeltaPlan {
@@ -106,25 +107,27 @@ pub struct AggregatePlan {
     pub running: bool,
 }
 
+/// What each run needs comes first, so that it takes few cache lines.
+#[repr(C, align(64))]
 pub struct RulePlan {
-    pub name: String,
     pub head: usize,
     pub registers: usize,
     /// Set if the rule is evaluated at each tick, and not only when its inputs change.
     pub each_tick: bool,
-    pub args: Head,
-    pub full: Steps,
-    pub deltas: Vec<DeltaPlan>,
-    pub bound: Option<BoundPlan>,
-    pub aggregate: Option<AggregatePlan>,
-    /// The relations of the positive literals. If one is empty, there is no match.
-    pub reads: Vec<usize>,
-    /// The relation whose rows this rule copies unchanged, if it does nothing else.
-    pub copies: Option<usize>,
-    /// The literals whose rows begin with the id of a call, if that call has a time limit.
-    pub calls: Vec<u16>,
     /// Set if a match that cannot be computed is left out, and fails no tick.
     pub lenient: bool,
+    pub aggregate: Option<Box<AggregatePlan>>,
+    /// The relations of the positive literals. If one is empty, there is no match.
+    pub reads: Box<[usize]>,
+    /// The literals whose rows begin with the id of a call, if that call has a time limit.
+    pub calls: Box<[u16]>,
+    pub args: Head,
+    pub deltas: Box<[DeltaPlan]>,
+    pub full: Steps,
+    pub bound: Option<BoundPlan>,
+    /// The relation whose rows this rule copies unchanged, if it does nothing else.
+    pub copies: Option<usize>,
+    pub name: String,
 }
 
 #[derive(FromPyObject)]

@@ -209,7 +209,7 @@ fn read_atom(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Atom> {
         checks: read_operands(&value.getattr("checks")?, interner)?,
         equal: numbers(value, "equal")?,
         carried: Box::default(),
-        order: read_order(&value.getattr("order")?, interner)?,
+        order: read_order(&value.getattr("order")?, interner)?.map(Box::new),
     })
 }
 
@@ -368,7 +368,7 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         registers: usize::from(registers) + head.computed.len(),
         each_tick: value.getattr("each_tick")?.extract()?,
         full: read_steps(&value.getattr("full")?, &args, interner)?,
-        deltas,
+        deltas: deltas.into(),
         bound: match bound.is_none() {
             true => None,
             false => Some(BoundPlan {
@@ -379,11 +379,11 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         },
         aggregate: match aggregate.is_none() {
             true => None,
-            false => Some(read_aggregate(&aggregate)?),
+            false => Some(Box::new(read_aggregate(&aggregate)?)),
         },
-        reads: value.getattr("reads")?.extract()?,
+        reads: numbers(value, "reads")?,
         copies: value.getattr("copies")?.extract()?,
-        calls: value.getattr("calls")?.extract()?,
+        calls: numbers(value, "calls")?,
         lenient: value.getattr("lenient")?.extract()?,
         args: head,
     })

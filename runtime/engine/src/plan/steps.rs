@@ -39,7 +39,7 @@ pub struct Atom {
     pub equal: Box<[(u16, u16)]>,
     /// The registers of earlier steps that later steps or the head still read.
     pub carried: Box<[u16]>,
-    pub order: Option<Order>,
+    pub order: Option<Box<Order>>,
 }
 
 /// Lets an atom read its index in the order of a column, and leave out rows.

@@ -36,35 +36,37 @@ const CACHED: usize = 1 << 9;
 /// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
 
+/// What readers need comes first, so that it takes few cache lines.
 #[derive(Clone)]
+#[repr(C, align(64))]
 pub struct Relation {
     pub arity: usize,
-    /// How many columns identify a row. Without a key, all of them do.
-    pub key: usize,
+    live: usize,
     data: Vec<Word>,
     state: Vec<u8>,
-    rank: Vec<u64>,
-    ranked: bool,
-    /// Who inserted each row, for the message about a key conflict.
-    origin: Vec<u32>,
-    sourced: bool,
-    table: Table,
-    indexes: Vec<Option<Box<Index>>>,
-    /// Empty indexes, with their memory. Most ticks need few of those that an event can have.
-    #[allow(clippy::vec_box)]
-    idle: Vec<Box<Index>>,
-    live: usize,
-    /// How many of the live rows came in this tick.
-    came: usize,
     /// All rows below this id are dropped, as at the front of a queue.
     first: u32,
     /// Rows from this id on came in this tick.
     start: u32,
+    /// How many columns identify a row. Without a key, all of them do.
+    pub key: usize,
+    /// How many of the live rows came in this tick.
+    came: usize,
+    table: Table,
     removed: Vec<u32>,
     backs: Vec<u32>,
+    indexes: Box<[Option<Box<Index>>]>,
     /// Two relations have the same content if they have the same name here. So snapshots can share
     /// copies.
     pub version: u64,
+    ranked: bool,
+    sourced: bool,
+    rank: Vec<u64>,
+    /// Who inserted each row, for the message about a key conflict.
+    origin: Vec<u32>,
+    /// Empty indexes, with their memory. Most ticks need few of those that an event can have.
+    #[allow(clippy::vec_box)]
+    idle: Vec<Box<Index>>,
 }
 
 impl Relation {
@@ -79,7 +81,7 @@ impl Relation {
             origin: Vec::new(),
             sourced,
             table: Table::default(),
-            indexes: vec![None; indexes],
+            indexes: vec![None; indexes].into(),
             idle: Vec::new(),
             live: 0,
             came: 0,
@@ -329,8 +331,12 @@ impl Relation {
             open = open.without(self.there_at_sight(rows, key, arity));
         }
         let Relation { data, state, table, removed, .. } = self;
-        let mut next = (data.len() / arity) as u32;
-        for row in open.map(|nth| &rows[nth * arity..][..arity]) {
+        let first = data.len() / arity;
+        let mut next = first as u32;
+        // One copy for all rows takes less time than one for each, and mostly all are new.
+        data.extend_from_slice(rows);
+        for nth in open {
+            let row = &rows[nth * arity..][..arity];
             let known = |id: u32| &data[id as usize * arity..][..arity];
             let is_gone = |id: u32| state.get(id as usize).is_some_and(|state| state & GONE != 0);
             let has_key = |id| {
@@ -338,13 +344,16 @@ impl Relation {
             };
             match table.find_or_insert(hash_words(&row[..key]), next, has_key) {
                 None => {
-                    data.extend_from_slice(row);
+                    if next as usize != first + nth {
+                        data[next as usize * arity..][..arity].copy_from_slice(row);
+                    }
                     next += 1;
                 }
                 Some(id) if same_words(&known(id)[key..], &row[key..]) => {}
                 Some(_) => others.extend_from_slice(row),
             }
         }
+        data.truncate(next as usize * arity);
     }
 
     /// Return most of those rows that are there already. This reads ahead for the others, too.
